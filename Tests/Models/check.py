@@ -1,7 +1,7 @@
 """Two checks that a history is linearizable: a quick one, and a plain search to compare it with.
 
 An operation has kind, argument, condition, timer, start, end, status and stamp. Status 503: it did not happen. 504, or no
-answer: it may happen at any time after its start, or never. A local read is a read that started before everything.
+response: it may happen at any time after its start, or never. A local read is a read that started before everything.
 """
 
 from voter import INITIAL, run
@@ -15,19 +15,19 @@ class Op:
 
 
 def split(history):
-    answered = [op for op in history if op.status in (200, 409, 412)]
-    return answered, [op for op in history if op.status in (504, None) and op.kind != "read"]
+    completed = [op for op in history if op.status in (200, 409, 412)]
+    return completed, [op for op in history if op.status in (504, None) and op.kind != "read"]
 
 
 def by_search(history):
     """Tries every order. Any operations, short histories."""
-    answered, unknown = split(history)
-    ops, seen = answered + unknown, set()
-    stamps = {op.stamp[0]: op.stamp for op in answered}  # A generation has one stamp, so no order that gives it another can fit.
-    highest = max(stamps, default=0)  # No answer shows a write beyond it.
+    completed, unknown = split(history)
+    ops, seen = completed + unknown, set()
+    stamps = {op.stamp[0]: op.stamp for op in completed}  # A generation has one stamp, so no order that gives it another can fit.
+    highest = max(stamps, default=0)  # No response shows a write beyond it.
 
     def extend(done, stamp):
-        ends = [op.end for i, op in enumerate(answered) if not done >> i & 1]
+        ends = [op.end for i, op in enumerate(completed) if not done >> i & 1]
         if not ends:
             return True
         if (done, stamp) in seen:
@@ -37,7 +37,7 @@ def by_search(history):
         for i, op in enumerate(ops):
             if not done >> i & 1 and op.start < min(ends):
                 status, after = run(op, stamp)
-                fits = (status, after) == (op.status, op.stamp) if i < len(answered) else status == 200
+                fits = (status, after) == (op.status, op.stamp) if i < len(completed) else status == 200
                 if fits and after == stamp:  # It changes nothing, so if any order fits, one that goes on with it does.
                     return extend(done | 1 << i, stamp)
                 if fits and stamps.get(after[0], after) == after and after[0] <= highest:
@@ -49,14 +49,14 @@ def by_search(history):
 
 def by_generation(history):
     """One sweep. Exact if every write is `add 1`, with or without a condition."""
-    answered, unknown = split(history)
-    writes = [op.stamp[0] for op in answered if op.kind != "read" and op.status == 200]
+    completed, unknown = split(history)
+    writes = [op.stamp[0] for op in completed if op.kind != "read" and op.status == 200]
     written = set(writes)
     if len(written) < len(writes):
         return False
-    events = [(op.start, 0, op) for op in answered] + [(op.end, 1, op) for op in answered]
+    events = [(op.start, 0, op) for op in completed] + [(op.end, 1, op) for op in completed]
     events += [(op.start, 2, op) for op in unknown]
-    floor = spare = 0  # the highest generation in any answer so far; unknown, unconditional writes not yet used
+    floor = spare = 0  # the highest generation in any response so far; unknown, unconditional writes not yet used
     floors, conditions = {}, set()
     for _, event, op in sorted(events, key=lambda event: event[0]):
         if event == 0:
@@ -80,7 +80,7 @@ def by_generation(history):
 
 
 def random_history(rng):
-    """A correct history, of which an answer may then be falsified."""
+    """A correct history, of which a response may then be falsified."""
     history, stamp = [], INITIAL
     for instant in range(rng.randint(1, 8)):
         near = max(0, stamp[0] + rng.randint(-1, 1))

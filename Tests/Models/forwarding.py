@@ -104,7 +104,7 @@ class Follower:
         self.world.send(self, self.forwarded_to, ("forward", self.forward))
 
     def on_forwarding_token(self, sender, number, token):
-        """The first answer to a question since our last batch comes from the nearest voter."""
+        """The first response to a question since our last batch comes from the nearest voter."""
         if self.forward and self.bug == ("newer_forwarding_token" if sender == self.forwarded_to else "second_voter"):
             self.forward, self.forwarded_to = self.forward._replace(token=token), sender
         if not self.forward and (self.waiting and number == self.number or self.bug == "late_forwarding_token"):

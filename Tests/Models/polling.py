@@ -1,6 +1,6 @@
 """Polls. A voter keeps asking all voters what they have on disk, which costs no sync.
 
-The answers serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
+The responses serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
 """
 
 import itertools
@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 
 from voter import Request, Voter, holds_seat
 
-# accepted: the ballot and round on the disk; proposes: in the ballot `highest`; hears: the names that have lately answered it.
-Answer = namedtuple("Answer", "identity disk_works accepted is_seated highest proposes hears quorum_distance")
-Nonce = namedtuple("Nonce", "process number time")  # Any answer tells the round trip, even if a later poll has begun.
+# accepted: the ballot and round on the disk; proposes: in the ballot `highest`; hears: the names that have lately responded to it.
+Response = namedtuple("Response", "identity disk_works accepted is_seated highest proposes hears quorum_distance")
+Nonce = namedtuple("Nonce", "process number time")  # Any response tells the round trip, even if a later poll has begun.
 
 
 @dataclass
@@ -21,7 +21,7 @@ class Poll:
     record: tuple  # the asker's disk, and
     shown: tuple  # its stamp, when the poll began
     reads: list
-    answers: dict = field(default_factory=dict)  # by name
+    responses: dict = field(default_factory=dict)  # by name
     matching: set = field(default_factory=set)  # the disks that have the asker's state
 
 
@@ -35,7 +35,7 @@ class Poller(Voter):
         self.polls = itertools.count()
         self.poll = Poll(self.new_nonce(), -world.poll_period, self.disk, self.shown, [])
         self.reads = []  # for the next poll
-        self.heard = {}  # by name: when it last answered, and what
+        self.heard = {}  # by name: when it last responded, and with what
         self.has_held_seat = False
         self.has_failed = False
 
@@ -66,26 +66,26 @@ class Poller(Voter):
         self.broadcast("poll", self.poll.nonce)
 
     def on_poll(self, sender, nonce):
-        record = self.record if self.bug == "answer_before_sync" else self.disk
+        record = self.record if self.bug == "respond_before_sync" else self.disk
         accepted = (record.accepted, record.state.round)
         is_seated = holds_seat(record.identity, record.state)
         status = (self.highest, bool(self.ballot), set(self.recent()), self.quorum_distance())
-        self.send(sender, "answer", nonce, Answer(record.identity, self.disk_works(), accepted, is_seated, *status))
+        self.send(sender, "response", nonce, Response(record.identity, self.disk_works(), accepted, is_seated, *status))
 
-    def on_answer(self, sender, nonce, answer):
-        self.see(answer.highest)
-        self.heard[sender] = (self.world.now, answer)
+    def on_response(self, sender, nonce, response):
+        self.see(response.highest)
+        self.heard[sender] = (self.world.now, response)
         poll = self.poll
         if nonce != poll.nonce and self.bug != "poll_without_nonce":
             return
-        poll.answers[sender] = answer
-        if answer.accepted == (poll.record.accepted, poll.record.state.round):
-            poll.matching.add(answer.identity)
+        poll.responses[sender] = response
+        if response.accepted == (poll.record.accepted, poll.record.state.round):
+            poll.matching.add(response.identity)
         if self.is_confirmed(poll):
             self.on_commit(sender, poll.record.state)
             while poll.reads:
                 poll.reads.pop().reply(poll.record.state.stamp)
-        if len(poll.answers) >= self.world.majority:  # The rest may be dead, so reads do not wait for them.
+        if len(poll.responses) >= self.world.majority:  # The rest may be dead, so reads do not wait for them.
             self.read_by_round()
             self.claim_seat()
         self.next_poll()
@@ -95,8 +95,8 @@ class Poller(Voter):
         own = (poll.record.accepted, state.round)
         if state.round < 2 or self.is_below(state, poll.shown):
             return False
-        if self.bug == "newest_answer":
-            return len(poll.answers) >= self.world.majority and own >= max(answer.accepted for answer in poll.answers.values())
+        if self.bug == "newest_response":
+            return len(poll.responses) >= self.world.majority and own >= max(response.accepted for response in poll.responses.values())
         return sum(seat.holder in poll.matching for seat in state.seats) >= self.world.majority
 
     def read_by_round(self):
@@ -106,7 +106,7 @@ class Poller(Voter):
     # Seats.
 
     def claim_seat(self):
-        """An empty batch bootstraps the cluster, or claims the seat. A read would not: the others' answers can confirm it."""
+        """An empty batch bootstraps the cluster, or claims the seat. A read would not: the others' responses can confirm it."""
         # We may have missed the round that gave us the seat. The sync is not awaited, or a slow disk would ask for round after round.
         has_accepted = self.record.state.round > 0 or self.bug == "seated_without_round"
         if not (holds_seat(self.disk.identity, self.known) and has_accepted) and not self.batch and self.may_prepare():
@@ -125,28 +125,28 @@ class Poller(Voter):
     # Health.
 
     def disk_works(self):
-        is_hung = self.sync_began is not None and self.world.now > self.sync_began + self.world.longest_sync
+        is_hung = self.sync_began is not None and self.world.now > self.sync_began + self.world.maximum_sync_time
         self.has_failed = is_hung or self.has_failed and self.bug == "failed_for_good"
         return not self.has_failed
 
     def recent(self):
-        return {name: answer for name, (time, answer) in self.heard.items() if self.world.now < time + self.world.silence}
+        return {name: response for name, (time, response) in self.heard.items() if self.world.now < time + self.world.silence}
 
     def measures_quorum(self):
-        return sum(answer.disk_works and answer.is_seated for answer in self.recent().values()) >= self.world.majority
+        return sum(response.disk_works and response.is_seated for response in self.recent().values()) >= self.world.majority
 
     def may_prepare(self):
         """Names are enough, because before the bootstrap nobody has a seat."""
         if self.bug == "ballots_need_quorum":
             return self.measures_quorum()
-        return sum(answer.disk_works for answer in self.recent().values()) >= self.world.majority
+        return sum(response.disk_works for response in self.recent().values()) >= self.world.majority
 
     def is_proposer_down(self):
         recent = self.recent()
-        answer = recent.get(self.highest[1])
-        if answer:
-            return answer.highest == self.highest and not answer.proposes
-        return not any(self.highest[1] in answer.hears for answer in recent.values())
+        response = recent.get(self.highest[1])
+        if response:
+            return response.highest == self.highest and not response.proposes
+        return not any(self.highest[1] in response.hears for response in recent.values())
 
     def is_refusing(self):
         can_know = self.world.now > self.started + self.world.silence
@@ -158,7 +158,7 @@ class Poller(Voter):
         self.poll.reads = self.refuse(self.poll.reads, is_refusing)
         self.waiting = self.refuse(self.waiting, is_refusing)
         for name in self.world.names:
-            if name not in self.poll.answers:
+            if name not in self.poll.responses:
                 self.send(name, "poll", self.poll.nonce)
         self.next_poll()
         super().tick()

@@ -63,8 +63,8 @@ class Recorder(Host):
         super().__init__(world, name, disk)
         self.number = len(lines)
         self.decisions = None  # the line that takes the messages that are sent now
-        self.batch_line = self.answer_line = None  # the lines that take verdicts, and the result of a poll
-        self.last_begun, self.answered = None, set()  # the last batch, and which of its requests have had their verdict
+        self.batch_line = self.response_line = None  # the lines that take verdicts, and the result of a poll
+        self.last_begun, self.completed = None, set()  # the last batch, and which of its requests have had their verdict
         self.was_confirmed = False
         self.emit("start", name, len(world.names), of_record(self.disk))
 
@@ -124,7 +124,7 @@ class Recorder(Host):
 
     def submit(self):
         if self.batch.id != self.last_begun:
-            self.last_begun, self.answered = self.batch.id, set()
+            self.last_begun, self.completed = self.batch.id, set()
             self.batch = self.batch._replace(requests=[self.watched(*it) for it in enumerate(self.batch.requests)])
             requests = [words(of_time(it.deadline), of_list([of_op(op) for op in it.ops])) for it in self.batch.requests]
             self.emit("batch", self.batch.id, of_list(requests)).append(words("after", self.batch.after))
@@ -132,11 +132,11 @@ class Recorder(Host):
 
     def watched(self, index, request):
         """Only the first verdict reaches a client, and only while the batch is in flight is a verdict the submitter's."""
-        batch, answered = self.batch.id, self.answered
+        batch, completed = self.batch.id, self.completed
 
         def reply(verdict):
-            if self.batch_line and batch == self.last_begun and index not in answered:
-                answered.add(index)
+            if self.batch_line and batch == self.last_begun and index not in completed:
+                completed.add(index)
                 self.batch_line.append(of_verdict(index, verdict))
             request.reply(verdict)
 
@@ -149,7 +149,7 @@ class Recorder(Host):
         self.batch_line = None
 
     def retry(self, batch):
-        self.batch_line.append(words("retry", len(batch.requests) - len(self.answered)))
+        self.batch_line.append(words("retry", len(batch.requests) - len(self.completed)))
         self.batch_line = None
         super().retry(batch)
 
@@ -166,16 +166,17 @@ class Recorder(Host):
         self.was_confirmed = False
         super().begin_poll()
 
-    def on_answer(self, sender, nonce, answer):
+    def on_response(self, sender, nonce, response):
         if nonce.process == self.process:
-            self.answer_line = self.emit("answer", nonce.number, sender, answer.identity, of_ballot(answer.accepted[0]), answer.accepted[1])
-        super().on_answer(sender, nonce, answer)
+            ballot, round_number = response.accepted
+            self.response_line = self.emit("answer", nonce.number, sender, response.identity, of_ballot(ballot), round_number)
+        super().on_response(sender, nonce, response)
 
     def is_confirmed(self, poll):
         is_confirmed = super().is_confirmed(poll)
         if is_confirmed and not self.was_confirmed:
             self.was_confirmed = True
-            self.answer_line.append(words("read", of_stamp(poll.record.state.stamp)))
+            self.response_line.append(words("read", of_stamp(poll.record.state.stamp)))
         return is_confirmed
 
 

@@ -108,7 +108,7 @@ def read_from_prepare(world):
 def retry_after_reconfiguration(world):
     a = next(voter for voter in world.voters if not voter.ballot)
     world.patience = world.brief_patience = 10_000  # Nobody takes over.
-    world.lose = lambda sender, name, kind: kind in ("commit", "answer") and name == a.name
+    world.lose = lambda sender, name, kind: kind in ("commit", "response") and name == a.name
     world.ask(a, "add")  # It is applied, but a does not hear of that.
     world.play(world.lose)
     world.start(a.name, blank(world.unique()))  # Another disk claims a's seat, and goes away again.
@@ -178,7 +178,7 @@ def newer_forwarding_token(world):
     world.play()
 
 
-def answer_before_sync(world):
+def respond_before_sync(world):
     a, b, c = world.proposer_first()
     world.sync_times = {b.name: 1000}
     world.ask(a, "add")  # a stores it, and b begins to.
@@ -431,7 +431,7 @@ def time_left_not_stored(world):
 SCRIPTS = {
     script.__name__: script
     for script in (
-        *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, answer_before_sync, below_known, vacate_at_once),
+        *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, respond_before_sync, below_known, vacate_at_once),
         *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
         *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk, ballot_without_random),
         *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),

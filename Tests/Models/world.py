@@ -14,8 +14,9 @@ class World:
     """A quiet network, and disks. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
 
     batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
-    patience, brief_patience, most_patience = 20, 1000, 120_000  # a takeover's least timeout, its cap if the proposer is down, and if not
-    poll_period, silence, longest_sync = 1000, 4000, 8000  # An answer counts for `silence`; after `longest_sync` a disk is hung.
+    # A takeover's minimum timeout, its cap if the proposer is down, and if not.
+    patience, brief_patience, maximum_patience = 20, 1000, 120_000
+    poll_period, silence, maximum_sync_time = 1000, 4000, 8000  # A response counts for `silence`; after `maximum_sync_time` a disk is hung.
     margin, takeover_pause = 5, 10_000  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
     follower_stay = 2000  # how long a follower keeps to one voter
     save_period = 60_000  # how often the time left goes to the disk
@@ -107,7 +108,7 @@ class World:
         return op
 
     def decide(self, ops, verdict):
-        """Answers clients. The verdict is the stamp before their operations, 503 or 504."""
+        """Responds to clients. The verdict is the stamp before their operations, 503 or 504."""
         for op in ops:
             status, stamp = (verdict, None) if verdict in (503, 504) else run(op, verdict)
             verdict = stamp or verdict
@@ -123,7 +124,7 @@ class World:
             self.allow_end(stamp)
 
     def allow_end(self, stamp):
-        """The history has none of the ends that voters submit, but this one write without an answer for each timed stamp.
+        """The history has none of the ends that voters submit, but this one write without a response for each timed stamp.
 
         So an end that comes early by the fastest clock, comes twice, or undoes a write on top is not linearizable.
         """
@@ -145,7 +146,7 @@ class Storm(World):
         self.faults = pick([["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]])
         self.calm, self.cut, self.wiped, self.backups = pick([4, 15]), set(), set(), {}
         self.brief_patience = self.patience * pick([1, 8])
-        self.most_patience = self.brief_patience * pick([1, 8])
+        self.maximum_patience = self.brief_patience * pick([1, 8])
         self.poll_period = pick([10, 40])
         self.silence = 4 * self.poll_period
         self.echoes, self.forwarding_token_life = pick([0.1, 0.5]), pick([8, 30, 150])
@@ -211,7 +212,7 @@ class Storm(World):
         self.voters = list({voter.name: voter for voter in self.voters}.values())
         self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
         # Those of a quiet network hold again.
-        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.forwarding_token_life
+        del self.patience, self.brief_patience, self.maximum_patience, self.timeout, self.forwarding_token_life
         self.run(self.now + 300)  # The last echo has come by then.
         until = self.now + 2 * self.brief_patience  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
         while self.now < until and not all(voter.measures_quorum() for voter in self.voters):

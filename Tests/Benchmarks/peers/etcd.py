@@ -56,9 +56,9 @@ def increment(value):
     return field(1, has_value) + field(2, field(2, put(value + 1))) + field(3, field(1, KEY))
 
 
-def value_in(answer):
-    """The value in the answer to a read."""
-    return int(fields(fields(answer)[2])[5])
+def value_in(response):
+    """The value in the response to a read."""
+    return int(fields(fields(response)[2])[5])
 
 
 def framed(message):
@@ -92,8 +92,8 @@ class Calls:
         self.socket.sendall(self.output)
         self.output = b""
 
-    def answers(self):
-        """Reads once, and returns the answer of each call that has ended. A call that failed has an empty one."""
+    def responses(self):
+        """Reads once, and returns the response of each call that has ended. A call that failed has an empty one."""
         if not (piece := self.socket.recv(1 << 16)):
             raise OSError("closed")
         self.input, ended = self.input + piece, []
@@ -112,7 +112,7 @@ class Calls:
         self.begin(message)
         while True:
             self.flush()
-            if ended := self.answers():
+            if ended := self.responses():
                 return ended[0]
 
     def close(self):
@@ -138,7 +138,7 @@ class Member:
         self.process.wait()
 
     def call(self, method, message=b""):
-        """The answer; empty if there is none."""
+        """The response; empty if there is none."""
         try:
             calls = Calls(self, method)
             with calls.socket:

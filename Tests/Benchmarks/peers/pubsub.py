@@ -33,7 +33,7 @@ http {
 
 
 class Exchange(NamedTuple):
-    """A request, and a part of its answer."""
+    """A request, and a part of its response."""
 
     request: bytes
     confirmation: bytes = b"200 OK"

@@ -19,15 +19,15 @@ def shares(clients, nodes):
 
 
 def h2load(*runs):
-    """Runs one h2load for each list of options, all at once. Returns the answers, and the bytes of their bodies."""
+    """Runs one h2load for each list of options, all at once. Returns the responses, and the bytes of their bodies."""
     started = [subprocess.Popen(["h2load", f"--duration={ROUND_SECONDS * 1000:.0f}ms", *run], stdout=subprocess.PIPE, text=True)
                for run in runs]
-    answers = size = 0
+    responses = size = 0
     for said in [process.communicate()[0] for process in started]:
         found = re.search(r"(\d+) succeeded, 0 failed, 0 errored.* 0 3xx, 0 4xx, 0 5xx.*\((\d+)\) data", said, re.S)
         assert found and int(found[1]), f"h2load: {said}"
-        answers, size = answers + int(found[1]), size + int(found[2])
-    return answers, size
+        responses, size = responses + int(found[1]), size + int(found[2])
+    return responses, size
 
 
 class Unum:
@@ -78,15 +78,15 @@ class Etcd:
         method, message = (etcd.PUT, etcd.put(7)) if what == "write" else (etcd.RANGE, etcd.KEY)
         (body := self.directory / "body").write_bytes(etcd.framed(message))
         least = min(len(etcd.framed(node.call(method, message))) for node in nodes)
-        answers, size = h2load(*(
+        responses, size = h2load(*(
             ["-c1", f"-m{count}", "-d", body, "-H", "content-type: application/grpc", "-H", "te: trailers",
              f"http://{node.address}:{etcd.CLIENT_PORT}{method}"] for node, count in shares(clients, nodes)))
         # A call that fails has the status 200 too, but no body.
-        assert size >= answers * least, f"etcd: {answers} answers to {method} have only {size} bytes"
-        return answers / ROUND_SECONDS
+        assert size >= responses * least, f"etcd: {responses} answers to {method} have only {size} bytes"
+        return responses / ROUND_SECONDS
 
     def increments(self, clients, nodes):
-        """Each client tries again with the value that its last answer had."""
+        """Each client tries again with the value that its last response had."""
         # Increments of the last round may still be under way, and none of them expects this value.
         first = random.randrange(10**9, 10**12)
         nodes[0].call(etcd.PUT, etcd.put(first))
@@ -99,11 +99,11 @@ class Etcd:
             calls.flush()
         while time.monotonic() < end:
             for calls in map(connections.get, select.select(list(connections), [], [], 1)[0]):
-                for answer in map(etcd.fields, calls.answers()):
-                    assert answer, "etcd refused a transaction"
-                    done += 2 in answer
+                for response in map(etcd.fields, calls.responses()):
+                    assert response, "etcd refused a transaction"
+                    done += 2 in response
                     # Only successes change the key, so a winner's value is the first one plus their number, or a later one.
-                    calls.begin(etcd.increment(first + done if 2 in answer else etcd.value_in(etcd.fields(answer[3])[1])))
+                    calls.begin(etcd.increment(first + done if 2 in response else etcd.value_in(etcd.fields(response[3])[1])))
                 calls.flush()
         for calls in connections.values():
             calls.close()

@@ -19,7 +19,7 @@ IDLE_SECONDS = 3    # One period of Unum's heartbeats.
 WRITE_SECONDS = 3   # Several fan-outs to 10,000.
 READ_PAUSE = 0.005  # Dozens of reads in one fan-out.
 PATIENCE = 60       # Seconds for a round, which takes less than one.
-PREFIX = 987654321  # Values begin with these digits, which occur nowhere else in an answer.
+PREFIX = 987654321  # Values begin with these digits, which occur nowhere else in a response.
 
 
 class Subscribers:
@@ -50,12 +50,12 @@ def connect():
 
 
 def time_exchange(connection, exchange):
-    began, answer = time.monotonic(), b""
+    began, response = time.monotonic(), b""
     connection.write(exchange.request)
-    while exchange.confirmation not in answer:
+    while exchange.confirmation not in response:
         piece = connection.input.read1()
-        assert piece, f"the connection ended after {answer}"
-        answer += piece
+        assert piece, f"the connection ended after {response}"
+        response += piece
     return time.monotonic() - began
 
 
@@ -84,7 +84,7 @@ class FanOut:
         time_exchange(until(connect, what="the server listens"), server.read)
         self.empty = server.process.mebibytes("RssAnon")
         self.subscribers = Subscribers(sandbox, PORT, count, server.subscribe, server.polls)
-        # The few answers to the writer fit its socket, so nobody reads them.
+        # The few responses to the writer fit its socket, so nobody reads them.
         self.writer = connect()
         # The first write allocates buffers.
         self.deliver()
@@ -124,8 +124,8 @@ class FanOut:
 def write_rate(node):
     connection, began, done = node.connect(within=PATIENCE), time.monotonic(), 0
     while (seconds := time.monotonic() - began) < WRITE_SECONDS:
-        answer = skim(connection.send(f"POST /set/{done}"))
-        assert answer[0] == 200, answer
+        response = skim(connection.send(f"POST /set/{done}"))
+        assert response[0] == 200, response
         done += 1
     return done / seconds
 

@@ -39,7 +39,7 @@ def percentile(values, share):
 
 
 def skim(connection):
-    """The status and the body of the one answer that is due. `Connection.answer` parses every field, which would show in the times."""
+    """The status and the body of the one response that is due. `Connection.response` parses every field, which would show in the times."""
     data = b""
     while not (head := HEAD.search(data)) or len(data) < head.end() + int(head[1]):
         if not (piece := connection.socket.recv(65_536)):

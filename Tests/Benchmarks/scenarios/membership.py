@@ -41,7 +41,7 @@ def set_link(host, state):
 
 
 def detect(nodes, death=logged_death, vanish=False):
-    """Seconds from kill -9 to when the last other node lists the victim as dead. If it vanishes, nothing of its machine answers."""
+    """Seconds from kill -9 to when the last other node lists the victim as dead. If it vanishes, nothing of its machine responds."""
     # The time for a vanished machine varies more, because it depends on whose turn it is to be probed.
     for victim in random.choices(nodes, k=3 * KILLS if vanish else KILLS):
         deaths = lambda: [death(node, victim.name) for node in nodes if node is not victim]

@@ -20,8 +20,8 @@ PATIENCE = 300
 def await_streams(node, count):
     def streams():
         assert all(process.poll() in (None, 0) for process in node.host.sandbox.processes), "a watch or the node has failed"
-        answer = node.try_ask("GET /metrics")
-        return parse_metrics(answer.text)["unum_http_watchers"] if answer.status == 200 else 0
+        response = node.try_ask("GET /metrics")
+        return parse_metrics(response.text)["unum_http_watchers"] if response.status == 200 else 0
 
     until(lambda: streams() >= count, PATIENCE, f"the node has {count} streams", pause=0.2)
 

@@ -1,6 +1,6 @@
 """How soon writes are on all nodes, one at a time or in a stream, and how many of a stream are lost.
 
-A stream has one client, which sends each write after the answer to the last, each to a random node. A write is lost if the next
+A stream has one client, which sends each write after the response to the last, each to a random node. A write is lost if the next
 one starts on another node before the write has arrived there. The number of lost writes is exact: every accepted write raises the
 generation of its node by one, so the lost writes are those accepted, minus the rise of the cluster's generation. Times come from a
 second stream: polling 50 nodes keeps them so busy that more writes get lost.
@@ -35,22 +35,22 @@ def connected(nodes):
 
 
 def ask_all(connections, question):
-    """The answer on each connection. It asks all first and then reads, so that the nodes answer in parallel."""
+    """The response on each connection. It asks all first and then reads, so that the nodes respond in parallel."""
     for connection in connections:
         connection.write(question)
     return {connection: skim(connection) for connection in connections}
 
 
 def single_write(connections):
-    """Milliseconds from just before the /set until the last node answers /get with the new value."""
+    """Milliseconds from just before the /set until the last node responds to /get with the new value."""
     value, writer = random.randrange(10**9, 10**12), random.choice(connections)
     write, expected = request(f"GET /set/{value}"), (200, b"%d" % value)
     start = time.monotonic()
-    answer = skim(writer.write(write))
-    assert answer == expected, answer
+    response = skim(writer.write(write))
+    assert response == expected, response
     waiting = [connection for connection in connections if connection is not writer]
     while waiting:
-        waiting = [connection for connection, answer in ask_all(waiting, GET).items() if answer != expected]
+        waiting = [connection for connection, response in ask_all(waiting, GET).items() if response != expected]
         assert time.monotonic() - start < 30, f"{len(waiting)} nodes lack a write after 30 s"
     return (time.monotonic() - start) * 1000
 
@@ -63,9 +63,9 @@ def converge(nodes):
             time.sleep(random.uniform(0.1, 0.3))
 
 
-def generation(answer):
-    status, body = answer
-    assert status == 200, answer
+def generation(response):
+    status, body = response
+    assert status == 200, response
     return int(re.search(rb'"generation": ?(\d+)', body)[1])
 
 
@@ -82,8 +82,8 @@ class Sample:
         self.start, self.generation, self.waiting, self.milliseconds = start, generation, connections, None
 
     def look(self):
-        answers = ask_all(self.waiting, GET_JSON)
-        self.waiting = [connection for connection, answer in answers.items() if generation(answer) < self.generation]
+        responses = ask_all(self.waiting, GET_JSON)
+        self.waiting = [connection for connection, response in responses.items() if generation(response) < self.generation]
         self.milliseconds = (time.monotonic() - self.start) * 1000
 
 

@@ -1,8 +1,8 @@
-"""Small nodes that answer over HTTP as real ones do, and some that lie: the chaos script must find every lie.
+"""Small nodes that respond over HTTP as real ones do, and some that lie: the chaos script must find every lie.
 
 They live in this process, and their engine only notes who can reach whom. An honest write is on all nodes within reach
 before it is confirmed, so an honest cluster breaks no bound, however small, and a whole run takes about a second.
-They have no threads: a node answers in the thread of its client, on the test's clock (virtual_time.py).
+They have no threads: a node responds in the thread of its client, on the test's clock (virtual_time.py).
 
 Rejected: real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (test_chaos.py).
 """
@@ -21,12 +21,12 @@ BEHIND = json.dumps({"reason": "behind"})
 DRAINING = 0.05
 # How often a node checks whether there is something new for a watcher.
 POLL_INTERVAL = 0.01
-# How long a request or an answer is on its way. Meanwhile other threads run, so faults also come in the middle of a query.
+# How long a request or a response is on its way. Meanwhile other threads run, so faults also come in the middle of a query.
 LATENCY = 0.001
 
 
 class Honest:
-    """An honest node. Liars replace one of its answers."""
+    """An honest node. Liars replace one of its responses."""
 
     def __init__(self, engine, number):
         self.engine, self.number, self.stamp = engine, number, FIRST
@@ -69,7 +69,7 @@ class Honest:
         return next((it.stamp for it in self.engine.nodes if self.engine.gossip_address(it.number) == address), FIRST)
 
     def text(self):
-        """What it answers to a read, beside the stamp in the header."""
+        """Its response to a read, beside the stamp in the header."""
         return None
 
     def event(self, seen):
@@ -110,7 +110,7 @@ class InventsMemberStamps(Honest):
 
 
 class BodyContradictsHeader(Honest):
-    """The text of its answers has a different value from their header."""
+    """The text of its responses has a different value from their header."""
 
     def text(self):
         return "7"
@@ -126,7 +126,7 @@ class SkipsGenerations(Honest):
 
 
 class DropsReads(Honest):
-    """It answers one read of ten."""
+    """It responds to one read of ten."""
 
     gets = 0
 
@@ -175,7 +175,7 @@ class RefusesWrites(Honest):
 
 
 class DropsWrites(RefusesWrites):
-    """It closes the connection instead of answering every other write."""
+    """It closes the connection instead of responding to every other write."""
 
     def set(self, value):
         if (stamp := super().set(value)) is None:
@@ -222,8 +222,8 @@ class SkipsHandover(Honest):
         return self.stamp
 
 
-class AnswersLate(Honest):
-    """It answers what is true, but later than it may."""
+class RespondsLate(Honest):
+    """It responds with what is true, but later than it may."""
 
     def get(self):
         self.engine.clock.sleep(0.7)
@@ -368,7 +368,7 @@ class EndedWatch(HonestWatch):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Answers the request that is waiting in the connection."""
+    """Responds to the request that is waiting in the connection."""
 
     def __init__(self, connection, node):
         self.node = node
@@ -381,23 +381,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if not node.runs or node.paused:
             return
         if self.is_behind():
-            self.answer(503, BEHIND)
+            self.respond(503, BEHIND)
         elif path == "/get":
             try:
                 stamp = node.get()
             except ConnectionAbortedError:
                 return
-            self.answer(200, node.text() or str(stamp[1]), ETag=f'"{".".join(map(str, stamp))}"')
+            self.respond(200, node.text() or str(stamp[1]), ETag=f'"{".".join(map(str, stamp))}"')
         elif path == "/members":
             listed = [(address, status, *node.told(address)) for address, status in node.members()]
-            self.answer(200, json.dumps({"members": [
+            self.respond(200, json.dumps({"members": [
                 {"address": f"{address}:{UDP_PORT}", "status": status, "generation": generation, "value": value}
                 for address, status, generation, value in listed]}))
         elif path == "/watch":
             self.watched = tuple(map(int, self.headers["Last-Event-ID"].split(".")))
-            self.answer(200, "", **{"Transfer-Encoding": "chunked"})
+            self.respond(200, "", **{"Transfer-Encoding": "chunked"})
         else:
-            self.answer(getattr(node, "ready", 200) if path == "/readyz" else 200, "")
+            self.respond(getattr(node, "ready", 200) if path == "/readyz" else 200, "")
 
     def is_behind(self):
         seen = self.path.partition("seen=")[2]
@@ -422,17 +422,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
         value = int(self.path.split("?")[0].removeprefix("/set/"))
         if self.is_behind():
             node.refuse(value)
-            return self.answer(503, BEHIND)
+            return self.respond(503, BEHIND)
         try:
             stamp = node.set(value)
         except ConnectionAbortedError:
             return
         if stamp is None:
-            self.answer(503, "not now")
+            self.respond(503, "not now")
         else:
-            self.answer(200, json.dumps({"generation": stamp[0], "value": stamp[1]}), ETag=f'"{stamp[0]}.{stamp[1]}"')
+            self.respond(200, json.dumps({"generation": stamp[0], "value": stamp[1]}), ETag=f'"{stamp[0]}.{stamp[1]}"')
 
-    def answer(self, status, text, **headers):
+    def respond(self, status, text, **headers):
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name, value)

@@ -23,7 +23,7 @@ from unum_harness.chaos.run import Run
 PACE = 10
 USUAL = Bounds()
 SMALL = replace(USUAL, **{name: getattr(USUAL, name) / PACE for name in (
-    "spread", "members", "members_alone_each", "copies_each", "answer", "ready", "last_write", "start", "follow")})
+    "spread", "members", "members_alone_each", "copies_each", "response", "ready", "last_write", "start", "follow")})
 FAULTS = [
     Step(0.3, (1,), "kill"), Step(0.6, (1,), "start"), Step(0.7, (0, 1), "split"), Step(0.9, (0, 1), "heal"),
     Step(1.0, (2,), "pause"), Step(1.2, (2,), "resume"), Step(1.3, (1,), "stop"), Step(1.4, (1,), "start"),
@@ -75,7 +75,7 @@ def test_a_client_whose_stamp_is_lost_forgets_it_and_goes_on_checking(chaos):
         return client
 
     assert verdict(chaos(patch={"run.CausalClient": with_lost_stamp})[0])[0] == HELD
-    status, line = verdict(chaos(patch={"run.CausalClient": with_lost_stamp, "causal.MOST_BEHIND": 10**6})[0])
+    status, line = verdict(chaos(patch={"run.CausalClient": with_lost_stamp, "causal.MAXIMUM_BEHIND": 10**6})[0])
     assert status == RUN_FAILED and "only 0 answers to the client that passes its ETag" in line
 
 
@@ -103,13 +103,13 @@ def lie(kind, violation, words="", **how):
     # No time after a change excuses a refusal.
     lie(fakes.RefusesWrites, "refused", bounds=USUAL),
     lie(fakes.DropsWrites, "refused"),
-    lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
+    lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, responses=SMALL.responses)),
     lie(fakes.DropsReads, "silent", seconds=2, bounds=USUAL),
     lie(fakes.RarelyReady, "unready", seconds=3, bounds=USUAL),
     lie(fakes.NeverReady, "unready"),
     lie(fakes.InventsMembers, "phantom", "10.77.0.249"),
     lie(fakes.KeepsMembersDead, "unaware", steps=FAULTS[:2]),
-    lie(fakes.AnswersLate, "late"),
+    lie(fakes.RespondsLate, "late"),
     lie(fakes.IgnoresMemberStamps, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
     lie(fakes.KeepsOldKeys, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
     # Watchers that do not hop are with this node when the last value comes.
@@ -139,12 +139,12 @@ def test_a_faulty_watch_is_found(chaos, kind, words):
 
 
 def test_the_verdict_has_the_value_on_which_all_agreed_and_claims_nothing_that_the_run_could_not_see(chaos):
-    agree, answers = Run._is_agreed, []
+    agree, results = Run._is_agreed, []
 
     def once(run):
         """From the first agreement on, somebody misses every read."""
-        answers.append(not any(answers) and agree(run))
-        return answers[-1]
+        results.append(not any(results) and agree(run))
+        return results[-1]
 
     run, _ = chaos(patch={"run.Run._is_agreed": once})
     status, line = verdict(run)

@@ -17,7 +17,7 @@ from unum_harness.chaos.judge import Judge, Observation, Streak
 from unum_harness.chaos.keys import Keys, name
 from unum_harness.chaos.truth import CHANGING, DOWN, NEVER, PAUSED, TOGETHER, UP, Truth
 from unum_harness.chaos.watch import Watch
-from unum_harness.client import Answer
+from unum_harness.client import Response
 from unum_harness.tools import clock
 
 BOUND, HANDOVER = 5.0, 2.0
@@ -197,7 +197,7 @@ class TestTruth:
         self.truth.saw(2, self.epoch(2), (4, 9), 11.0)
         assert self.truth.required(2, 11.0) == (5, 1)
 
-    def test_an_answer_of_an_earlier_state_counts_for_no_later_one(self):
+    def test_a_response_of_an_earlier_state_counts_for_no_later_one(self):
         before = self.epoch(0)
         self.truth.change(0, UP, 10.0, new_process=True)
         self.truth.acknowledge(0, before, (1, 7), 11.0)
@@ -278,7 +278,7 @@ class TestTruth:
         assert [self.truth.required(node, 10.4) for node in range(3)] == [(1, 7), None, None]
         assert self.truth.floor(10.4) == (1, 7)
 
-    def test_an_answer_of_an_earlier_process_counts_if_the_node_has_a_disk(self):
+    def test_a_response_of_an_earlier_process_counts_if_the_node_has_a_disk(self):
         self.truth.keeps, before = True, self.epoch(0)
         self.restart(0, 10.0)
         self.truth.acknowledge(0, before, (1, 7), 11.0)
@@ -390,8 +390,8 @@ class TestJudge:
         self.ask(26.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
-    def write(self, now, answer, required=None):
-        self.judge.wrote(0, self.truth.view()[0], required, 5, answer, now, now)
+    def write(self, now, result, required=None):
+        self.judge.wrote(0, self.truth.view()[0], required, 5, result, now, now)
 
     def test_a_node_with_a_value_on_its_disk_may_wait_for_a_majority_too(self):
         self.write(20.0, queries.Refused(), required=(7, 5))
@@ -460,28 +460,28 @@ class TestJudge:
         self.fail_to_read(31.2, members=[self.PEER])
         assert self.found == ["silent"]
 
-    def test_a_node_that_must_hold_a_value_answers_reads_without_a_majority(self):
+    def test_a_node_that_must_hold_a_value_serves_reads_without_a_majority(self):
         self.fail_to_read(20.0, required=(7, 5))
         assert self.found == ["silent"]
 
-    def test_a_node_that_was_ready_answers_reads_without_a_majority(self):
+    def test_a_node_that_was_ready_serves_reads_without_a_majority(self):
         self.ask(1.0)
         self.fail_to_read(2.0)
         self.fail_to_read(7.0)
         assert self.found == ["silent"]
 
-    def test_a_node_without_a_value_answers_all_else(self):
+    def test_a_node_without_a_value_responds_to_all_else(self):
         self.fail_to_read(1.0, live=503)
-        self.fail_to_read(2.0, failure=queries.Unanswered())
-        self.fail_to_read(7.0, failure=queries.Unanswered())
+        self.fail_to_read(2.0, failure=queries.NoResponse())
+        self.fail_to_read(7.0, failure=queries.NoResponse())
         assert self.found == ["unready", "silent"]
 
-    @pytest.mark.parametrize("members", [[[]], queries.Unanswered])
+    @pytest.mark.parametrize("members", [[[]], queries.NoResponse])
     def test_a_node_that_waits_may_not_contradict_itself(self, members):
         watch = Watch(mock.Mock(count=2), self.truth, self.judge, mock.Mock(), seed=1)
         watch.reading_ends.wait = mock.Mock(side_effect=[False, True])
         with mock.patch.multiple(queries, stamp=mock.Mock(side_effect=queries.Contradiction), members=mock.Mock(side_effect=members),
-                                 ask=lambda *_: Answer(200, {})):
+                                 ask=lambda *_: Response(200, {})):
             watch._read(0)
         assert self.found == ["invented"]
 
@@ -516,7 +516,7 @@ class TestKeys:
     def three_nodes_with_a_key(self, tmp_path, monkeypatch):
         virtual_time.install(monkeypatch)
         self.engine = FilesEngine(tmp_path)
-        monkeypatch.setattr(queries, "ask", mock.Mock(return_value=Answer(200, {})))
+        monkeypatch.setattr(queries, "ask", mock.Mock(return_value=Response(200, {})))
         self.truth, self.report = Truth(3, BOUND, HANDOVER), mock.Mock()
         self.keys = Keys(self.engine, self.truth, self.report, BOUND)
         self.keys.hand_out()

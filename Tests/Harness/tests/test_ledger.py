@@ -15,14 +15,14 @@ def done(kind, begun, ended, number, expected=None):
 
 
 FIRST_ADD = done(ADD, 0, 1, 1)
-LOST_ANSWER = Entry(ADD, UNKNOWN, 2, 3)
+LOST_RESPONSE = Entry(ADD, UNKNOWN, 2, 3)
 TIMER = Entry(TIMED, DONE, 0, 0.1, (1, 7, 1000, 0), (0, 0), (7, 1000, 0))
 # The requests, the final counter, and the kinds of violation.
 HISTORIES = {
     "writes that overlap, in either order": ([done(ADD, 0, 2, 2), done(ADD, 1, 3, 1)], 2, ""),
-    "an unknown write that took effect": ([FIRST_ADD, LOST_ANSWER], 2, ""),
-    "an unknown write that did not": ([FIRST_ADD, LOST_ANSWER], 1, ""),
-    "an unknown write that took effect late": ([FIRST_ADD, LOST_ANSWER, done(READ, 4, 5, 1), done(READ, 6, 7, 2)], 2, ""),
+    "an unknown write that took effect": ([FIRST_ADD, LOST_RESPONSE], 2, ""),
+    "an unknown write that did not": ([FIRST_ADD, LOST_RESPONSE], 1, ""),
+    "an unknown write that took effect late": ([FIRST_ADD, LOST_RESPONSE, done(READ, 4, 5, 1), done(READ, 6, 7, 2)], 2, ""),
     "a plain read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0)], 1, ""),
     "a condition that holds, and one that fails": ([done(SWAP, 0, 1, 1, 0), Entry(SWAP, MISMATCH, 2, 3, (1, 0), (0, 0))], 1, ""),
     "a timer that ended": ([TIMER, done(READ, 1, 2, 2)], 2, ""),
@@ -33,16 +33,16 @@ HISTORIES = {
     "two values in one generation": ([FIRST_ADD, Entry(PLAIN_READ, DONE, 2, 3, (1, 7))], 1, "invented"),
     "a write that is gone at the end": ([FIRST_ADD], 0, "lost"),
     "a write that counted twice": ([FIRST_ADD], 2, "invented"),
-    "an unknown write that counted twice": ([FIRST_ADD, LOST_ANSWER], 4, "invented"),
+    "an unknown write that counted twice": ([FIRST_ADD, LOST_RESPONSE], 4, "invented"),
     "a refused write that counted": ([FIRST_ADD, Entry(ADD, NOT_APPLIED, 2, 3)], 2, "invented"),
     "a read that failed, and counted": ([Entry(READ, UNKNOWN, 0, 1)], 1, "invented"),
-    "one number for two clients": ([FIRST_ADD, done(SWAP, 0, 1, 1, 0), LOST_ANSWER], 2, "repeated"),
+    "one number for two clients": ([FIRST_ADD, done(SWAP, 0, 1, 1, 0), LOST_RESPONSE], 2, "repeated"),
     "writes in the wrong order": ([done(ADD, 0, 1, 2), done(ADD, 2, 3, 1)], 2, "lost"),
     "a linearizable read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0), done(READ, 4, 5, 0)], 1, "lost"),
     "a failed condition that is behind": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, (0, 0), (1, 0))], 1, "lost"),
-    "a number that was shown and taken back": ([FIRST_ADD, LOST_ANSWER, done(PLAIN_READ, 4, 5, 2), done(READ, 6, 7, 1)], 1, "lost"),
+    "a number that was shown and taken back": ([FIRST_ADD, LOST_RESPONSE, done(PLAIN_READ, 4, 5, 2), done(READ, 6, 7, 1)], 1, "lost"),
     "a number that was shown before it was written": ([done(PLAIN_READ, 0, 1, 1), done(ADD, 2, 3, 1)], 1, "lost"),
-    "a gap that only a later write could fill": ([done(ADD, 0, 1, 2), LOST_ANSWER], 2, "invented"),
+    "a gap that only a later write could fill": ([done(ADD, 0, 1, 2), LOST_RESPONSE], 2, "invented"),
     "a condition that was ignored": ([FIRST_ADD, done(SWAP, 2, 3, 2, 0)], 2, "invented"),
     "a condition that failed although it held": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, (1, 0), (1, 0))], 1, "invented"),
 }

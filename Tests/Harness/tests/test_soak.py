@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from unum_harness.chaos.growth import DESCRIPTORS, LEAST_RISE, MEMORY, WAKEUPS, keeps_growing
+from unum_harness.chaos.growth import DESCRIPTORS, MEMORY, MINIMUM_RISE, WAKEUPS, keeps_growing
 from unum_harness.chaos.report import BROKEN
 from unum_harness.commands import run, tool
 from unum_harness.project import PROGRAM, ROOT
@@ -55,5 +55,5 @@ def test_a_planted_leak_of_each_resource_is_found_in_each_long_lived_process(tmp
     soak = subprocess.run([sys.executable, ROOT / "Tests/Soak/run", *options], stdout=subprocess.PIPE, text=True)
     print(soak.stdout)
     found = set(re.findall(r"VIOLATION growing: (\w+), (.*) by quarter", soak.stdout))
-    assert found == {(name, resource) for name in ("n1", "n2", "holder", "waiter") for resource in LEAST_RISE}
+    assert found == {(name, resource) for name in ("n1", "n2", "holder", "waiter") for resource in MINIMUM_RISE}
     assert soak.returncode == BROKEN

@@ -44,8 +44,8 @@ def await_healthy(node):
 
 def _heard(node, asked):
     """The node's alarms in the status of another member. Names of members may be duplicated, but addresses are not."""
-    def answered():
+    def try_ask():
         members = asked.ask("GET /status", JSON).json["members"]
         return {member["address"]: member for member in members if member["convergence"] in ("current", "behind")}.get(node.advertised())
 
-    return until(answered, what=f"{node.name} answers {asked.name}").get("alarms", [])
+    return until(try_ask, what=f"{node.name} answers {asked.name}").get("alarms", [])

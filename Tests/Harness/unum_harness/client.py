@@ -27,7 +27,7 @@ def request(line, *fields, body="", host="localhost", version="1.1"):
 
 
 @dataclasses.dataclass
-class Answer:
+class Response:
     status: int
     fields: dict  # The names are in lower case.
     text: str = ""
@@ -57,7 +57,7 @@ class Answer:
 
 
 class Connection:
-    """A connection to (IP address, port). It raises `OSError` if an answer is missing, cut short, or takes `within` seconds.
+    """A connection to (IP address, port). It raises `OSError` if a response is missing, cut short, or takes `within` seconds.
 
     It comes from 127.0.0.<machine> if that is given. A small `window` makes the node notice soon that we do not read. `tls` is an
     `SSLContext`; such a connection also fails if it ends without TLS's own goodbye.
@@ -85,7 +85,7 @@ class Connection:
 
     def ask(self, line, *fields, **options):
         self.send(line, *fields, **options)
-        return self.head() if line.startswith("HEAD") else self.answer()
+        return self.head() if line.startswith("HEAD") else self.response()
 
     def head(self):
         line = self._line()
@@ -95,17 +95,17 @@ class Connection:
             name, _, value = field.partition(":")
             assert name.lower() not in fields, f"{name} comes twice"
             fields[name.lower()] = value.strip()
-        return Answer(int(line[9:12]), fields)
+        return Response(int(line[9:12]), fields)
 
-    def answer(self):
-        answer = self.head()
-        if answer.status in (100, 204, 304):
-            return answer
-        if "transfer-encoding" in answer.fields:
-            answer.text = b"".join(self.chunks()).decode()
+    def response(self):
+        response = self.head()
+        if response.status in (100, 204, 304):
+            return response
+        if "transfer-encoding" in response.fields:
+            response.text = b"".join(self.chunks()).decode()
         else:
-            answer.text = self._read(int(answer.fields.get("content-length", -1))).decode()
-        return answer
+            response.text = self._read(int(response.fields.get("content-length", -1))).decode()
+        return response
 
     def chunks(self):
         """The pieces of a chunked body. Fails if the connection ends before the last one."""
@@ -168,16 +168,16 @@ class Client:
             self.connections.pop().close()
 
     def ask(self, *parts, machine=1, within=PATIENCE, **options):
-        """The answer to one request, such as "GET /get", on a connection of its own."""
+        """The response to one request, such as "GET /get", on a connection of its own."""
         with contextlib.closing(Connection(self.endpoint, machine, within=within, make_socket=self.make_socket)) as connection:
             return connection.ask(*parts, **options)
 
     def try_ask(self, *parts, within=10, **options):
-        """The same for a node that may be down. The status is 0 if there is no answer."""
+        """The same for a node that may be down. The status is 0 if there is no response."""
         try:
             return self.ask(*parts, within=within, **options)
         except OSError as error:
-            return Answer(0, {}, str(error))
+            return Response(0, {}, str(error))
 
     def watch(self, query="", *fields, **options):
         """The events of a stream that has begun."""
@@ -196,13 +196,13 @@ class Client:
         return self.try_ask("GET /get", *fields).text.strip()
 
     def read(self, *fields):
-        """The answer to a linearizable read."""
+        """The response to a linearizable read."""
         return self.ask("GET /get?linearizable", JSON, *fields)
 
     def write(self, value, *fields):
-        """The `numbers` of the new stamp; None if the node refuses or does not answer."""
-        answer = self.try_ask(f"POST /set/{value}", *fields)
-        return answer.numbers if answer.status == 200 else None
+        """The `numbers` of the new stamp; None if the node refuses or does not respond."""
+        response = self.try_ask(f"POST /set/{value}", *fields)
+        return response.numbers if response.status == 200 else None
 
     def add(self, amount=1, *fields):
         return self.ask(f"POST /add/{amount}", JSON, *fields)
@@ -218,7 +218,7 @@ class Client:
             for first in range(1, count + 1, 500):
                 values = range(first, min(first + 500, count + 1))
                 connection.write(b"".join(request(f"POST /set/{value}") for value in values))
-                assert all(connection.answer().status == 200 for _ in values)
+                assert all(connection.response().status == 200 for _ in values)
 
     def metrics(self, *fields):
         return parse_metrics(self.ask("GET /metrics", *fields).text)
@@ -233,16 +233,16 @@ class Client:
         return {member["name"]: member["status"] for member in self.members(*fields)}
 
     def alive(self):
-        """The addresses of the members that it lists as alive, with its own; none while it does not answer."""
+        """The addresses of the members that it lists as alive, with its own; none while it does not respond."""
         return {member["address"] for member in self._try_members() if member["status"] == "alive"}
 
     def advertised(self):
-        """The address that it advertises now; None while it does not answer."""
+        """The address that it advertises now; None while it does not respond."""
         return next((member["address"] for member in self._try_members() if member["self"]), None)
 
     def _try_members(self):
-        answer = self.try_ask("GET /members", JSON)
-        return answer.json["members"] if answer.status == 200 else []
+        response = self.try_ask("GET /members", JSON)
+        return response.json["members"] if response.status == 200 else []
 
     def consensus(self):
         """The voters, the proposer, and whether this node says that its writes fail."""
@@ -256,5 +256,5 @@ class Client:
         return {voter["name"]: voter["state"] for voter in self.consensus()["voters"] if voter["state"] != "voting"}
 
     def await_problem(self, reason):
-        """The first answer to a linearizable read that fails for this reason."""
-        return until(lambda: (answer := self.read()).status == 503 and answer.json["reason"] == reason and answer)
+        """The first response to a linearizable read that fails for this reason."""
+        return until(lambda: (response := self.read()).status == 503 and response.json["reason"] == reason and response)

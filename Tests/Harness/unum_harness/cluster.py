@@ -44,7 +44,7 @@ class Cluster:
         until(lambda: all(node.value() == str(value) for node in self), what=f"all nodes hold {value}")
 
     def settle(self, names=None):
-        """With voters: waits until these nodes, or all, are ready, get answers from the voters, and see all voters among them vote."""
+        """With voters: waits until these nodes, or all, are ready, get responses from the voters, and see all voters among them vote."""
         names = list(names or self.nodes)
         for node in map(self.nodes.get, names):
             until(lambda: node.is_ready() and node.read().status == 200 and not node.unable_voters().keys() & names)

@@ -31,7 +31,7 @@ class Node(Client):
         self.limit = ["prlimit", f"--nofile={files}"] if files else []
 
     def start(self, wrapper=(), wait=True, keep_log=False, **changes):
-        """Starts a process in place of one that may still run, and waits until it answers.
+        """Starts a process in place of one that may still run, and waits until it responds.
 
         `wrapper` is a command that runs the program, and `changes` are variables. Both hold for this process only.
         """

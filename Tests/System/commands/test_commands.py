@@ -23,7 +23,7 @@ def test_a_write_with_too_few_copies_has_its_own_status_and_a_needless_timeout_d
     assert unum(f"set 1 --force --timeout 5s {node.url}").stdout == "1\n"
 
 
-def test_the_next_node_is_asked_when_one_does_not_answer(node):
+def test_the_next_node_is_asked_when_one_does_not_respond(node):
     assert unum(f"get {NOBODY} {node.url}/").returncode == unum("get", UNUM_ADDR=f"{NOBODY},{node.url}").returncode == 0
     assert "no node answered" in complaint(unum(f"get {NOBODY}"), 2)
     assert unum(f"watch {NOBODY}").returncode == 2
@@ -43,7 +43,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
 
 @contextlib.contextmanager
 def fake_node(status, body, kind="application/json"):
-    """The address of a server that calls itself a ready node, and gives this answer to every request."""
+    """The address of a server that calls itself a ready node, and gives this response to every request."""
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             self.send_response(status)

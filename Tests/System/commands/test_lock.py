@@ -1,6 +1,6 @@
 """`unum lock` on real processes: its statuses, that no command outlives its lock, and its recipe.
 
-Lost and late answers are in LeaseTests.swift, where a fake decides what becomes of each write.
+Lost and late responses are in LeaseTests.swift, where a fake decides what becomes of each write.
 """
 
 import contextlib
@@ -352,15 +352,15 @@ def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
     assert holder.wait(PATIENCE) == 124 and not is_running(job)
 
 
-def test_a_watchdog_spares_a_stranger_with_a_line_break_in_its_name(lock):
+def test_a_watchdog_spares_a_bystander_with_a_line_break_in_its_name(lock):
     naming = "open('/proc/self/comm', 'w').write('a\\nb'); print(flush=True); print(input())"
-    with Process([sys.executable, "-c", naming], **PIPES) as stranger:
-        stranger.stdout.readline()
+    with Process([sys.executable, "-c", naming], **PIPES) as bystander:
+        bystander.stdout.readline()
         holder = lock(STUBBORN)
         child = int(holder.stdout.readline())
         holder.kill()
         until(lambda: not is_running(child))
-        assert stranger.communicate("alive\n", PATIENCE)[0] == "alive\n"
+        assert bystander.communicate("alive\n", PATIENCE)[0] == "alive\n"
 
 
 def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
@@ -430,7 +430,7 @@ def test_what_a_command_leaves_behind_is_ended_before_the_release(lock):
 
 
 @pytest.mark.slow
-def test_without_answers_the_group_gets_notice_and_is_gone_before_nine_tenths_even_while_it_stops(lock, voter):
+def test_without_responses_the_group_gets_notice_and_is_gone_before_nine_tenths_even_while_it_stops(lock, voter):
     holder = lock(STUBBORN, "--for", "4s")
     child = int(holder.stdout.readline())
     holder.terminate()
@@ -507,7 +507,7 @@ def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
 
 
 def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
-    # Its watch gets no answer, so only the answers of the voters count.
+    # Its watch gets no response, so only the responses of the voters count.
     node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=tmp_path / "old")
     node.host.drop(f"tcp dport 8080 @ih,0,80 0x{b'GET /watch'.hex()}")
     waiter = node.host.spawn([PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
@@ -528,9 +528,9 @@ def at_a_terminal(script):
             seen.extend(os.read(ours, 4096))
         return text in seen
 
-    def expect(text, answer=b""):
+    def expect(text, reply=b""):
         until(lambda: shows(text))
-        os.write(ours, answer)
+        os.write(ours, reply)
 
     try:
         yield shell, expect
@@ -547,7 +547,7 @@ def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, before, wr
     asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
     with at_a_terminal(f"{before} {PROGRAM} lock {voter.url} -- {wrapper} sh -c '{asking}'; read a; echo got $a") as (_, expect):
         expect(b"first?", b"one\n")
-        # This answer begins with Ctrl-Z.
+        # This reply begins with Ctrl-Z.
         expect(b"got one", b"\x1atwo\n")
         expect(b"got two", b"three\n")
         expect(b"got three")
@@ -588,7 +588,7 @@ def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path)
         assert not is_running(int((tmp_path / "daemon").read_text()))
 
 
-def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_answer_in_the_foreground(voter):
+def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_input_in_the_foreground(voter):
     line = f"set -m; {PROGRAM} lock {voter.url} -- sh -c 'read a; echo got $a' & read key; fg"
     with at_a_terminal(line) as (shell, expect):
         expect(b"is stopped, and keeps the lock", b"\nyes\n")
@@ -596,7 +596,7 @@ def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_answer_i
         assert shell.wait(PATIENCE) == 0
 
 
-def test_a_command_gets_its_answer_under_sudo_in_a_pipeline(voter, tmp_path):
+def test_a_command_gets_its_input_under_sudo_in_a_pipeline(voter, tmp_path):
     (rules := tmp_path / "sudoers").write_text("Defaults use_pty, !fqdn\nroot ALL=(ALL) ALL\n")
     rules.chmod(0o440)
     (script := tmp_path / "script").write_text(f"""set -m; mount --bind {rules} /etc/sudoers

@@ -195,7 +195,7 @@ def test_a_node_without_a_free_file_idles_until_it_has_one(start):
     time.sleep(2)
     assert node.process.processor_seconds() - before < 0.2
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
-    assert client.answer().status == 200
+    assert client.response().status == 200
 
 
 def test_a_crowd_shuts_out_no_probe_and_its_memory_is_released(start):

@@ -56,15 +56,15 @@ def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
     assert [member["value"] for member in status["members"]] == [7, 7, None]
 
 
-def test_a_waiting_status_outlasts_a_half_close_and_is_answered_in_a_stop(three):
+def test_a_waiting_status_outlasts_a_half_close_and_gets_its_response_in_a_stop(three):
     node = three[0]
     three[2].process.pause()
-    assert ": n3." in node.connect().send("GET /status").finish().answer().text
+    assert ": n3." in node.connect().send("GET /status").finish().response().text
     three[1].process.pause()
     assert node.ask("POST /set/6").status == 200
     connection = node.connect().send("GET /livez").send("GET /status")
-    assert connection.answer().status == 200
-    assert node.stop() == 0 and connection.answer().status in (200, 503)
+    assert connection.response().status == 200
+    assert node.stop() == 0 and connection.response().status in (200, 503)
 
 
 @pytest.mark.parametrize("size, status", [("1", 0), ("3", 1)])
@@ -139,7 +139,7 @@ def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(st
     until(lambda: all(word in first.ask("GET /status").text for word in words))
 
 
-def test_it_warns_of_a_named_node_that_does_not_answer(start):
+def test_it_warns_of_a_named_node_that_does_not_respond(start):
     done = unum(["status", start().url, "127.0.0.1:1"])
     assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")
 

@@ -163,7 +163,7 @@ def test_a_cluster_that_starts_over_has_forgotten_its_value(deployed):
 
 
 def start_caching_name_server(namespace):
-    """It forwards to the cluster's own, and keeps answers, also negative ones. Returns its address."""
+    """It forwards to the cluster's own, and keeps responses, also negative ones. Returns its address."""
     times = f"1000 {CACHE_SECONDS} {CACHE_SECONDS}"
     corefile = f". {{\n forward . /etc/resolv.conf\n cache {{\n success {times}\n denial {times}\n }}\n}}\n"
     namespace.run("kubectl create configmap cache --from-file Corefile=/dev/stdin", input=corefile)
@@ -227,7 +227,7 @@ def test_pods_serve_a_renewed_certificate_without_a_restart(namespace):
         return ssl.PEM_cert_to_DER_cert(file.read_text())
 
     def served(address, port):
-        """The certificate of a connection that has answered a read."""
+        """The certificate of a connection that has served a read."""
         with contextlib.closing(Connection((address, port), tls=trust)) as connection:
             assert connection.ask("GET /get", host="unum").status == 200
             return connection.socket.getpeercert(binary_form=True)

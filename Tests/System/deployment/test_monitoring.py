@@ -129,8 +129,8 @@ class Prometheus:
         """The labels of each series that a graph would show."""
         # Grafana fills in `$__rate_interval` and the like.
         expression = expression.replace("$cluster", "unum")
-        answer = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
-        return [series["metric"] for series in answer.json()["data"]["result"] if series["value"][1] != "NaN"]
+        response = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
+        return [series["metric"] for series in response.json()["data"]["result"] if series["value"][1] != "NaN"]
 
     def shows(self, graph):
         series, legend = self.query(graph["expr"]), set(re.findall(r"\{\{(\w+)\}\}", graph["legendFormat"]))

@@ -48,12 +48,12 @@ def client(network, nodes, tmp_path):
     assert not [log for log in [*tmp_path.glob("*.log"), *(node.process.log for node in nodes)] if TOKEN in log.read_text()]
 
 
-def said(answer):
-    return answer.status_code, answer.text.strip()
+def said(response):
+    return response.status_code, response.text.strip()
 
 
 def serving(client, nodes):
-    """The node that answers this client."""
+    """The node that responds to this client."""
     return nodes[next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])]
 
 
@@ -70,7 +70,7 @@ def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(clien
     del client.headers["Authorization"]
     refusal = client.post("/set/6")
     assert (refusal.status_code, refusal.headers["WWW-Authenticate"]) == (401, 'Bearer realm="unum"')
-    # All nodes answer 503, because they are behind this stamp. nginx must not leave them out for it.
+    # All nodes respond with 503, because they are behind this stamp. nginx must not leave them out for it.
     assert client.get("/get?seen=1000000.1").status_code == 503
     assert said(client.get("/get")) == (200, "7")
 
@@ -79,10 +79,10 @@ def test_every_route_reaches_a_node_unless_it_is_closed_on_purpose(client, nodes
     refused = {}
     for route, methods in nodes[0].ask("GET /openapi.json").json["paths"].items():
         for method in methods.keys() - {"parameters"}:
-            with client.stream(method, re.sub(r"\{\w+\}", "1", route.replace("{state}", "on"))) as answer:
+            with client.stream(method, re.sub(r"\{\w+\}", "1", route.replace("{state}", "on"))) as response:
                 # Only nginx's own errors have this type.
-                if answer.is_error and answer.headers["Content-Type"] == "text/html":
-                    refused[route] = answer.status_code
+                if response.is_error and response.headers["Content-Type"] == "text/html":
+                    refused[route] = response.status_code
     assert refused == dict.fromkeys(["/notify", "/notify/{value}/{generation}", "/history", "/trace"], 404)
 
 
@@ -109,15 +109,15 @@ def test_a_write_whose_node_is_killed_while_it_waits_for_copies_is_not_repeated(
     stamp = node.ask("GET /get").numbers[0] + 1, 11
     hangs.process.send_signal(signal.SIGSTOP)
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        answer = pool.submit(client.request, method, "/set/11?wait=3&timeout=7s")
+        response = pool.submit(client.request, method, "/set/11?wait=3&timeout=7s")
         until(lambda: witness.ask("GET /get").numbers == stamp)
         node.kill()
         hangs.process.send_signal(signal.SIGCONT)
-    assert (answer.result().status_code, witness.ask("GET /get").numbers) == (504, stamp)
+    assert (response.result().status_code, witness.ask("GET /get").numbers) == (504, stamp)
 
 
 @pytest.mark.parametrize("method, path", [("GET", "/set/12"), ("POST", "/set/12"), ("POST", "/add/12")])
-def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method, path):
+def test_a_write_that_gets_no_response_is_not_repeated(client, nodes, method, path):
     # Such a write leaves no time to kill its node. So we take the node's place, read the write and hang up.
     node, request = serving(client, nodes), b""
     node.kill()
@@ -126,13 +126,13 @@ def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method, path
         server.settimeout(20)
         server.bind(("", 8080))
         server.listen()
-        answer = pool.submit(client.request, method, path)
+        response = pool.submit(client.request, method, path)
         # The other nodes connect, too, and some of them say nothing.
         while f" {path} ".encode() not in request:
             with server.accept()[0] as connection, contextlib.suppress(OSError):
                 connection.settimeout(0.2)
                 request = connection.recv(1 << 16)
-    assert answer.result().status_code == 504
+    assert response.result().status_code == 504
     assert b"\r\nX-Forwarded-For: 127.0.0.1\r\n" in request
 
 
@@ -146,20 +146,20 @@ def test_a_write_that_cannot_be_sent_goes_to_another_node_once(client, nodes, me
 
 
 def test_busy_clients_see_no_error_when_one_node_is_killed_and_the_next_one_hangs(client, nodes):
-    answers = []
+    responses = []
 
     def ask(method, path):
-        answers.append(answer := client.request(method, path))
-        assert answer.status_code == 200 or (answer.status_code == 504 and path != "/get"), answer.text
+        responses.append(response := client.request(method, path))
+        assert response.status_code == 200 or (response.status_code == 504 and path != "/get"), response.text
 
     def slow_and_unknown():
-        return sum(it.elapsed.total_seconds() > GIVEN_UP - 1 for it in answers), sum(it.status_code == 504 for it in answers)
+        return sum(it.elapsed.total_seconds() > GIVEN_UP - 1 for it in responses), sum(it.status_code == 504 for it in responses)
 
     with meanwhile(*[lambda: ask("GET", "/get")] * 2, lambda: ask("GET", "/set/1"), lambda: ask("POST", "/set/2")):
-        until(lambda: len(answers) > 100)
+        until(lambda: len(responses) > 100)
         serving(client, nodes).kill()
-        enough = len(answers) + 200
-        until(lambda: len(answers) > enough)
+        enough = len(responses) + 200
+        until(lambda: len(responses) > enough)
         # Each writer may have had a write on its way. Its next ones may go into other connections that the node has not closed yet.
         slow, unknown = slow_and_unknown()
         assert slow == 0 and unknown < 8

@@ -17,8 +17,8 @@ def test_the_status_says_whether_the_value_is_so(node):
                 "-3?else=403": 200, "3?else=403": 403, "3?else=499": 499, "3?else=200": 400, "3?else=500": 400, "": 400, "bit-64/on": 400}
     for method in "GET", "HEAD", "OPTIONS":
         assert {path: node.ask(f"{method} /check/{path}", "If-None-Match: *").status for path in expected} == expected
-    answer = node.ask("GET /check/4", JSON)
-    assert answer.problem == (503, "check_failed") and answer.fields["cache-control"] == "no-store" and "-3" not in answer.text
+    response = node.ask("GET /check/4", JSON)
+    assert response.problem == (503, "check_failed") and response.fields["cache-control"] == "no-store" and "-3" not in response.text
     assert node.ask("POST /check/4").status == 405 and node.ask("GET /get").text == "-3"
 
 

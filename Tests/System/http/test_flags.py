@@ -92,9 +92,9 @@ def test_the_sdk_gets_its_default_and_the_reason_for_it(node, sdk):
         assert (details.value, details.error_code) == (True, ErrorCode(code)), key
     for body, code, words in ("on", "PARSE_ERROR", "must be JSON"), *(
             (body, "INVALID_CONTEXT", "targetingKey a string") for body in ("[]", '{"context":5}', context(5))):
-        answer = node.ask(f"POST {FLAGS}/rollout", body=body)
-        assert (answer.status, answer.json["key"], answer.json["errorCode"]) == (400, "rollout", code), body
-        assert words in answer.json["errorDetails"]
+        response = node.ask(f"POST {FLAGS}/rollout", body=body)
+        assert (response.status, response.json["key"], response.json["errorCode"]) == (400, "rollout", code), body
+        assert words in response.json["errorDetails"]
 
 
 @pytest.mark.parametrize("value", [-1, 0, 100, 101])
@@ -115,7 +115,7 @@ def test_nothing_that_a_flag_does_not_read_can_fail_it(node, sdk):
     for size, status in (65_536, 200), (65_537, 413):
         body = context("alice").ljust(size)
         chunks = request(f"POST {FLAGS}/rollout", "Transfer-Encoding: chunked") + f"{size:x}\r\n{body}\r\n0\r\n\r\n".encode()
-        assert node.ask(f"POST {FLAGS}/rollout", body=body).status == node.connect().write(chunks).answer().status == status
+        assert node.ask(f"POST {FLAGS}/rollout", body=body).status == node.connect().write(chunks).response().status == status
 
 
 def test_providers_learn_that_their_node_is_cut_off(start, sdk):
@@ -130,8 +130,8 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
     assert [next(events)["data"] for _ in range(2)] == [{"state": "alone"}, {"type": "refetchEvaluation"}]
     alone = {"state": "alone", "generation": 1}
     assert client.get_boolean_details("on", False).flag_metadata == alone
-    answer = node.ask(f"POST {FLAGS}", known)
-    assert answer.status == 200 and all(part["metadata"] == alone for part in [answer.json, *answer.json["flags"]])
+    response = node.ask(f"POST {FLAGS}", known)
+    assert response.status == 200 and all(part["metadata"] == alone for part in [response.json, *response.json["flags"]])
 
 
 def test_a_node_that_is_not_ready_gives_no_flags_and_one_that_drains_still_does(start, sdk):
@@ -178,7 +178,7 @@ def test_the_stream_that_the_flags_name_asks_for_a_refetch_after_each_write(node
     assert next(events)["data"]["value"] == 5 and next(events) == refetch
 
 
-def test_only_a_named_site_may_see_answers_and_only_those_of_reads(start):
+def test_only_a_named_site_may_see_responses_and_only_those_of_reads(start):
     node = ready(start("--allowed-origin", f"{SITE.upper()}:443,http://localhost:3000"))
 
     def grant(line, origin):

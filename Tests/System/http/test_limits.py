@@ -20,20 +20,20 @@ LARGE = request(FLAG, body=" " * 65_536)
 
 
 def has_input(connection):
-    """Whether the node has answered or closed."""
+    """Whether the node has responded or closed."""
     poll = select.poll()
     poll.register(connection.socket, select.POLLIN)
     return bool(poll.poll(0))
 
 
 def fill(node, begun=b"", machines=range(2, 200), spare=SPARE):
-    """Takes all connections, from many machines. Each is answered once, so the node has them in this order."""
+    """Takes all connections, from many machines. Each gets one response, so the node has them in this order."""
     connections = [node.connect(machine=machines[0])]
     limit = int(parse_metrics(connections[0].ask("GET /metrics").text)["unum_http_connections_limit"])
-    connections[0].write(request("GET /livez") + begun).answer()
+    connections[0].write(request("GET /livez") + begun).response()
     for number in range(1, limit + spare):
         connections.append(node.connect(machine=machines[number % len(machines)]))
-        assert connections[-1].write(request("GET /livez") + begun).answer().status == 200
+        assert connections[-1].write(request("GET /livez") + begun).response().status == 200
     return connections
 
 
@@ -49,7 +49,7 @@ def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
         assert time.monotonic() - begun < 15
         for connection in list(waiting):
             if has_input(connection):
-                assert connection.answer().status == 408 and time.monotonic() - begun > 8.5
+                assert connection.response().status == 408 and time.monotonic() - begun > 8.5
                 waiting.remove(connection)
             elif connection is not silent:
                 connection.write(b"1")
@@ -57,7 +57,7 @@ def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
         time.sleep(0.25)
     # The deadline is for each request, and not for those who wait for the node.
     node.ask("POST /notify/5/100")
-    assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.answer().text == next(stream)["data"]["text"] == "5"
+    assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.response().text == next(stream)["data"]["text"] == "5"
 
 
 def test_a_connection_is_closed_silently_after_75_seconds_of_silence(start):
@@ -76,10 +76,10 @@ def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_ro
     others[-1].ask("GET /livez")
     assert node.connect().ask("GET /get").status == 200
     assert oldest.rest() == b"" and not any(map(has_input, others))
-    assert unfinished.write(b"Host: a\r\n\r\n").answer().status == 200
+    assert unfinished.write(b"Host: a\r\n\r\n").response().status == 200
 
 
-def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_evicted_in_the_same_turn(start):
+def test_a_write_that_has_taken_effect_gets_its_response_although_its_connection_is_evicted_in_the_same_turn(start):
     node = start(files=FEW_FILES).writable()
     writers = fill(node, machines=[2], spare=0)
     node.process.pause()
@@ -88,16 +88,16 @@ def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_ev
         writer.send("POST /set/5")
     newcomers = [node.connect(machine=number) for number in range(3, 10)]
     node.process.resume()
-    answered = sum(writer.socket.recv(99).startswith(b"HTTP/1.1 200") for writer in writers)
-    assert newcomers[-1].ask("GET /get").stamp == f"{1 + answered}.5"
+    acknowledged = sum(writer.socket.recv(99).startswith(b"HTTP/1.1 200") for writer in writers)
+    assert newcomers[-1].ask("GET /get").stamp == f"{1 + acknowledged}.5"
 
 
 def test_if_none_is_idle_the_slowest_request_makes_way_and_is_told_why(start):
     node = start(files=FEW_FILES)
     slowest, *others = fill(node, begun=b"GET /get HTTP/1.1\r\n")
     assert node.connect().ask("GET /get").status == 200
-    answer = slowest.answer()
-    assert answer.status == 503 and "retry-after" in answer.fields and not any(map(has_input, others))
+    response = slowest.response()
+    assert response.status == 503 and "retry-after" in response.fields and not any(map(has_input, others))
 
 
 def test_a_machine_with_more_than_its_share_loses_its_own_connections_even_unfinished_ones(start):
@@ -112,7 +112,7 @@ def test_a_machine_with_more_than_its_share_loses_its_own_connections_even_unfin
 
 
 @pytest.mark.parametrize("machines", [range(2, 200), [2]], ids=["many machines", "one machine"])
-def test_probes_are_answered_while_every_connection_waits_for_the_node(start, machines):
+def test_probes_get_responses_while_every_connection_waits_for_the_node(start, machines):
     # This node never becomes ready, so each write waits for four seconds.
     node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
     writers = fill(node, machines=machines, spare=0)
@@ -122,7 +122,7 @@ def test_probes_are_answered_while_every_connection_waits_for_the_node(start, ma
     assert [probe.ask("GET /livez").status for probe in reversed(probes)] == [200] * 4
     assert "not ready" in node.ask("GET /readyz").text
     # None of them was closed to make room.
-    assert all(writer.answer().status == 503 for writer in writers)
+    assert all(writer.response().status == 503 for writer in writers)
 
 
 def test_without_spare_room_a_greedy_machines_waiting_write_goes_before_anothers_idle_connection(start):
@@ -130,7 +130,7 @@ def test_without_spare_room_a_greedy_machines_waiting_write_goes_before_anothers
     writers = [writer.send("POST /set/5") for writer in fill(node, machines=[2], spare=0)]
     modest = [node.connect(machine=3 + number) for number in range(SPARE + 1)]
     assert all(connection.ask("GET /livez").status == 200 for connection in reversed(modest))
-    assert writers[0].answer().status == 504 and writers[0].rest() == b""
+    assert writers[0].response().status == 504 and writers[0].rest() == b""
 
 
 def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):
@@ -142,15 +142,15 @@ def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start
     for line in "GET /watch", POLL:
         # First only the head, because the body of a stream that got in would never end.
         assert node.connect(machine=2).send(line).head().status == 503
-        answer = node.ask(line, JSON, machine=2)
-        assert answer.problem == (503, "overloaded") and "retry-after" in answer.fields
+        response = node.ask(line, JSON, machine=2)
+        assert response.problem == (503, "overloaded") and "retry-after" in response.fields
     assert node.ask("GET /get", machine=2).status == 200
     assert next(node.watch(machine=3))["id"] == "0.42"
     node.await_watchers(limit)
 
 
 @pytest.mark.parametrize("data", [request("GET /get"), request("GET /metrics"), request(POLL)],
-                         ids=["on the event loop", "long answers", "behind a poll"])
+                         ids=["on the event loop", "long responses", "behind a poll"])
 def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
     node = start()
     before = node.process.mebibytes("RssAnon")
@@ -162,7 +162,7 @@ def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_littl
             assert node.process.mebibytes("RssAnon") - before < 16
     assert node.process.mebibytes("RssAnon") - before < 16 and node.ask("GET /get").status == 200
     if data != request(POLL):
-        assert all(connection.answer().status == 200 for _ in range(200))
+        assert all(connection.response().status == 200 for _ in range(200))
 
 
 def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_keep_theirs(start):
@@ -170,10 +170,10 @@ def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_ke
     modest = node.connect(machine=2).write(LARGE[:-1])
     greedy = [node.connect(machine=3).write(LARGE[:-1]) for _ in range(300)]
     until(lambda: sum(map(has_input, greedy)) > 300 - 256)
-    assert all(connection.answer().status == 503 for connection in filter(has_input, greedy))
-    assert modest.write(LARGE[-1:]).answer().status == 200
-    # What is answered no longer counts.
-    assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(300))
+    assert all(connection.response().status == 503 for connection in filter(has_input, greedy))
+    assert modest.write(LARGE[-1:]).response().status == 200
+    # A request that has its response no longer counts.
+    assert all(node.connect(machine=4).write(LARGE).response().status == 200 for _ in range(300))
 
 
 @pytest.mark.parametrize("kind", WORST)
@@ -184,10 +184,10 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
 
 # A hundred requests fit the node's receive buffer, so the close arrives while the first one still waits.
 @pytest.mark.parametrize("count", [100, 1500])
-def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_answer(start, count):
+def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_response(start, count):
     node = start().writable()
     connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * count).finish()
-    assert [connection.answer().status for _ in range(1 + count)] == [504] + [200] * count
+    assert [connection.response().status for _ in range(1 + count)] == [504] + [200] * count
     assert connection.rest() == b"" and node.stamp() == f"{2 + count}.1"
 
 

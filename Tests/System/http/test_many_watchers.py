@@ -5,7 +5,7 @@ import select
 from unum_harness.waiting import meanwhile
 
 
-def test_a_node_answers_while_writes_from_another_node_keep_its_streams_busy(start):
+def test_a_node_responds_while_writes_from_another_node_keep_its_streams_busy(start):
     node = start()
     writer = start("--join", node.address).writable().connect()
     streams = {}
@@ -21,7 +21,7 @@ def test_a_node_answers_while_writes_from_another_node_keep_its_streams_busy(sta
             for descriptor, _ in readable.poll(0, len(streams)):
                 assert streams[descriptor].recv(1 << 16)
 
-        # The writes end only after the answers, so a node that is deaf while they go on never answers.
+        # The writes end only after the responses, so a node that is deaf while they go on never responds.
         with meanwhile(lambda: writer.ask("POST /set/1"), pause=0.002), meanwhile(drain, pause=0.1):
             while node.ask("GET /get").numbers[0] < 500:
                 assert node.ask("GET /livez").status == 200
@@ -35,4 +35,4 @@ def test_every_watcher_gets_the_write_that_came_just_before_a_stop(start):
     node.write(7)
     node.process.terminate()
     assert all([event["id"] for event in stream] == ["1.42", "2.7"] for stream in streams)
-    assert all(poll.answer().brief == (200, "7") for poll in polls)
+    assert all(poll.response().brief == (200, "7") for poll in polls)

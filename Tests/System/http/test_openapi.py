@@ -1,4 +1,4 @@
-"""The OpenAPI document against the node's answers, and clients that other people wrote."""
+"""The OpenAPI document against the node's responses, and clients that other people wrote."""
 
 import importlib
 import itertools
@@ -64,7 +64,7 @@ def test_each_operation_takes_the_format_that_generated_clients_send(start, docu
         assert status == 200 or (status, path[:6]) == (503, "/check") or (status, path) == (409, "/notify"), line
 
 
-def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):
+def test_the_document_describes_the_status_the_fields_and_the_json_of_each_response(node, start, document):
     timed = start().writable()
     assert timed.ask("POST /set/1?for=1h").status == 200
     circumstances = [
@@ -76,15 +76,15 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answe
         for server, query, fields in circumstances if path != "/watch" else []:
             # The writes on that node keep its timer running, and the other requests meet it.
             line = f"{method} {filled(path)}" + ("" if server is timed and path not in ("/set", "/set/{value}") else query)
-            answer = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
-            response = resolved(document, responses.get(str(answer.status), responses["default"]))
-            assert str(answer.status) in responses or str(answer.status) in response["description"], (line, answer)
-            # The document says once that every answer has Unum-State.
-            telling = {name for name in document["components"]["headers"] if name.lower() in answer.fields} - {"Unum-State"}
-            assert telling <= response.get("headers", {}).keys(), (line, answer)
-            if "json" in (kind := answer.fields.get("content-type", "")) and answer.text:
-                schema = response["content"][kind.split(";")[0]]["schema"]
-                jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(answer.json)
+            response = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
+            documented = resolved(document, responses.get(str(response.status), responses["default"]))
+            assert str(response.status) in responses or str(response.status) in documented["description"], (line, response)
+            # The document says once that every response has Unum-State.
+            telling = {name for name in document["components"]["headers"] if name.lower() in response.fields} - {"Unum-State"}
+            assert telling <= documented.get("headers", {}).keys(), (line, response)
+            if "json" in (kind := response.fields.get("content-type", "")) and response.text:
+                schema = documented["content"][kind.split(";")[0]]["schema"]
+                jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(response.json)
 
 
 @pytest.mark.parametrize("line, name, texts", [

@@ -86,7 +86,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
     first["new"].send_keys("99999999999999999999", Keys.ENTER)
     until(lambda: "is not" in first["receipt"].text)
-    # The browser itself notes that a request was answered with 400.
+    # The browser itself notes that a request got a 400 response.
     console = first.get_log("browser") + last.get_log("browser")
     assert [entry for entry in console if "status of 400" not in entry["message"]] == []
 
@@ -97,7 +97,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0])
     page = browse(node.url)
     until(lambda: page["origin"].text == "Generation 2, written here")
-    # From now on no answer of the node corrects the count.
+    # From now on no response from the node corrects the count.
     page.execute_script("window.realShow = show; show = () => {}")
     first = page["countdown"].text
     until(lambda: page["countdown"].text != first)
@@ -127,10 +127,10 @@ def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_
         page[name].send_keys(text)
     until(lambda: page.title == "shop: 1 · Unum" and page["new"].get_attribute("value") == "")
     page["new"].send_keys("5")
-    for answer, stamp in ("dismiss", "2.1.5400000.-2"), ("accept", "4.5"):
+    for reaction, stamp in ("dismiss", "2.1.5400000.-2"), ("accept", "4.5"):
         page["new"].send_keys(Keys.ENTER)
         assert "cancels that timer" in page.switch_to.alert.text
-        getattr(page.switch_to.alert, answer)()
+        getattr(page.switch_to.alert, reaction)()
         until(lambda: node.stamp() == stamp)
     page.all("#history summary")[0].click()
     until(lambda: "1 (for 1h 30m, then -2)" in page["entries"].text)
@@ -491,7 +491,7 @@ parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" =
     "--mode positive --include-path-regex ^/set",
     "--mode negative --include-path-regex ^/set",
 ], ids=["most", "notify", "valid writes", "invalid writes"])
-def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
+def test_responses_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
     voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
     url = start("--cluster", "local", "--size", "1", *voters).writable().url

@@ -22,7 +22,7 @@ def rows():
 
 
 @pytest.mark.parametrize("expected, data", list(rows()))
-def test_each_request_gets_the_answers_that_the_rfcs_ask_for(node, expected, data):
+def test_each_request_gets_the_responses_that_the_rfcs_ask_for(node, expected, data):
     for size in len(data), 1:
         before = node.stamp()
         sent = data.replace(b"0.42", before.encode())
@@ -31,14 +31,14 @@ def test_each_request_gets_the_answers_that_the_rfcs_ask_for(node, expected, dat
             with contextlib.suppress(ConnectionError):
                 for piece in [sent] if size > 1 else re.findall(b".", sent, re.S):
                     connection.write(piece)
-            read = connection.head if data.startswith(b"HEAD") else connection.answer
+            read = connection.head if data.startswith(b"HEAD") else connection.response
             for pattern in expected:
-                answer = read()
+                response = read()
                 # A node may ask for a body that is already on its way.
-                if answer.status == 100 and pattern != "100":
-                    answer = read()
-                assert re.fullmatch(pattern, str(answer.status)), f"in pieces of {size}: {answer}"
-                if answer.status == 100:
+                if response.status == 100 and pattern != "100":
+                    response = read()
+                assert re.fullmatch(pattern, str(response.status)), f"in pieces of {size}: {response}"
+                if response.status == 100:
                     connection.write(b"ab")
             assert connection.finish().rest() == b"", f"in pieces of {size}"
         assert "200" in expected or node.stamp() == before
@@ -70,20 +70,20 @@ SIZES = {
 def test_a_request_has_a_limit_on_each_size(node, case):
     status, data = SIZES[case]
     before = node.stamp()
-    assert node.connect().write(data).answer().status == status
+    assert node.connect().write(data).response().status == status
     assert status == 200 or node.stamp() == before
 
 
 def test_a_refused_client_may_keep_sending_and_still_reads_why(node):
     connection = node.connect().send("POST /set/5", body="x" * 1_000_000)
-    assert connection.answer().status == 413
+    assert connection.response().status == 413
 
 
 @pytest.mark.parametrize("data", [b"hello\r\n\r\n", request("GET /get", "X : y"), request("GET /get", version="2.0")])
 def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, data):
     connection = node.connect().write(data + request("GET /get"))
-    answer = connection.answer()
-    assert answer.status in (400, 505) and answer.text.endswith(".\n") and connection.rest() == b""
+    response = connection.response()
+    assert response.status in (400, 505) and response.text.endswith(".\n") and connection.rest() == b""
 
 
 @pytest.mark.parametrize("line", ["GET /get", "GET /members"], ids=["on the event loop", "in a task"])
@@ -99,7 +99,7 @@ def test_an_http_1_0_client_is_told_that_its_connection_stays(node):
 
 
 @pytest.mark.parametrize("version, wish", [("1.0", "keep-alive"), ("1.1", "close")])
-def test_an_answer_from_a_task_says_what_becomes_of_its_connection(node, version, wish):
+def test_a_response_from_a_task_says_what_becomes_of_its_connection(node, version, wish):
     assert node.ask("GET /members", f"Connection: {wish}", version=version).fields.get("connection") == wish
 
 
@@ -108,9 +108,9 @@ def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_its_connection(node)
     assert connection.head().fields["connection"] == "close" and connection.rest().endswith(b" state.\n")
 
 
-def test_a_request_behind_a_stream_is_answered_when_that_ends(node):
+def test_a_request_behind_a_stream_gets_its_response_when_that_ends(node):
     connection = node.connect().write(request("GET /trace?last=1ms") + request("GET /livez"))
-    assert [connection.answer().status for _ in range(2)] == [200, 200]
+    assert [connection.response().status for _ in range(2)] == [200, 200]
 
 
 def test_each_line_of_a_repeated_field_counts(node):
@@ -124,17 +124,17 @@ def test_the_date_advances_while_nothing_else_changes(node):
 
 
 @pytest.mark.parametrize("disk", [False, True])
-def test_pipelined_requests_are_answered_in_order_and_each_read_sees_the_write_before_it(start, disk):
+def test_pipelined_requests_get_responses_in_order_and_each_read_sees_the_write_before_it(start, disk):
     connection = start(disk=disk).connect()
     # The first write waits for the node's start. One that waits for copies goes through a task.
     connection.write(b"".join(request(f"POST /set/{n}" + "?wait=1" * (n % 2)) + request("GET /get") for n in range(200)))
-    assert [connection.answer().text for _ in range(400)] == [str(n // 2) for n in range(400)]
+    assert [connection.response().text for _ in range(400)] == [str(n // 2) for n in range(400)]
 
 
 @pytest.mark.parametrize("query", ["", "?wait=1"])
-def test_a_client_that_closes_its_sending_side_gets_all_its_answers(node, query):
+def test_a_client_that_closes_its_sending_side_gets_all_its_responses(node, query):
     connection = node.connect().write(b"".join(request(f"POST /set/{n}{query}") for n in range(100))).finish()
-    assert [connection.answer().text for _ in range(100)] == [str(n) for n in range(100)]
+    assert [connection.response().text for _ in range(100)] == [str(n) for n in range(100)]
     assert connection.rest() == b""
 
 
@@ -145,7 +145,7 @@ def test_writes_of_many_connections_in_one_turn_keep_their_results_and_their_ord
     node.send_in_one_turn((connection, b"".join(request(f"POST /set/{n}") for n in own)) for connection, own in values.items())
     generations = set()
     for connection, own in values.items():
-        stamps = [tuple(map(int, connection.answer().stamp.split("."))) for _ in own]
+        stamps = [tuple(map(int, connection.response().stamp.split("."))) for _ in own]
         assert [value for _, value in stamps] == list(own)
         assert stamps == sorted(stamps)
         generations.update(generation for generation, _ in stamps)
@@ -158,7 +158,7 @@ def test_a_bad_host_is_not_remembered_as_a_good_one(node):
 
 def test_one_body_does_not_become_part_of_the_next(node):
     connection = node.connect().write(request("POST /set/1", body="9") + request("POST /set", body="2") * 2)
-    assert [connection.answer().text for _ in range(3)] == ["1", "2", "2"]
+    assert [connection.response().text for _ in range(3)] == ["1", "2", "2"]
 
 
 @pytest.mark.parametrize("path", ["/get", "/livez", "/readyz", "/openapi.json", "/nothing"])
@@ -182,17 +182,17 @@ def test_head_of_a_stream_ends(node):
     ids=["two hosts", "an expectation", "a long line", "a long field", "a malformed field", "a long body"])
 def test_the_refusal_of_head_has_the_length_of_that_of_get_and_no_body(node, data):
     connection = node.connect().write(request("GET /livez") + data)
-    get = node.connect().write(data.replace(b"HEAD", b"GET")).answer()
-    assert connection.answer().status == 200 and connection.head().fields["content-length"] == str(len(get.text))
+    get = node.connect().write(data.replace(b"HEAD", b"GET")).response()
+    assert connection.response().status == 200 and connection.head().fields["content-length"] == str(len(get.text))
     assert get.status >= 400 and connection.rest() == b""
 
 
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /members", "GET /nothing", "GET /set/x", "G(T /"])
 @pytest.mark.parametrize("form", [None, JSON])
-def test_each_answer_has_the_date_and_no_cache_may_use_it_unasked(node, line, form):
-    answer = node.ask(line, form)
-    assert abs(email.utils.parsedate_to_datetime(answer.fields["date"]).timestamp() - time.time()) < 5
-    assert answer.fields["cache-control"] == "no-store"
+def test_each_response_has_the_date_and_no_cache_may_use_it_unasked(node, line, form):
+    response = node.ask(line, form)
+    assert abs(email.utils.parsedate_to_datetime(response.fields["date"]).timestamp() - time.time()) < 5
+    assert response.fields["cache-control"] == "no-store"
 
 
 def test_a_target_of_4_kib_is_served(node):

@@ -1,4 +1,4 @@
-"""What each route answers: statuses, reasons, fields, JSON and metrics."""
+"""The responses of each route: statuses, reasons, fields, JSON and metrics."""
 
 import json
 import re
@@ -14,10 +14,10 @@ LARGEST = 2**63 - 1
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT"])
 @pytest.mark.parametrize("text, value", [("5", 5), ("+5", 5), ("%2B5", 5), ("-5", -5), ("007", 7), (LARGEST,) * 2, (~LARGEST,) * 2])
-def test_a_write_is_answered_with_its_value_and_read_back(node, method, text, value):
+def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
     generation = node.ask("GET /get", JSON).json["generation"] + 1
-    for answer in node.ask(f"{method} /set/{text}"), node.ask("GET /get"):
-        assert (answer.status, answer.text, answer.fields["etag"]) == (200, str(value), f'"{generation}.{value}"')
+    for response in node.ask(f"{method} /set/{text}"), node.ask("GET /get"):
+        assert (response.status, response.text, response.fields["etag"]) == (200, str(value), f'"{generation}.{value}"')
     assert node.ask("GET /get", JSON).json == {"value": value, "generation": generation, "text": str(value)}
 
 
@@ -25,8 +25,8 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
     node = start()
     connection = node.connect()
     for line, stamp in ("POST /notify/7/3?notifier=a%20b&any=1", "3.7"), ("GET /notify/9/3", "3.9"), ("POST /notify/8/3", "3.9"):
-        answer = node.ask(line)
-        assert (answer.status, answer.text, connection.ask("GET /get").stamp) == (200, "", stamp)
+        response = node.ask(line)
+        assert (response.status, response.text, connection.ask("GET /get").stamp) == (200, "", stamp)
     assert node.ask("POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier=" + "%C3%A9" * 40).status == 200
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log())
 
@@ -73,18 +73,18 @@ REFUSED = [(line, *problem) for problem, lines in ERRORS.items() for line in lin
 def test_an_error_is_a_sentence_and_changes_nothing(node, line, status):
     before = node.stamp()
     connection = node.connect().send(line)
-    answer = connection.head()
-    assert answer.status == status and answer.fields["content-type"].startswith("text/plain")
-    assert re.fullmatch(rb".{20,}\n", connection.input.read(int(answer.fields["content-length"])))
+    response = connection.head()
+    assert response.status == status and response.fields["content-type"].startswith("text/plain")
+    assert re.fullmatch(rb".{20,}\n", connection.input.read(int(response.fields["content-length"])))
     assert node.stamp() == before
 
 
 @pytest.mark.parametrize("line, status, reason", REFUSED)
 def test_an_error_in_json_is_problem_details_with_a_reason(node, line, status, reason):
     assert node.connect().send(line, JSON).head().fields["content-type"] == "application/problem+json"
-    answer = node.ask(line, JSON)
-    assert answer.problem == (status, reason)
-    assert answer.json["status"] == status and {"type", "title", "detail"} <= answer.json.keys()
+    response = node.ask(line, JSON)
+    assert response.problem == (status, reason)
+    assert response.json["status"] == status and {"type", "title", "detail"} <= response.json.keys()
 
 
 def test_an_error_names_the_wrong_value_cut_short_and_harmless_to_terminals(node):
@@ -111,8 +111,8 @@ def test_what_means_nothing_to_a_node_is_ignored(node, line):
 def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
     before = node.stamp()
     for method in {"OPTIONS"} | {"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} - set(allowed.split(", ")):
-        answer = node.ask(f"{method} {path}")
-        assert (answer.status, answer.fields["allow"]) == (200 if method == "OPTIONS" else 405, allowed)
+        response = node.ask(f"{method} {path}")
+        assert (response.status, response.fields["allow"]) == (200 if method == "OPTIONS" else 405, allowed)
     assert node.stamp() == before
 
 
@@ -121,9 +121,9 @@ def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
     ("", "application/json; q=0", False), ("", "application/json;q=0.000, */*", False), ("", "*/*", False),
     ("", "application/jsonx", False), ("?format=json", "text/plain", True), ("?format=text", "application/json", False)])
 def test_the_form_follows_the_parameter_and_then_accept(node, query, accept, is_json):
-    answer = node.ask(f"GET /get{query}", f"Accept: {accept}")
-    assert answer.fields["content-type"].startswith("application/json" if is_json else "text/plain")
-    assert answer.text.startswith("{") == is_json
+    response = node.ask(f"GET /get{query}", f"Accept: {accept}")
+    assert response.fields["content-type"].startswith("application/json" if is_json else "text/plain")
+    assert response.text.startswith("{") == is_json
 
 
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /members", "GET /readyz", "GET /nothing"])
@@ -148,7 +148,7 @@ def test_probes_and_members_have_their_published_keys(node):
 
 
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"])
-def test_every_answer_says_that_it_is_from_a_ready_node(node, line):
+def test_every_response_says_that_it_is_from_a_ready_node(node, line):
     assert node.connect().send(line).head().fields.get("unum-state") == "ready"
 
 
@@ -194,11 +194,11 @@ def test_untrusted_text_never_becomes_markup_in_the_page(start):
 
 def test_metrics_follow_the_conventions_of_prometheus_and_keep_large_integers_exact(node):
     node.ask(f"POST /set/{LARGEST}")
-    answer = node.ask("GET /metrics")
-    assert answer.fields["content-type"].startswith("text/plain; version=0.0.4") and f"\nunum_value {LARGEST}\n" in answer.text
-    families = re.findall(r"# HELP (unum_[a-z_]+) .+\n# TYPE \1 (\w+)\n((?:\1.* \S+\n)*)", answer.text)
+    response = node.ask("GET /metrics")
+    assert response.fields["content-type"].startswith("text/plain; version=0.0.4") and f"\nunum_value {LARGEST}\n" in response.text
+    families = re.findall(r"# HELP (unum_[a-z_]+) .+\n# TYPE \1 (\w+)\n((?:\1.* \S+\n)*)", response.text)
     assert len(families) == len({name for name, _, _ in families})
-    assert sum(2 + series.count("\n") for _, _, series in families) == answer.text.count("\n")
+    assert sum(2 + series.count("\n") for _, _, series in families) == response.text.count("\n")
     assert all((kind == "counter") == name.endswith("_total") for name, kind, _ in families)
 
 

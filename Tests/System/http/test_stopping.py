@@ -1,4 +1,4 @@
-"""A node that stops loses no answer: alone, and in a rolling restart behind nginx, HAProxy and a client with a pool of connections."""
+"""A node that stops loses no response: alone, and in a rolling restart behind nginx, HAProxy and a client with a pool of connections."""
 
 import collections
 import contextlib
@@ -21,18 +21,18 @@ from unum_harness.tools.nginx import NAME, NGINX_CERTIFICATE, start_nginx
 from unum_harness.waiting import meanwhile, until
 
 
-def test_from_the_start_of_a_drain_each_answer_closes_its_connection(start):
+def test_from_the_start_of_a_drain_each_response_closes_its_connection(start):
     node = start("--drain", "30").writable()
     kept = node.connect()
     assert "connection" not in kept.ask("POST /set/1").fields
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
     for connection in kept, node.connect():
-        answer = connection.ask("POST /set/2")
-        assert (answer.status, answer.fields["connection"], connection.rest()) == (200, "close", b"")
+        response = connection.ask("POST /set/2")
+        assert (response.status, response.fields["connection"], connection.rest()) == (200, "close", b"")
 
 
-def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_answer(start):
+def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_response(start):
     node = start().writable()
     new, used = node.connect(), node.connect()
     assert used.ask("GET /get").status == 200
@@ -42,7 +42,7 @@ def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_answer(st
     assert new.ask("POST /set/5").brief == (200, "5")
 
 
-def test_a_write_that_still_waits_in_the_accept_queue_gets_its_answer(start):
+def test_a_write_that_still_waits_in_the_accept_queue_gets_its_response(start):
     node = start().writable()
     used = node.connect()
     assert used.ask("GET /get").status == 200
@@ -53,7 +53,7 @@ def test_a_write_that_still_waits_in_the_accept_queue_gets_its_answer(start):
     node.process.terminate()
     assert used.rest() == b""
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
-    assert write.answer().brief == (200, "5")
+    assert write.response().brief == (200, "5")
 
 
 def test_a_write_gets_its_copies_during_the_stop(start):
@@ -66,9 +66,9 @@ def test_a_write_gets_its_copies_during_the_stop(start):
     until(lambda: node.value() == "2")
     node.process.terminate()
     # The end of the stream shows that the stop has begun.
-    assert stream.answer().status == 200
+    assert stream.response().status == 200
     other.process.resume()
-    assert write.answer().status == 200 and node.process.wait(10) == 0
+    assert write.response().status == 200 and node.process.wait(10) == 0
 
 
 def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(loopback):
@@ -77,13 +77,13 @@ def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(l
     for other in others:
         other.process.pause()
     write, read = node.connect().send("POST /add/1?timeout=60s", JSON), node.connect().write(request("GET /get") + b"GET /g")
-    assert read.answer().status == 200
+    assert read.response().status == 200
     node.process.terminate()
-    assert write.answer().problem == (504, "unknown") and read.answer().status == 503
+    assert write.response().problem == (504, "unknown") and read.response().status == 503
     assert node.process.wait(10) == 0
 
 
-def test_clients_that_connect_for_each_write_are_answered_or_refused(start):
+def test_clients_that_connect_for_each_write_are_served_or_refused(start):
     def write(node, refusals):
         try:
             assert node.ask("POST /set/5").status == 200
@@ -103,7 +103,7 @@ HAPROXY = """
 defaults
   mode http
   timeout connect 5s
-  # Without this, a check fails if its answer takes longer than the interval.
+  # Without this, a check fails if its response takes longer than the interval.
   timeout check 5s
   timeout client 30s
   timeout server 30s
@@ -144,14 +144,14 @@ class PooledClient:
             with contextlib.suppress(ConnectionRefusedError):
                 self.connection.connect()
         self.connection.request("POST", "/set/1", headers={"Host": NAME})
-        answer = self.connection.getresponse()
-        answer.read()
-        return answer.status
+        response = self.connection.getresponse()
+        response.read()
+        return response.status
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("balancer", ["nginx", "haproxy", "a pool"])
-def test_a_rolling_restart_leaves_no_write_without_its_answer(network, tmp_path, balancer):
+def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_path, balancer):
     nodes = network.cluster(3, "--drain", "1")
     host = network.join("10.0.0.100/24")
     addresses, statuses, lock = start_balancer(balancer, host, tmp_path), collections.Counter(), threading.Lock()

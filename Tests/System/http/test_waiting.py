@@ -52,11 +52,11 @@ def test_any_initial_value_counts_as_seen(start):
 def test_a_request_waits_for_the_stamp_that_its_client_has_seen(node, line, value):
     def is_served():
         seen = ahead(node)
-        # The first answer shows that the node has read the second request.
+        # The first response shows that the node has read the second request.
         connection = node.connect().write(request("GET /livez") + request(f"{line}?seen={seen}")).finish()
-        connection.answer()
+        connection.response()
         notify(node, seen)
-        return connection.answer().text == value
+        return connection.response().text == value
 
     # On a busy machine, the notify may take longer than the node waits.
     until(is_served)
@@ -65,26 +65,26 @@ def test_a_request_waits_for_the_stamp_that_its_client_has_seen(node, line, valu
 @pytest.mark.parametrize("spelling", [*SPELLINGS[1:], '"0.1", "{}"'])
 def test_a_client_that_has_the_stamp_is_told_so(node, spelling):
     stamp = node.ask("POST /set/-5").stamp
-    answer = node.ask("GET /get", f"If-None-Match: {spelling.format(stamp)}")
-    assert (answer.status, answer.stamp) == (304, stamp)
+    response = node.ask("GET /get", f"If-None-Match: {spelling.format(stamp)}")
+    assert (response.status, response.stamp) == (304, stamp)
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_poll_is_answered_at_the_change_and_its_connection_goes_on(start, spelling):
+def test_a_poll_gets_its_response_at_the_change_and_its_connection_goes_on(start, spelling):
     node = start()
     connection = node.connect().send(f"GET /get?after={spelling}&wait=60s".format("0.42").replace('"', "%22"))
     connection.send("GET /livez")
     until(lambda: node.metrics()["unum_http_watchers"] == 1, within=5)
     notify(node, "3.7")
-    assert connection.answer().text == "7" and connection.answer().status == 200
+    assert connection.response().text == "7" and connection.response().status == 200
     assert connection.ask("GET /get?after=0.42&wait=60s").stamp == "3.7"
 
 
 def test_a_poll_without_news_ends_with_204_and_never_sends_its_client_back(node):
     for stamp in node.stamp(), ahead(node):
         begun = time.monotonic()
-        answer = node.ask(f"GET /get?after={stamp}&wait=300ms")
-        assert (answer.status, answer.stamp) == (204, stamp) and time.monotonic() - begun >= 0.29
+        response = node.ask(f"GET /get?after={stamp}&wait=300ms")
+        assert (response.status, response.stamp) == (204, stamp) and time.monotonic() - begun >= 0.29
 
 
 def test_a_poll_with_a_condition_ends_with_304(node):
@@ -101,8 +101,8 @@ def test_a_stream_begins_with_the_present_value_and_has_each_change(node):
     stream = node.watch()
     assert next(stream)["id"] == node.stamp()
     for value in range(5):
-        answer = node.ask(f"POST /set/{value}", JSON)
-        assert next(stream) == {"id": answer.stamp, "event": "value", "data": answer.json}
+        response = node.ask(f"POST /set/{value}", JSON)
+        assert next(stream) == {"id": response.stamp, "event": "value", "data": response.json}
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
@@ -192,8 +192,8 @@ def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
     states = (event["data"]["state"] for event in stream if event["event"] == "state")
     one.process.pause()
     assert next(states) == "alone"
-    answer = two.ask("GET /readyz")
-    assert (answer.status, answer.fields["unum-state"]) == (200, "alone")
+    response = two.ask("GET /readyz")
+    assert (response.status, response.fields["unum-state"]) == (200, "alone")
     one.process.resume()
     assert next(states) == "ready"
 
@@ -202,7 +202,7 @@ def first_line(watcher):
     return select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
 
 
-def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have(loopback):
+def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_a_response_may_have(loopback):
     with socket.create_server(("127.0.0.1", 0)) as server:
         watcher = loopback.spawn([PROGRAM, "watch", f"127.0.0.1:{server.getsockname()[1]}"], stdout=subprocess.PIPE)
         server.settimeout(PATIENCE)
@@ -232,7 +232,7 @@ def test_each_write_of_one_turn_gets_its_copies(start, query):
     lines = {one.connect(): f"POST /set/{n}?wait=all&timeout=20s{query}" for n in range(30)}
     assert all(connection.ask("GET /get").status == 200 for connection in lines)
     one.send_in_one_turn((connection, request(line)) for connection, line in lines.items())
-    assert [connection.answer().text for connection in lines] == [str(n) for n in range(30)]
+    assert [connection.response().text for connection in lines] == [str(n) for n in range(30)]
 
 
 def test_a_write_is_applied_although_its_client_resets_the_connection_in_the_same_turn(start):
@@ -252,9 +252,9 @@ def test_a_write_is_applied_although_its_client_resets_the_connection_in_the_sam
 
 
 def test_a_write_with_too_few_copies_is_504_and_stays_written(node):
-    answer = node.ask("POST /set/7?wait=2&timeout=100ms", JSON)
-    assert answer.problem == (504, "too_few_copies") and (answer.json["copies"], answer.json["wanted"]) == (1, 2)
-    assert answer.stamp == node.stamp() and answer.json["value"] == 7
+    response = node.ask("POST /set/7?wait=2&timeout=100ms", JSON)
+    assert response.problem == (504, "too_few_copies") and (response.json["copies"], response.json["wanted"]) == (1, 2)
+    assert response.stamp == node.stamp() and response.json["value"] == 7
 
 
 @pytest.mark.parametrize("later, problem", [(0, (409, "overwritten")), (50, (504, "unknown"))])
@@ -264,7 +264,7 @@ def test_a_write_that_is_replaced_while_it_waits_says_so(node, later, problem):
     connection = node.connect().send("POST /set/7?wait=2&timeout=2s", JSON)
     until(lambda: node.stamp() == f"{generation}.7")
     notify(node, f"{generation + later}.8")
-    assert connection.answer().problem == problem
+    assert connection.response().problem == problem
 
 
 WAITS = ["GET /watch", "GET /get?after=99.9&wait=300s", "POST /set/7?wait=2&timeout=300s"]
@@ -288,9 +288,9 @@ def test_a_writer_that_closes_its_sending_side_gets_its_copies_unless_another_ne
     for generation in range(2, 18):
         writers.append(node.connect().send(WAITS[2], JSON).finish())
         until(lambda: node.stamp() == f"{generation}.7")
-    assert writers[0].answer().problem == (504, "too_few_copies")
+    assert writers[0].response().problem == (504, "too_few_copies")
     start("--join", node.address)
-    assert writers[-2].answer().status == 200
+    assert writers[-2].response().status == 200
 
 
 def test_neither_watchers_nor_waiting_reads_keep_a_write_from_waiting(start):
@@ -299,7 +299,7 @@ def test_neither_watchers_nor_waiting_reads_keep_a_write_from_waiting(start):
     assert node.ask("GET /watch", JSON).problem == (503, "overloaded")
     readers = [node.connect().send(f"GET /get?seen={2**52}.5", JSON) for _ in range(20)]
     assert node.ask("POST /set/1?force&wait=all").status == 200
-    assert {reader.answer().problem for reader in readers} == {(503, "behind")}
+    assert {reader.response().problem for reader in readers} == {(503, "behind")}
 
 
 def test_waiting_reads_leave_a_write_its_half_second_for_the_stamp_that_it_has_seen(start):
@@ -307,20 +307,20 @@ def test_waiting_reads_leave_a_write_its_half_second_for_the_stamp_that_it_has_s
     query = f"?seen={ahead(node)}"
     readers = [node.connect().send("GET /get" + query) for _ in range(10)]
     # There is no room for the last reader, so it is refused at once.
-    assert readers[-1].answer().status == 503
+    assert readers[-1].response().status == 503
     began = time.monotonic()
     assert node.ask("POST /set/1" + query, JSON).problem == (503, "behind")
     assert time.monotonic() - began > 0.4
 
 
-def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
+def test_a_node_that_stops_ends_streams_and_responds_to_those_who_wait(start):
     node = start().writable()
     stream, poll, write = (node.connect().send(line, JSON) for line in WAITS)
     node.await_watchers(2)
     until(lambda: node.stamp() == "2.7")
     node.process.terminate()
-    assert stream.answer().status == 200 and poll.answer().status == 204
-    assert write.answer().problem == (504, "too_few_copies")
+    assert stream.response().status == 200 and poll.response().status == 204
+    assert write.response().problem == (504, "too_few_copies")
     assert node.process.wait(10) == 0
 
 
@@ -328,12 +328,12 @@ def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what
     one = start()
     two = start("--join", one.address).writable()
     idle, monitor, writer, silent = (two.connect() for _ in range(4))
-    # The answer to the first request shows that the beginning of the second has arrived too.
+    # The response to the first request shows that the beginning of the second has arrived too.
     for connection, begun in (idle, b""), (monitor, b"GET /readyz HTTP/1.1\r\n"), (writer, b"POST /set/77 HTTP/1.1\r\n"), (silent, b"G"):
-        assert connection.write(request("GET /get") + begun).answer().status == 200
+        assert connection.write(request("GET /get") + begun).response().status == 200
     two.process.terminate()
     assert idle.rest() == b""
-    assert [connection.write(b"Host: a\r\n\r\n").answer().status for connection in (monitor, writer)] == [503, 200]
+    assert [connection.write(b"Host: a\r\n\r\n").response().status for connection in (monitor, writer)] == [503, 200]
     assert writer.rest() == b""
     until(lambda: one.ask("GET /get").text == "77")
     # It does not wait for the request that never ends.
@@ -352,7 +352,7 @@ def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_sti
     # This is the stall. A node takes two seconds or more for one.
     time.sleep(3.5)
     node.process.resume()
-    assert finished.answer().status == 503 and patient.answer().status == 200
+    assert finished.response().status == 503 and patient.response().status == 200
     patient.close(), finished.close()
     until(lambda: node.metrics()["unum_http_connections"] == 1)
     assert node.stamp() == "2.8"
@@ -368,10 +368,10 @@ def test_a_write_does_not_begin_if_the_stamp_that_it_has_seen_arrives_only_after
     if tracer.poll() is not None:
         pytest.skip("strace may not attach to other processes")
     writer = node.connect()
-    # These two answers show that the write has begun to wait.
-    writer.write(request("GET /livez") + request("POST /set/1?seen=9.9")).answer()
+    # These two responses show that the write has begun to wait.
+    writer.write(request("GET /livez") + request("POST /set/1?seen=9.9")).response()
     node.ask("GET /livez")
     # This is the stall: more than twice the time that a write may wait.
     time.sleep(1.1)
     notify(node, "9.9")
-    assert (writer.answer().status, node.stamp()) == (503, "9.9")
+    assert (writer.response().status, node.stamp()) == (503, "9.9")

@@ -31,8 +31,8 @@ def test_a_cut_off_node_warns_if_it_stops_with_the_only_copy_of_its_write(start,
     if copy == "member":
         start("--join", node.address)
     until(node.is_ready)
-    answer = node.ask("POST /set/7?wait=2&timeout=10s" if copy == "member" else "POST /set/7")
-    assert (answer.status, answer.fields["unum-state"], node.stop()) == (200, "alone", 0)
+    response = node.ask("POST /set/7?wait=2&timeout=10s" if copy == "member" else "POST /set/7")
+    assert (response.status, response.fields["unum-state"], node.stop()) == (200, "alone", 0)
     assert ("may have the only copy" in node.log()) == (copy is None)
 
 

@@ -19,7 +19,7 @@ def test_a_node_waits_for_a_look_up_that_hangs(network):
     seed_with(network, 3)
     host = network.host("10.0.0.2/24")
     host.names({"peers": ["10.0.0.1"]})
-    # The name server takes questions and never answers; only then is the file asked.
+    # The name server takes questions and never responds; only then is the file asked.
     (order := network.directory / "nsswitch.conf").write_text("hosts: dns files\n")
     host.run(f"mount --bind {order} /etc/nsswitch.conf")
     with host.socket(kind=socket.SOCK_DGRAM) as server:

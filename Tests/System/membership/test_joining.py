@@ -15,7 +15,7 @@ from unum_harness.waiting import meanwhile, until
 
 
 def await_refusal(node, reason):
-    until(lambda: reason in (answer := node.ask("GET /readyz")).text and answer.status == 503)
+    until(lambda: reason in (response := node.ask("GET /readyz")).text and response.status == 503)
     assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").fields.get("etag") in (None, '"0.42"')
 
 
@@ -50,7 +50,7 @@ def test_a_node_whose_only_seed_has_no_address_says_why(network):
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.0.0.2"])
-def test_a_node_with_another_cluster_name_waits_even_if_its_seed_answers_from_another_address(start, host):
+def test_a_node_with_another_cluster_name_waits_even_if_its_seed_responds_from_another_address(start, host):
     seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").writable()
     address = f"{host}:{seed.address.rpartition(':')[2]}"
     node = start("--join", address, "--cluster", "mistyped")
@@ -66,12 +66,12 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_
         seed.settimeout(0.1)
         address = f"127.0.0.1:{seed.getsockname()[1]}"
 
-        def answer_with_a_header_of_version_200():
+        def respond_with_a_header_of_version_200():
             with contextlib.suppress(TimeoutError):
                 datagram, sender = seed.recvfrom(2048)
                 seed.sendto(b"\xc8\0" + datagram[2:10], sender)
 
-        with meanwhile(answer_with_a_header_of_version_200):
+        with meanwhile(respond_with_a_header_of_version_200):
             node = start("--join", address)
             await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
             start("--join", f"{node.address},{address}", "--alone").writable()
@@ -88,8 +88,8 @@ def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
 def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_stays_secret(start):
     node, writer = start("--cluster", "staging", tokens=f"write {'w' * 24}\nread {'r' * 24}\n"), f"Authorization: Bearer {'w' * 24}"
     for target in "/notify/7/7?", "/set/7?", "/get?", "/watch?", "/readyz?", "/get?cluster=staging&":
-        answer = node.ask(f"GET {target}cluster=production", JSON)
-        assert answer.problem == (409, "other_cluster") and "staging" not in answer.text
+        response = node.ask(f"GET {target}cluster=production", JSON)
+        assert response.problem == (409, "other_cluster") and "staging" not in response.text
     assert node.ask("GET /notify/7/7?cluster=staging").status == 401
     assert [node.ask(f"GET /set/5?cluster={name}", writer).status for name in ("", "staging")] == [409, 200]
 
@@ -134,7 +134,7 @@ def test_a_killed_process_is_detected_by_its_closed_port(start):
         until(lambda: all(node.statuses()[name] == "dead" for node in others))
         return all(f"{victim.address} is dead (was suspect): its port refuses connections" in node.log() for node in others)
 
-    # On a busy machine the missing answers may decide first.
+    # On a busy machine the missing acks may decide first.
     until(is_detected, within=60)
 
 

@@ -9,8 +9,8 @@ from unum_harness.waiting import until
 
 
 def write(node, value):
-    answer = node.ask(f"POST /set/{value}?wait=majority&timeout=5s&format=json")
-    return answer.status, answer.json
+    response = node.ask(f"POST /set/{value}?wait=majority&timeout=5s&format=json")
+    return response.status, response.json
 
 
 def test_a_write_on_a_node_that_lags_is_a_conflict(network):
@@ -38,8 +38,8 @@ def test_all_counts_the_size_and_the_error_names_who_is_missing(network):
     nodes = network.cluster(3, "--size", 3)
     nodes[1].kill()
     until(lambda: len(nodes[0].alive()) == 2)
-    answer = nodes[0].ask("POST /set/1?wait=all&timeout=500ms")
-    assert answer.status == 504 and "2 of the 3" in answer.text and "missing: h2." in answer.text
+    response = nodes[0].ask("POST /set/1?wait=all&timeout=500ms")
+    assert response.status == 504 and "2 of the 3" in response.text and "missing: h2." in response.text
 
 
 def test_a_forced_switch_stays_thrown_although_a_host_that_was_cut_off_wrote_more_often(network):
@@ -63,7 +63,7 @@ def test_force_may_be_spelled_out_or_turned_off(start):
     assert int(node.ask("POST /set/1?force=true").stamp.split(".")[0]) >= int(before * 1000)
 
 
-def test_a_write_that_cannot_be_forced_says_so_in_its_answer_and_in_the_log(network):
+def test_a_write_that_cannot_be_forced_says_so_in_its_response_and_in_the_log(network):
     node, _ = network.cluster(2, "--size", 2)
     assert node.ask(f"GET /notify/7/{int(time.time() + 3600) * 1000}").status == 200
     assert node.ask("POST /set/2?force").text.startswith("2\nCould not force")

@@ -26,21 +26,21 @@ def start_mixed(cluster, one, other):
 
 
 def agreed_value(node):
-    return until(lambda: (answer := node.read()).status == 200 and answer).json["value"]
+    return until(lambda: (response := node.read()).status == 200 and response).json["value"]
 
 
 def add_concurrently(nodes, before):
     """Each node confirms ten additions. Returns the value after them. Under qemu, a busy machine may leave some results unknown."""
-    answers = []
+    responses = []
 
     def confirms(node):
-        answers.append(answer := node.add())
-        return answer.status == 200
+        responses.append(response := node.add())
+        return response.status == 200
 
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
         list(pool.map(lambda node: [until(lambda: confirms(node)) for _ in range(10)], nodes))
-    confirmed = {answer.json["value"] for answer in answers if answer.status == 200}
-    unknown = sum(answer.status == 504 for answer in answers)
+    confirmed = {response.json["value"] for response in responses if response.status == 200}
+    unknown = sum(response.status == 504 for response in responses)
     after = agreed_value(nodes[0])
     assert len(confirmed) == 10 * len(nodes)
     assert confirmed <= set(range(before + 1, after + 1))

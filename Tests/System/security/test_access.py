@@ -93,16 +93,16 @@ def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request
     poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
     late_head = node.connect().write(request("POST /set/6", WRITER)[:-2])
     late_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
-    assert late_body.answer().status == 100
+    assert late_body.response().status == 100
     node.await_watchers(2, READER)
     node.reload("tokens", f"read {'y' * 24}\n" + file("admin"))
     until(lambda: node.ask("GET /get", ADMIN).status == 200)
     assert kept.ask("POST /set/6", WRITER).status == kept.ask("GET /get", READER).status == 401
-    assert late_head.write(b"\r\n").answer().status == 401
-    assert late_body.write(b"7").answer().status in (401, 503)
+    assert late_head.write(b"\r\n").response().status == 401
+    assert late_body.write(b"7").response().status in (401, 503)
     assert node.stamp(ADMIN) == before
     # Watchers have to ask again, and hear nothing of a later write.
-    assert poll.answer().status == 401
+    assert poll.response().status == 401
     node.ask("POST /set/8", ADMIN)
     assert 8 not in [event["data"]["value"] for event in stream]
 
@@ -115,8 +115,8 @@ def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_cha
     # The stream's end shows that the node has sent away those who must ask again.
     list(stream)
     start("--join", one.address)
-    answer = write.answer()
-    assert (answer.status, answer.json["copies"]) == (200, 2)
+    response = write.response()
+    assert (response.status, response.json["copies"]) == (200, 2)
 
 
 def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_revoked(start):
@@ -143,15 +143,16 @@ def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_t
     until(lambda: node.ask("GET /get", WRITER).status == 401)
     if status == 200:
         start("--join", node.address)
-    answer = write.answer()
-    assert answer.status == status and "43" not in answer.text and "etag" not in answer.fields
-    assert (answer.json["shortfalls"] if answer.text else None) == shortfalls
+    response = write.response()
+    assert response.status == status and "43" not in response.text and "etag" not in response.fields
+    assert (response.json["shortfalls"] if response.text else None) == shortfalls
 
 
 def test_an_open_notify_tells_nothing_of_the_voters_value(start):
     node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=file("read", "write")).writable(WRITER)
     assert node.ask("POST /notify/43/1", JSON, READER).json["value"] == 42
-    assert {(answer.status, answer.text) for answer in (node.ask(f"POST /notify/{guess}/1", JSON) for guess in (41, 43))} == {(200, "")}
+    responses = [node.ask(f"POST /notify/{guess}/1", JSON) for guess in (41, 43)]
+    assert {(response.status, response.text) for response in responses} == {(200, "")}
 
 
 def warns_of_opening(node):

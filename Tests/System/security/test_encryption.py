@@ -40,7 +40,7 @@ NEIGHBOUR, ATTACKER = "10.0.0.8", "10.0.0.9"
 # The hop limit tells the attacker's packets from those of the nodes, whose addresses it may use.
 HOPS = 7
 # As many datagrams as a node's socket has room for at once.
-MOST = 60
+MAXIMUM_DATAGRAMS = 60
 # Numbers of Linux that Python has no names for.
 ETH_P_IP, SO_RCVBUFFORCE, SOL_PACKET, PACKET_STATISTICS = 0x0800, 33, 263, 6
 
@@ -89,7 +89,7 @@ class RecordedCluster(Cluster):
         def some():
             found = [it.bytes for it in self.sent if CLEAR.unpack_from(it.bytes)[3] == (key or self.key).name
                      and ends.items() <= it._asdict().items()]
-            return len(found) > 9 and found[-MOST:]
+            return len(found) > 9 and found[-MAXIMUM_DATAGRAMS:]
 
         return until(some, within=60)
 
@@ -199,7 +199,7 @@ class Attacker:
 
     def send(self, datagrams, target, source=ATTACKER):
         """Returns how many the node refused for which reason, and what came back."""
-        before, states, answers = self.refused(target), self.states(), []
+        before, states, responses = self.refused(target), self.states(), []
         # The kernel fills in the length and the checksum of IPv4; UDP needs none.
         header = struct.pack(">B7xBB2x4s4s", 0x45, HOPS, socket.IPPROTO_UDP, socket.inet_aton(source), socket.inet_aton(target))
         # The last one is too long. Once the node has counted it, it has handled all before it.
@@ -209,22 +209,22 @@ class Attacker:
         until(lambda: self.refused(target)["oversized"] >= before["oversized"])
         assert self.states() == states
         while select.select([self.socket], [], [], 0)[0]:
-            answers.append(self.socket.recv(65536))
-        return self.refused(target) - before, answers
+            responses.append(self.socket.recv(65536))
+        return self.refused(target) - before, responses
 
     def meets_silence(self, datagrams, *reasons, target=TARGET):
-        counts, answers = self.send(datagrams, target)
+        counts, responses = self.send(datagrams, target)
         assert counts.keys() <= set(reasons) and counts.total() == len(datagrams)
-        # Half a second after an earlier `join`, the node says that the newcomer's address does not answer.
-        assert all(self.cluster.key.decrypt(answer)[1] == NOTICE for answer in answers)
+        # Half a second after an earlier `join`, the node says that the newcomer's address does not respond.
+        assert all(self.cluster.key.decrypt(response)[1] == NOTICE for response in responses)
 
     def gains_nothing(self, datagrams, target=TARGET):
-        """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the answers."""
-        _, answers = self.send(datagrams[::2], target)
-        assert all(map(self.cluster.key.decrypt, answers)) and sum(map(len, answers)) <= sum(map(len, datagrams[::2]))
+        """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the responses."""
+        _, responses = self.send(datagrams[::2], target)
+        assert all(map(self.cluster.key.decrypt, responses)) and sum(map(len, responses)) <= sum(map(len, datagrams[::2]))
         self.send(datagrams[1::2], target, source=FIRST)
         self.meets_silence(datagrams, "replayed", target=target)
-        return answers
+        return responses
 
 
 @pytest.mark.slow
@@ -242,8 +242,10 @@ def test_datagrams_that_are_sent_again_change_nothing(cluster):
     attacker.gains_nothing(recorded(source=TARGET))
     attacker.gains_nothing(recorded(source=FIRST, target=THIRD))
     whole, chance = latest[-1], random.Random(1)
-    attacker.meets_silence([whole[:size] for size in range(0, len(whole), len(whole) // MOST + 1)], "unencrypted", "malformed", "forged")
-    attacker.meets_silence([chance.randbytes(chance.randrange(1232)) for _ in range(MOST)], "unencrypted", "malformed", "encrypted")
+    attacker.meets_silence([whole[:size] for size in range(0, len(whole), len(whole) // MAXIMUM_DATAGRAMS + 1)],
+                           "unencrypted", "malformed", "forged")
+    attacker.meets_silence([chance.randbytes(chance.randrange(1232)) for _ in range(MAXIMUM_DATAGRAMS)],
+                           "unencrypted", "malformed", "encrypted")
 
 
 @pytest.mark.slow
@@ -264,5 +266,5 @@ def test_datagrams_change_nothing_after_a_restart_in_another_cluster_or_when_the
     cluster.restart(TARGET)
     until(lambda: [[member["status"] for member in node.members()] for node in cluster.running()] == [
         ["alive", "alive", "dead"], ["alive", "alive"]])
-    # If no answer came, the earlier silence could mean that the attacker cannot receive at all.
+    # If no response came, the earlier silence could mean that the attacker cannot receive at all.
     assert attacker.gains_nothing(gone)

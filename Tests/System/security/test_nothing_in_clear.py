@@ -46,7 +46,7 @@ class Capture:
         return b"".join(frames)
 
 
-def notifies_answered(node):
+def notifies_delivered(node):
     return sum(count for name, count in node.metrics(ADMIN).items() if name.startswith('unum_http_requests_total{route="notify"'))
 
 
@@ -65,8 +65,8 @@ def test_all_traffic_between_members_shows_no_value_and_no_name(network, tmp_pat
     # Now only notifies reach the last node. With voters it stays behind, which a plain notify is told with the old value.
     last.host.drop("iif eth0 meta l4proto udp")
     until(lambda: first.write(f"{values[1]}?for=1h&then={values[2]}", ADMIN))
-    before = notifies_answered(last)
-    until(lambda: notifies_answered(last) >= before + 3 and (has_voters or last.stamp(ADMIN) == first.stamp(ADMIN)), pause=0.3)
+    before = notifies_delivered(last)
+    until(lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.stamp(ADMIN) == first.stamp(ADMIN)), pause=0.3)
     assert all(node.stop() == 0 for node in nodes)
 
     traffic = capture.finish()
@@ -116,11 +116,11 @@ def encrypted(value, key=OLD, cluster="unum", generation=9, milliseconds=0, purp
 
 
 def post(node, body):
-    """The status of the answer, which must have nothing else."""
+    """The status of the response, which must have nothing else."""
     head = "POST /notify", "Content-Type: application/octet-stream", f"Content-Length: {len(body)}"
-    answer = node.connect().send(*head).write(body).answer()
-    assert answer.fields == {"cache-control": "no-store", "content-length": "0"}
-    return answer.status
+    response = node.connect().send(*head).write(body).response()
+    assert response.fields == {"cache-control": "no-store", "content-length": "0"}
+    return response.status
 
 
 def test_an_encrypted_notify_counts_only_with_the_key_and_gets_only_a_status(start):

@@ -1,4 +1,4 @@
-"""No token and no key is in a log, an answer, a trace, a metric, a file or what the system tells about a process.
+"""No token and no key is in a log, a response, a trace, a metric, a file or what the system tells about a process.
 
 The nodes log everything. The search is for the middle of each token and for every piece of a key, so one that was cut or misspelt
 counts, too.

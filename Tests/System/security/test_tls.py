@@ -56,11 +56,11 @@ def serial(connection):
     return int(connection.socket.getpeercert()["serialNumber"], 16)
 
 
-def test_requests_of_every_kind_are_answered_in_order_and_within_the_same_limits(secure):
+def test_requests_of_every_kind_get_responses_in_order_and_within_the_same_limits(secure):
     connection = connect(node := secure())
     # This takes several records of TLS, and both ways through the server.
     connection.write(b"".join(request(f"POST /set/{value}" + "?wait=1" * (value % 7 == 0)) for value in range(1000)))
-    assert [int(connection.answer().text) for _ in range(1000)] == list(range(1000))
+    assert [int(connection.response().text) for _ in range(1000)] == list(range(1000))
     assert connection.ask("GET /openapi.json").json == node.ask("GET /openapi.json").json
     assert connection.ask("GET https://localhost/get", "Connection: close").text.strip() == "999" and connection.rest() == b""
     assert connect(node).ask("GET /get", "X: " + "x" * 20_000).status == 431
@@ -103,7 +103,7 @@ def test_a_stop_ends_a_stream_in_order(secure):
     assert node.process.wait(PATIENCE) == 0
 
 
-def test_a_watch_waits_longer_for_a_handshake_than_for_an_answer(secure, spawn, tmp_path):
+def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(secure, spawn, tmp_path):
     node = secure().writable()
     # The kernel still accepts connections, as it does for a node that is busy with other handshakes.
     node.process.pause()

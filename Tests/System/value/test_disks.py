@@ -1,4 +1,4 @@
-"""No answered write is missing from a node's disk, when processes are killed and when system calls fail."""
+"""No acknowledged write is missing from a node's disk, when processes are killed and when system calls fail."""
 
 import concurrent.futures
 import functools
@@ -29,19 +29,19 @@ def generation_on_disk(node):
 
 
 def kill_during_writes(nodes, seconds):
-    """Kills the nodes while three clients write to each as fast as they can. Returns the last generation that was answered."""
-    answered = []
+    """Kills the nodes while three clients write to each as fast as they can. Returns the last generation that was acknowledged."""
+    acknowledged = []
 
     def write(node):
         if stamp := node.write(random.randrange(1000)):
-            answered.append(stamp[0])
+            acknowledged.append(stamp[0])
 
     with meanwhile(*[functools.partial(write, node) for node in nodes] * 3):
-        until(lambda: answered)
+        until(lambda: acknowledged)
         time.sleep(random.random() * seconds)
         for node in nodes:
             node.process.kill()
-    return max(answered)
+    return max(acknowledged)
 
 
 def failing(call, number, error, *paths):
@@ -57,11 +57,11 @@ def last_words(node):
     return line
 
 
-def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_answered(network):
+def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_acknowledged(network):
     node, _ = network.cluster(2, disks=True)
     for _ in range(150):
-        answered = kill_during_writes([node], 0.03)
-        assert generation_on_disk(node.start()) >= answered
+        acknowledged = kill_during_writes([node], 0.03)
+        assert generation_on_disk(node.start()) >= acknowledged
 
 
 @pytest.mark.parametrize("call, number, error", [
@@ -111,10 +111,10 @@ def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_i
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with attached([*strace(calls, f"error={error}"), "-P", data / "value"], [node]):
             before = (data / "value").read_bytes()
-            answer = pool.submit(node.ask, "POST /set/6")
+            response = pool.submit(node.ask, "POST /set/6")
             until(lambda: words in node.log())
-            assert (answer.done(), node.stamp(), (data / "value").read_bytes() == before) == (False, "1.42", True)
-        assert answer.result().status == 200
+            assert (response.done(), node.stamp(), (data / "value").read_bytes() == before) == (False, "1.42", True)
+        assert response.result().status == 200
     until(lambda: "has ended" in node.log())
     assert node.log().count(words) == 1
 
@@ -187,13 +187,13 @@ def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, 
     before = (data / "value").read_bytes()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with syncs_take(FOR_EVER, [node]):
-            answer = pool.submit(node.ask, "POST /set/6")
+            response = pool.submit(node.ask, "POST /set/6")
             until(lambda: (data / "value").read_bytes() != before)
             data.chmod(0o600)
         until(lambda: f"may not enter {data}" in node.log())
-        assert not answer.done()
+        assert not response.done()
         run(f"{change}; chmod 700 .", cwd=data)
-        assert answer.result().status == status
+        assert response.result().status == status
 
 
 def test_a_node_stops_while_a_write_waits_for_a_check(start, data):
@@ -256,8 +256,8 @@ def node_with_backup(start):
 def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, change, reason):
     node = node_with_backup(start)
     run(change, cwd=node.directory)
-    answer = node.ask("POST /set/7?wait=1")
-    assert answer.status in (503, 504) and reason in answer.text
+    response = node.ask("POST /set/7?wait=1")
+    assert response.status in (503, 504) and reason in response.text
     assert (node.ask("POST /set/8").status, node.ask("GET /readyz").status, node.stamp()) == (503, 503, "2.6")
 
 

@@ -1,4 +1,4 @@
-"""A node never gives a wrong answer in silence, and shows what decides its safety."""
+"""A node never gives a wrong response in silence, and shows what decides its safety."""
 
 import re
 import socket
@@ -16,7 +16,7 @@ from unum_harness.waiting import PATIENCE, until
 def test_a_node_that_waits_for_the_value_shows_none_until_it_has_it(start):
     node = start("--size", "2")
     events, read = node.watch(), node.connect().send("GET /get", JSON)
-    assert read.answer().problem == node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
+    assert read.response().problem == node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
     for line in "/get?after=0.1", "/check/42?else=403", "/check/1?else=403":
         assert node.ask(f"GET {line}").status == 503
     assert not {"unum_value", "unum_generation"} & node.metrics().keys() and "stamp" not in node.ask("GET /members", JSON).json
@@ -24,8 +24,8 @@ def test_a_node_that_waits_for_the_value_shows_none_until_it_has_it(start):
     assert not re.search(r"\b42\b", page + node.ask("GET /").text + node.ask("GET /members").text)
     node.ask("POST /notify/7/3")
     assert next(events)["id"] == "3.7"
-    answer = node.ask("GET /get")
-    assert (answer.text, answer.fields["unum-state"]) == ("7", "unready")
+    response = node.ask("GET /get")
+    assert (response.text, response.fields["unum-state"]) == ("7", "unready")
 
 
 def test_a_read_waits_for_a_node_that_starts_and_a_stream_then_gets_the_initial_value(start):

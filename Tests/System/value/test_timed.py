@@ -15,9 +15,9 @@ from unum_harness.waiting import until
 
 
 def post(node, target, *fields):
-    answer = node.ask(f"POST {target}", JSON, *fields)
-    assert answer.status == 200, answer.text
-    return answer
+    response = node.ask(f"POST {target}", JSON, *fields)
+    assert response.status == 200, response.text
+    return response
 
 
 def get(node):
@@ -33,8 +33,8 @@ def command(node, line):
 def write_timed(node, value, seconds, query="", *fields):
     """Writes a value with 0 to follow. Returns the stamp of its end, and the earliest time for that."""
     earliest = time.monotonic() + seconds
-    answer = post(node, f"/set/{value}?for={seconds}s&then=0{query}", *fields)
-    return f"{answer.json['generation'] + 1}.0", earliest
+    response = post(node, f"/set/{value}?for={seconds}s&then=0{query}", *fields)
+    return f"{response.json['generation'] + 1}.0", earliest
 
 
 def await_end(nodes, stamp, earliest):
@@ -86,13 +86,13 @@ def test_readers_see_the_time_left_and_what_follows(nodes):
     stamp = command(nodes[0], "set 1 --for 30d --then -7 --etag")
     assert stamp.endswith(".1.2592000000.-7")
     until(lambda: nodes[1].stamp() == stamp)
-    answer = nodes[1].ask(f"GET /get?seen={stamp}", JSON)
-    assert (answer.stamp, answer.fields["unum-then"]) == (stamp, "-7")
-    assert 2591900 < float(answer.fields["unum-time-left"]) <= 2592000
+    response = nodes[1].ask(f"GET /get?seen={stamp}", JSON)
+    assert (response.stamp, response.fields["unum-then"]) == (stamp, "-7")
+    assert 2591900 < float(response.fields["unum-time-left"]) <= 2592000
     members = json.loads(command(nodes[1], "members --json"))
-    for shown in answer.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
+    for shown in response.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
         assert shown["timer"] == {"for_ms": 2592000000, "then": -7, "then_text": "-7"} and 2591900000 < shown["left_ms"] <= 2592000000
-    until(lambda: get(nodes[1])["left_ms"] < answer.json["left_ms"])
+    until(lambda: get(nodes[1])["left_ms"] < response.json["left_ms"])
 
 
 def test_an_event_has_the_time_left(node):

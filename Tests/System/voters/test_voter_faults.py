@@ -19,8 +19,8 @@ def cluster(loopback):
 
 
 def succeeds(ask, within=20):
-    """The first answer with status 200."""
-    return until(lambda: (answer := ask()).status == 200 and answer, within)
+    """The first response with status 200."""
+    return until(lambda: (response := ask()).status == 200 and response, within)
 
 
 def state_is(node, voter, state):
@@ -151,10 +151,10 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
 
 @pytest.mark.slow
 def test_with_syncs_of_most_of_a_second_clients_at_all_voters_keep_writing(cluster):
-    answers = {name: [] for name in "abc"}
-    clients = [lambda name=name: answers[name].append(cluster[name].add().status) for name in answers]
+    responses = {name: [] for name in "abc"}
+    clients = [lambda name=name: responses[name].append(cluster[name].add().status) for name in responses]
     with syncs_take(0.7, [cluster[name] for name in "abc"]), meanwhile(*clients, pause=0.01):
-        until(lambda: all(statuses.count(200) >= 3 for statuses in answers.values()), within=60)
+        until(lambda: all(statuses.count(200) >= 3 for statuses in responses.values()), within=60)
 
 
 @pytest.mark.slow
@@ -207,8 +207,8 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
     network.partition(*([voter] for voter in nodes[:3]))
     until(lambda: all_show(True), within=10)
     for node in nodes:
-        answer = node.add()
-        assert answer.problem == (503, "no_majority") and "is cut off" in answer.text
+        response = node.add()
+        assert response.problem == (503, "no_majority") and "is cut off" in response.text
     until(lambda: all("no_quorum" in alarms.raised(node) for node in nodes))
     network.heal()
     until(lambda: all_show(False) and nodes[4].write(5))
@@ -219,14 +219,14 @@ def test_the_advice_after_an_unknown_outcome_is_a_condition_and_following_it_cou
     condition = f'If-Match: "{before.stamp}"'
     for name in "bc":
         cluster[name].process.pause()
-    answer = cluster["a"].ask("POST /add/1?timeout=100ms", JSON, condition)
+    response = cluster["a"].ask("POST /add/1?timeout=100ms", JSON, condition)
     status, _, complaint = outcome(unum(f"add 1 --if {before.stamp} --timeout 100ms {cluster['a'].url}"))
     for name in "bc":
         cluster[name].process.resume()
-    assert answer.problem == (504, "unknown") and "only if it has a condition" in answer.text
+    assert response.problem == (504, "unknown") and "only if it has a condition" in response.text
     # The second write may have waited behind the first, and then it was never sent.
     assert status != UNKNOWN or "only if it has a condition" in complaint
-    assert not re.search(r"\bread\b", answer.text + complaint, re.I)
+    assert not re.search(r"\bread\b", response.text + complaint, re.I)
     until(lambda: cluster["a"].add(1, condition).status in (200, 412))
     assert cluster.settle()["a"].read().json["value"] == before.json["value"] + 1
 

@@ -54,7 +54,7 @@ def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_resu
         assert asked.write(0)
         before = last_round()
         asked.send_in_one_turn((connection, request("POST /add/1")) for connection in connections)
-        assert sorted(int(connection.answer().text) for connection in connections) == list(range(1, 51))
+        assert sorted(int(connection.response().text) for connection in connections) == list(range(1, 51))
         return last_round() - before
 
     # On a busy machine, a takeover or a stall may add rounds.
@@ -65,8 +65,8 @@ def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once
     generation = int(asked.read().stamp.split(".")[0])
     for step, (line, value) in enumerate([("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1):
         expected = (200, str(value), f"{generation + step}.{value}")
-        answers = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared)]
-        assert [(answer.status, answer.text.strip(), answer.stamp) for answer in answers] == [expected] * len(answers)
+        responses = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared)]
+        assert [(response.status, response.text.strip(), response.stamp) for response in responses] == [expected] * len(responses)
 
 
 def test_a_condition_holds_once_and_a_star_always(asked):
@@ -80,8 +80,8 @@ def test_a_condition_holds_once_and_a_star_always(asked):
 
 @pytest.mark.parametrize("value, amount", [(LARGEST, 1), (-2, -LARGEST)])
 def test_a_sum_that_overflows_writes_nothing(asked, value, amount):
-    before, answer = asked.ask(f"POST /set/{value}").stamp, asked.add(amount)
-    assert (answer.problem, answer.stamp, asked.read().stamp) == ((409, "overflow"), before, before)
+    before, response = asked.ask(f"POST /set/{value}").stamp, asked.add(amount)
+    assert (response.problem, response.stamp, asked.read().stamp) == ((409, "overflow"), before, before)
 
 
 def test_what_could_count_twice_or_go_around_the_voters_is_refused(asked):
@@ -94,13 +94,13 @@ def test_what_could_count_twice_or_go_around_the_voters_is_refused(asked):
 
 @pytest.mark.parametrize("line, field", [("POST /add/1", None), ("POST /set/1", 'If-Match: "1.42"'), ("GET /get?linearizable", None)])
 def test_without_voters_these_requests_are_told_what_to_do(node, line, field):
-    before, answer = node.stamp(), node.ask(line, field, JSON)
-    assert (answer.problem, node.stamp()) == ((400, "no_voters"), before) and "--voters" in answer.text
+    before, response = node.stamp(), node.ask(line, field, JSON)
+    assert (response.problem, node.stamp()) == ((400, "no_voters"), before) and "--voters" in response.text
 
 
 def test_a_write_can_wait_until_the_follower_has_it_too(shared):
-    answer = shared["a"].ask("POST /add/0?wait=all&timeout=10s", JSON)
-    assert (answer.status, answer.json["copies"], shared["d"].stamp()) == (200, 4, answer.stamp)
+    response = shared["a"].ask("POST /add/0?wait=all&timeout=10s", JSON)
+    assert (response.status, response.json["copies"], shared["d"].stamp()) == (200, 4, response.stamp)
 
 
 def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
@@ -171,26 +171,26 @@ def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the
 @pytest.mark.slow
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "stopped"])
 def test_clients_of_the_other_voters_see_no_error_and_hardly_a_pause_when_the_proposer_fails(cluster, how):
-    proposer, answers = cluster.proposer(), []
+    proposer, responses = cluster.proposer(), []
     others = [name for name in "abc" if name != proposer]
 
     def write(name):
         begun = time.monotonic()
-        answers.append((cluster[name].add(), time.monotonic() - begun))
+        responses.append((cluster[name].add(), time.monotonic() - begun))
 
     with meanwhile(*(lambda name=name: write(name) for name in others), pause=0.005):
-        until(lambda: len(answers) > 20)
+        until(lambda: len(responses) > 20)
         cluster[proposer].process.send_signal(how)
         until(lambda: all(cluster[name].unable_voters() == {proposer: "away"} for name in others))
-    assert collections.Counter(answer.status for answer, _ in answers).keys() == {200}
-    assert sorted(answer.json["value"] for answer, _ in answers) == list(range(43, 43 + len(answers)))
+    assert collections.Counter(response.status for response, _ in responses).keys() == {200}
+    assert sorted(response.json["value"] for response, _ in responses) == list(range(43, 43 + len(responses)))
     # Far more than it takes on a quiet machine, and less than the members need to notice a stopped process.
-    assert max(seconds for _, seconds in answers) < 1
+    assert max(seconds for _, seconds in responses) < 1
     cluster.settle([*others, "d"])
     if how == signal.SIGSTOP:
         # It still takes itself for the proposer.
         cluster[proposer].process.resume()
-        assert until(lambda: (answer := cluster[proposer].read()).status == 200 and answer).json["value"] == 42 + len(answers)
+        assert until(lambda: (response := cluster[proposer].read()).status == 200 and response).json["value"] == 42 + len(responses)
 
 
 @pytest.mark.slow
@@ -201,9 +201,9 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
     for node in cluster["a"], cluster["d"]:
         until(lambda: node.unable_voters() == {"b": "away", "c": "away"} and node.consensus()["problem"])
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
-            begun, answer = time.monotonic(), node.ask(line, JSON)
-            assert time.monotonic() - begun < 1 and answer.problem == (503, "no_majority")
-            assert "retry-after" in answer.fields and "(b is away, c is away)" in answer.text
+            begun, response = time.monotonic(), node.ask(line, JSON)
+            assert time.monotonic() - begun < 1 and response.problem == (503, "no_majority")
+            assert "retry-after" in response.fields and "(b is away, c is away)" in response.text
         assert unum(f"add 1 {node.url}").returncode == unum(f"get --linearizable {node.url}").returncode == NOT_APPLIED
         assert (node.stamp(), node.ask("GET /readyz").status, node.metrics()["unum_voters_active"]) == (before, 200, 1)
     cluster.start("b")
@@ -212,13 +212,13 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
 
 @pytest.mark.slow
 def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_turn(cluster):
-    answers = []
-    with meanwhile(*[lambda: answers.append(cluster["d"].add().status)] * 4):
+    responses = []
+    with meanwhile(*[lambda: responses.append(cluster["d"].add().status)] * 4):
         for name in "abc":
             cluster[name].stop()
             cluster.start(name)
             cluster.settle()
-    assert (set(answers), cluster["d"].read().json["value"]) == ({200}, 42 + len(answers))
+    assert (set(responses), cluster["d"].read().json["value"]) == ({200}, 42 + len(responses))
 
 
 def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):

@@ -27,7 +27,7 @@ class Bounds:
     # hears from each of the others about once in a round of probes, 0.4 s for each. This is three times that, and comes on
     # top of `members`.
     copies_each: float = 1.2
-    answer: float = 5.0
+    response: float = 5.0
     ready: float = 6.0
     # A write to healed nodes reaches all of them within milliseconds. So does the last write of a node that is asked to
     # stop, because it hands that over before it ends. A longer bound would find fewer lost writes: if one of the others
@@ -37,12 +37,12 @@ class Bounds:
     # The time until `unum watch` has its cluster's value. It may have to connect again, and waits 5 s before it goes back.
     follow: float = 20.0
 
-    # Once a node has given a right answer, at most this share of the later ones may be wrong: its lists of another node, its
-    # /readyz, and reads that it leaves unanswered. Under loss and on a stalled machine an active member is a suspect now and
+    # Once a node has given a right response, at most this share of the later ones may be wrong: its lists of another node, its
+    # /readyz, and reads that it does not respond to. Under loss and on a stalled machine an active member is a suspect now and
     # then. A node that is wrong most of the time, but never for long enough to miss a bound, is useless all the same.
     mistaken: float = 0.2
-    # That share is judged only after this many answers, some seven seconds' worth: with fewer, one suspicion would decide it.
-    answers: int = 20
+    # That share is judged only after this many responses, some seven seconds' worth: with fewer, one suspicion would decide it.
+    responses: int = 20
 
     # The script reads every node three times a second, and nodes acknowledge about ten writes a second. A run that saw less
     # than a sixth of that has checked nothing, whatever it found.
@@ -51,7 +51,7 @@ class Bounds:
     # Events and hops of each watcher. It hops more than once a second and gets several events, but far fewer are enough:
     # with some planted bugs the stamp hardly rises, and the run must still count.
     watched_each: float = 0.05
-    # Answers to the client that passes its last ETag. It gets two or three a second, but few if a planted bug keeps nodes behind.
+    # Responses to the client that passes its last ETag. It gets two or three a second, but few if a planted bug keeps nodes behind.
     conditions: float = 0.05
 
     def copies(self, count):

@@ -6,8 +6,8 @@ import time
 from unum_harness.chaos import queries
 from unum_harness.chaos.judge import FIRST
 
-# The client forgets its stamp after this many answers `behind` in a row. If the stamp is lost, it would check nothing any more.
-MOST_BEHIND = 3
+# The client forgets its stamp after this many `behind` responses in a row. If the stamp is lost, it would check nothing any more.
+MAXIMUM_BEHIND = 3
 # No run has this many writes.
 UNWRITTEN = (10**9, 7)
 
@@ -25,17 +25,17 @@ class CausalClient:
         has_condition = self.seen != FIRST
         if self.ask(node, self.rng.choice([None, value])):
             self.met += has_condition
-        elif self.behind >= MOST_BEHIND:
+        elif self.behind >= MAXIMUM_BEHIND:
             self.seen, self.behind = FIRST, 0
 
     def ask(self, node, value=None):
-        """Reads, or writes the value. Returns the answer's stamp, if it has one."""
+        """Reads, or writes the value. Returns the response's stamp, if it has one."""
         before, asked = self.truth.view()[node], time.monotonic()
         required, writes = self.truth.required(node, asked), value is not None
         if writes:
             self.judge.written.attempt(value)
         try:
-            answer = queries.after(self.engine.client_address(node), self.seen, value)
+            result = queries.after(self.engine.client_address(node), self.seen, value)
         except queries.Behind:
             self.behind += 1
             if writes:
@@ -43,21 +43,21 @@ class CausalClient:
             if required and required >= self.seen and self.truth.view()[node].epoch == before.epoch:
                 self.report.violation("refused", f"n{node + 1} must hold {required}, and says that it is behind {self.seen}")
             return None
-        except queries.Unanswered as error:
-            answer = error
+        except queries.NoResponse as error:
+            result = error
         if writes:
-            self.judge.wrote(node, before, required, value, answer, asked, time.monotonic())
-        if isinstance(answer, queries.Unanswered):
+            self.judge.wrote(node, before, required, value, result, asked, time.monotonic())
+        if isinstance(result, queries.NoResponse):
             return None
-        if writes and answer[0] <= self.seen[0]:
-            self.report.violation("behind", f"n{node + 1} confirmed a write as {answer} to a client that had seen {self.seen}")
-        elif answer < self.seen:
-            self.report.violation("backwards", f"n{node + 1} showed {answer} to a client that had seen {self.seen}")
-        self.seen, self.behind = answer, 0
-        return answer
+        if writes and result[0] <= self.seen[0]:
+            self.report.violation("behind", f"n{node + 1} confirmed a write as {result} to a client that had seen {self.seen}")
+        elif result < self.seen:
+            self.report.violation("backwards", f"n{node + 1} showed {result} to a client that had seen {self.seen}")
+        self.seen, self.behind = result, 0
+        return result
 
     def writes_in_order(self, stamp, within):
-        """Writes to each node in turn, and reads at the next. Returns whether all of them answered in time.
+        """Writes to each node in turn, and reads at the next. Returns whether all of them responded in time.
 
         The cluster must be connected and hold `stamp`, and nobody else may write. So each write is the next generation.
         """
@@ -78,7 +78,7 @@ class CausalClient:
         """A node must refuse a read and a write after a stamp that it never gets. Faults bring that about only by chance."""
         for value in None, self.rng.getrandbits(63):
             self.seen, self.behind = UNWRITTEN, 0
-            answer = self.ask(node, value)
+            result = self.ask(node, value)
             if not self.behind:
-                kind = "invented" if answer and answer >= UNWRITTEN else "refused"
+                kind = "invented" if result and result >= UNWRITTEN else "refused"
                 self.report.violation(kind, f"n{node + 1} did not say that it is behind {UNWRITTEN}, which nobody wrote")

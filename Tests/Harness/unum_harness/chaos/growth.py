@@ -10,19 +10,19 @@ import statistics
 MEMORY, DESCRIPTORS, WAKEUPS = "KiB of own memory", "descriptors", "idle wake-ups a second"
 # The rise from one quarter to the next that counts as growth. Less would find slower leaks, but a sound process also touches new
 # pages now and then, and has a connection more or less. An idle node wakes up 13 to 27 times a second, depending on the machine's load.
-LEAST_RISE = {MEMORY: 256, DESCRIPTORS: 2, WAKEUPS: 10}
+MINIMUM_RISE = {MEMORY: 256, DESCRIPTORS: 2, WAKEUPS: 10}
 # With three in each quarter, the median ignores a spike.
-LEAST_SAMPLES = 12
+MINIMUM_SAMPLES = 12
 
 
 def medians(samples):
     """The median of each quarter."""
     count = len(samples)
-    assert count >= LEAST_SAMPLES, f"{count} samples prove nothing"
+    assert count >= MINIMUM_SAMPLES, f"{count} samples prove nothing"
     return [statistics.median(samples[count * quarter // 4:count * (quarter + 1) // 4]) for quarter in range(4)]
 
 
 def keeps_growing(resource, samples, allowance=0):
     """`allowance` is what the process may gain in all, because a bounded buffer fills."""
     _, second, third, fourth = medians(samples)
-    return min(third - second, fourth - third) >= LEAST_RISE[resource] and fourth - second > allowance
+    return min(third - second, fourth - third) >= MINIMUM_RISE[resource] and fourth - second > allowance

@@ -1,10 +1,10 @@
 """Takes what was observed of the nodes, and says which promises it breaks.
 
-The judge sends no requests and knows no engine, so a test can hand it whatever a faulty node might answer.
+The judge sends no requests and knows no engine, so a test can hand it whatever a faulty node might return.
 
 A single wrong list of members proves nothing: nodes refute suspicions under loss, and machines stall. So a list may be wrong
-for a while after each change of either of the two nodes concerned, and now and then later. The same goes for reads without an
-answer, and for /readyz. But a wrong value is a violation at once: no delay can explain a value that nobody wrote, or a stamp
+for a while after each change of either of the two nodes concerned, and now and then later. The same goes for reads without a
+response, and for /readyz. But a wrong value is a violation at once: no delay can explain a value that nobody wrote, or a stamp
 that goes down.
 """
 
@@ -23,18 +23,18 @@ ALIVE, GONE = {"alive"}, {"dead", "left", "replaced", None}
 
 @dataclass(frozen=True)
 class Observation:
-    """What a node answered, and what was true when it was asked."""
+    """A node's responses, and what was true when it was asked."""
 
     node: int
     states: list
     required: tuple
     # The stamp, or why /get gave none.
-    stamp: tuple | queries.Unanswered = FIRST
+    stamp: tuple | queries.NoResponse = FIRST
     members: tuple = ()
     live: int = 200
     ready: int = 200
     why: str = ""
-    # Why /members, /livez or /readyz got no answer; then their fields mean nothing.
+    # Why /members, /livez or /readyz got no response; then their fields mean nothing.
     failure: Exception = None
 
 
@@ -102,9 +102,9 @@ class Judge:
         self.locate(addresses)
         self.written = Written()
         self.streaks = {}
-        # For each node and what it was asked, which may be another node: the answers since the first right one, and how many
+        # For each node and what it was asked, which may be another node: the responses since the first right one, and how many
         # of them were wrong.
-        self.answers = {}
+        self.responses = {}
         self.told = set()
         # When each node's last process that became ready was first seen so.
         self.ready_at = [float("-inf")] * len(addresses)
@@ -125,22 +125,22 @@ class Judge:
 
     # Writes.
 
-    def wrote(self, node, before, required, value, answer, asked, now):
-        """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
+    def wrote(self, node, before, required, value, result, asked, now):
+        """The result of a write is a stamp or an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
-        if isinstance(answer, queries.Unanswered):
+        if isinstance(result, queries.NoResponse):
             if self._may_wait(node, asked):
                 return
-            # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
-            if is_settled and (isinstance(answer, queries.Refused) or asked - before.since >= self.bounds.answer):
-                self.violation("refused", f"n{node + 1} is {before} and took no write: {answer}")
+            # A process that starts or wakes up may need a moment until it responds. But once it does, it takes writes.
+            if is_settled and (isinstance(result, queries.Refused) or asked - before.since >= self.bounds.response):
+                self.violation("refused", f"n{node + 1} is {before} and took no write: {result}")
             return
-        if answer[1] != value or not self.written.can_be(answer):
-            return self.violation("invented", f"n{node + 1} was given {value} and confirmed {answer}")
-        self.truth.acknowledge(node, before.epoch, answer, now)
+        if result[1] != value or not self.written.can_be(result):
+            return self.violation("invented", f"n{node + 1} was given {value} and confirmed {result}")
+        self.truth.acknowledge(node, before.epoch, result, now)
         # A greater value in the same generation would take the place of the write that the node held.
-        if is_settled and required and answer[0] <= required[0]:
-            self.violation("behind", f"n{node + 1} confirmed a write as {answer}, though it held {required} or a greater one")
+        if is_settled and required and result[0] <= required[0]:
+            self.violation("behind", f"n{node + 1} confirmed a write as {result}, though it held {required} or a greater one")
 
     # Events.
 
@@ -165,13 +165,13 @@ class Judge:
             self.observations[node] += 1
             return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}")
         has_stamp = isinstance(observation.stamp, tuple)
-        # A node that waits and holds no value has nothing to answer /get with.
+        # A node that waits and holds no value has nothing to return for /get.
         is_excused = observation.required is None and self._may_wait(node, now)
         failure = observation.failure or (None if has_stamp or is_excused else observation.stamp)
-        answers, text = failure is None, f"does not answer: {failure}"
-        has_answered, _ = check("answer", "silent", state.since, answers, text, self.bounds.answer)
-        if has_answered:
-            self._count(node, "answer", "silent", answers, f"n{node + 1} {text}")
+        responds, text = failure is None, f"does not answer: {failure}"
+        has_responded, _ = check("response", "silent", state.since, responds, text, self.bounds.response)
+        if has_responded:
+            self._count(node, "response", "silent", responds, f"n{node + 1} {text}")
         if failure:
             return
         self.observations[node] += 1
@@ -228,8 +228,8 @@ class Judge:
         if not any(observer.reaches(state) for other, state in enumerate(observation.states) if other != node):
             self.alone[node] = now
         for subject, state in enumerate(observation.states):
-            # If the subject changed while we asked, either answer is right. The same goes for a mute node: it hears that
-            # others are alive, but none of them answers it.
+            # If the subject changed while we asked, either response is right. The same goes for a mute node: it hears that
+            # others are alive, but none of them acknowledges its pings.
             is_open = current[subject].epoch != state.epoch or state.name == CHANGING or (
                 observer.is_mute and state.name == UP)
             if subject != node and not is_open:
@@ -268,17 +268,17 @@ class Judge:
             self.violation("unnoticed", f"half of the nodes noticed the end of a process only after {median:.1f} s or more")
 
     def _count(self, node, what, kind, is_right, text):
-        """Counts an answer that came after the first right one."""
-        answers, wrong = self.answers.get((node, what), (0, 0))
-        self.answers[node, what] = answers, wrong = answers + 1, wrong + (not is_right)
-        if not is_right and answers >= self.bounds.answers and wrong > answers * self.bounds.mistaken:
-            self._tell_once(kind, node, what, f"{text}, and was wrong in {wrong} of {answers} answers")
+        """Counts a response that came after the first right one."""
+        responses, wrong = self.responses.get((node, what), (0, 0))
+        self.responses[node, what] = responses, wrong = responses + 1, wrong + (not is_right)
+        if not is_right and responses >= self.bounds.responses and wrong > responses * self.bounds.mistaken:
+            self._tell_once(kind, node, what, f"{text}, and was wrong in {wrong} of {responses} answers")
 
     @property
     def most_mistaken(self):
         """The greatest share of lists in which one node was wrong about another."""
-        return max((wrong / answers for (_, what), (answers, wrong) in self.answers.items()
-                    if isinstance(what, int) and answers >= self.bounds.answers), default=0.0)
+        return max((wrong / responses for (_, what), (responses, wrong) in self.responses.items()
+                    if isinstance(what, int) and responses >= self.bounds.responses), default=0.0)
 
     # What all checks share.
 

@@ -83,5 +83,5 @@ class Keys:
         """Whether the node is ready for SIGHUP, which would end a process that has only just started."""
         try:
             return queries.ask(self.engine.client_address(node), "GET /livez").status == 200
-        except queries.Unanswered:
+        except queries.NoResponse:
             return False

@@ -1,7 +1,7 @@
 """The judge of a run with voters: what clients asked of one counter, what they were told, and whether that can be true.
 
-The counter is the generation. Every write raises it by one, so each answer names its place in the order of all writes, and one
-pass over the answers checks that order. A general search for a linearization is too slow for long runs;
+The counter is the generation. Every write raises it by one, so each response names its place in the order of all writes, and one
+pass over the responses checks that order. A general search for a linearization is too slow for long runs;
 `Tests/Histories` does one for short ones.
 """
 
@@ -22,7 +22,7 @@ DONE, MISMATCH, NOT_APPLIED, UNKNOWN = "done", "mismatch", "not applied", "unkno
 
 @dataclass(frozen=True)
 class Entry:
-    """One request. `stamp` is from its answer, if there is one. `argument` is (bit, is on), or the new stamp without its generation."""
+    """One request. `stamp` is from its response, if there is one. `argument` is (bit, is on), or the new stamp without its generation."""
 
     kind: str
     outcome: str
@@ -79,16 +79,16 @@ def violations(entries, final):
     done, unknown = writes(entries, DONE), writes(entries, UNKNOWN)
     taken = {entry.number for entry in done}
     unknown += [end for end in timer_ends(entries) if end.expected[0] + 1 not in taken]
-    answered = sorted((entry for entry in entries if entry.number is not None), key=operator.attrgetter("ended"))
+    completed = sorted((entry for entry in entries if entry.number is not None), key=operator.attrgetter("ended"))
     if final < len(done):
         yield "lost", f"the counter is {final}, but {len(done)} writes were acknowledged"
     if final > len(done) + len(unknown):
         yield "invented", f"the counter is {final}, but only {len(done)} writes were acknowledged, and {len(unknown)} are unknown"
     yield from _repeated(done)
-    yield from _two_stamps(answered)
-    yield from _wrong_conditions(answered)
-    yield from _stale(answered)
-    yield from _unexplained(answered, done, unknown)
+    yield from _two_stamps(completed)
+    yield from _wrong_conditions(completed)
+    yield from _stale(completed)
+    yield from _unexplained(completed, done, unknown)
 
 
 def _repeated(done):
@@ -100,36 +100,36 @@ def _repeated(done):
             yield "repeated", f"{first} got {number}, and so did {others[0]}"
 
 
-def _two_stamps(answered):
+def _two_stamps(completed):
     by_number = {}
-    for entry in answered:
+    for entry in completed:
         if (first := by_number.setdefault(entry.number, entry)).stamp != entry.stamp:
             yield "invented", f"{first} got {first.stamp}, but {entry} got {entry.stamp}"
 
 
-def _wrong_conditions(answered):
-    for entry in (entry for entry in answered if entry.expected):
+def _wrong_conditions(completed):
+    for entry in (entry for entry in completed if entry.expected):
         found = entry.number - entry.has_written
         if (found == entry.expected[0]) != entry.has_written:
             yield "invented", f"{entry} expected {entry.expected}, and was told: {entry.outcome}, {entry.stamp}"
 
 
-def _stale(answered):
+def _stale(completed):
     """A request finds at least what anybody was shown before it began, even by a plain read."""
-    ends, greatest = [entry.ended for entry in answered], []
-    for entry in answered:
+    ends, greatest = [entry.ended for entry in completed], []
+    for entry in completed:
         greatest.append(max([*greatest[-1:], entry], key=operator.attrgetter("number")))
-    for entry in answered:
+    for entry in completed:
         if entry.kind != PLAIN_READ and (before := bisect.bisect_left(ends, entry.begun)):
             found, earlier = entry.number - entry.has_written, greatest[before - 1]
             if found < earlier.number:
                 yield "lost", f"{entry} found {found}, but {earlier} had got {earlier.number}"
 
 
-def _unexplained(answered, done, unknown):
+def _unexplained(completed, done, unknown):
     """Each number up to one that is shown was acknowledged to somebody, or comes from an unknown write that had begun."""
     numbers, starts = sorted(entry.number for entry in done), sorted(entry.begun for entry in unknown)
-    for entry in answered:
+    for entry in completed:
         most = bisect.bisect_right(numbers, entry.number) + bisect.bisect_right(starts, entry.ended)
         if entry.number > most:
             yield "invented", f"{entry} got {entry.number}, but at most {most} writes can have led there"

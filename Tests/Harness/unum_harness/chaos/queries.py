@@ -1,4 +1,4 @@
-"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `Unanswered`.
+"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `NoResponse`.
 
 An address is (IP address, port), or for HTTPS (IP address, port, `SSLContext`).
 """
@@ -12,7 +12,7 @@ import ssl
 
 from unum_harness.client import Client
 
-# A node that is alive answers within milliseconds. On a busy machine one answer in ten thousand takes a second.
+# A node that is alive responds within milliseconds. On a busy machine one response in ten thousand takes a second.
 TIMEOUT = 2.0
 # Just after its start a node holds a write until it knows the cluster's value, for some 3 s.
 WRITE_TIMEOUT = 5.0
@@ -20,24 +20,24 @@ WRITE_TIMEOUT = 5.0
 POLL_INTERVAL = 0.05
 # A node replays some ten thousand events a second.
 TRACE_TIMEOUT = 30.0
-# The most bytes of an answer and of a trace: far more than honest ones have, and little enough to hold in memory.
-LONGEST_ANSWER, LONGEST_TRACE = 1 << 20, 1 << 28
+# The most bytes of a response and of a trace: far more than honest ones have, and little enough to hold in memory.
+MAXIMUM_RESPONSE_SIZE, MAXIMUM_TRACE_SIZE = 1 << 20, 1 << 28
 
 
-class Unanswered(Exception):
-    """There was no answer."""
+class NoResponse(Exception):
+    """There was no response."""
 
 
-class Refused(Unanswered):
-    """There was an answer, but not to what was asked: another status, or something that makes no sense."""
+class Refused(NoResponse):
+    """There was a response, but not to what was asked: another status, or something that makes no sense."""
 
 
 class Behind(Refused):
     """The node has not reached the stamp that the client has seen, and has done nothing."""
 
 
-class Contradiction(Unanswered):
-    """The answer says two things at once, so one of them is invented."""
+class Contradiction(NoResponse):
+    """The response says two things at once, so one of them is invented."""
 
 
 class _BoundedSocket(socket.socket):
@@ -66,13 +66,13 @@ class _BoundedTLSSocket(_BoundedSocket, ssl.SSLSocket):
         return self.pending() or super().is_readable()
 
 
-def _client(host, port, tls=None, most=math.inf, stays=None):
+def _client(host, port, tls=None, maximum_size=math.inf, stays=None):
     def make_socket():
         made = _BoundedSocket()
         if tls:
             tls.sslsocket_class = _BoundedTLSSocket
             made = tls.wrap_socket(made, server_hostname=host)
-        made.left, made.stays = most, stays
+        made.left, made.stays = maximum_size, stays
         return made
 
     return Client((host, port), make_socket)
@@ -80,38 +80,38 @@ def _client(host, port, tls=None, most=math.inf, stays=None):
 
 @contextlib.contextmanager
 def _distrusting(what):
-    """Blames the node for any error while its answer is read or parsed."""
+    """Blames the node for any error while its response is read or parsed."""
     try:
         yield
     except OSError as error:
-        raise Unanswered(f"{what}: {error!r}") from error
+        raise NoResponse(f"{what}: {error!r}") from error
     except Exception as error:
         raise Refused(f"{what}: {error!r:.200}") from error
 
 
-def ask(address, line, *fields, within=TIMEOUT, most=LONGEST_ANSWER):
-    """The answer to a request such as "GET /livez"."""
+def ask(address, line, *fields, within=TIMEOUT, maximum_size=MAXIMUM_RESPONSE_SIZE):
+    """The response to a request such as "GET /livez"."""
     with _distrusting(line):
-        return _client(*address, most=most).ask(line, "Connection: close", *fields, within=within, host=address[0])
+        return _client(*address, maximum_size=maximum_size).ask(line, "Connection: close", *fields, within=within, host=address[0])
 
 
-def tag(answer):
-    """The stamp in an answer's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
-    return re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', answer.fields.get("etag", "")) and answer.numbers
+def tag(response):
+    """The stamp in a response's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
+    return re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', response.fields.get("etag", "")) and response.numbers
 
 
-def summary(answer):
-    return f"{answer.status}, {answer.fields.get('etag')}, {answer.text[:80]!r}"
+def summary(response):
+    return f"{response.status}, {response.fields.get('etag')}, {response.text[:80]!r}"
 
 
 def _read(address, line, parse, **limits):
     """What `parse` makes of a 200."""
-    answer = ask(address, line, **limits)
-    said = f"{line} answered {summary(answer)}"
-    if answer.status != 200:
+    response = ask(address, line, **limits)
+    said = f"{line} answered {summary(response)}"
+    if response.status != 200:
         raise Refused(said)
     with _distrusting(said):
-        return parse(answer)
+        return parse(response)
 
 
 def _typed(record, **types):
@@ -123,7 +123,7 @@ def _typed(record, **types):
 
 def stamp(address):
     """The stamp that a node holds."""
-    held, text = _read(address, "GET /get", lambda answer: (tuple(tag(answer)), answer.text))
+    held, text = _read(address, "GET /get", lambda response: (tuple(tag(response)), response.text))
     if text.strip() != str(held[1]):
         raise Contradiction(f"/get answered {'.'.join(map(str, held))} in its ETag, and {text[:80]!r}")
     return held
@@ -131,8 +131,8 @@ def stamp(address):
 
 def members(address):
     """The members that a node knows, as a list of dictionaries that have an address, a status and a stamp."""
-    return _read(address, "GET /members?format=json", lambda answer: [
-        _typed(member, address=str, status=str, generation=int | None, value=int | None) for member in answer.json["members"]])
+    return _read(address, "GET /members?format=json", lambda response: [
+        _typed(member, address=str, status=str, generation=int | None, value=int | None) for member in response.json["members"]])
 
 
 def watch(address, seen, stays):
@@ -151,19 +151,19 @@ def watch(address, seen, stays):
 
 def write(address, value):
     """Writes a value and returns the stamp that it was given."""
-    parse = lambda answer: (int(answer.json["generation"]), int(answer.json["value"]))
+    parse = lambda response: (int(response.json["generation"]), int(response.json["value"]))
     return _read(address, f"POST /set/{value}?format=json", parse, within=WRITE_TIMEOUT)
 
 
 def after(address, seen, value=None):
     """The ETag of a read, or of a write of the value, by a client that has seen this stamp."""
     line = f"{'GET /get' if value is None else f'POST /set/{value}'}?format=json&seen={seen[0]}.{seen[1]}"
-    answer = ask(address, line, within=WRITE_TIMEOUT)
-    said = f"{line} answered {summary(answer)}"
+    response = ask(address, line, within=WRITE_TIMEOUT)
+    said = f"{line} answered {summary(response)}"
     with _distrusting(said):
-        if answer.status == 200:
-            return tuple(tag(answer))
-        is_behind = answer.problem == (503, "behind")
+        if response.status == 200:
+            return tuple(tag(response))
+        is_behind = response.problem == (503, "behind")
     raise (Behind if is_behind else Refused)(said)
 
 
@@ -175,4 +175,4 @@ def serial(address):
 
 def trace(address):
     """What a node did in the last ten minutes, or as long as it remembers."""
-    return _read(address, "GET /trace?last=600s", lambda answer: answer.text, within=TRACE_TIMEOUT, most=LONGEST_TRACE)
+    return _read(address, "GET /trace?last=600s", lambda response: response.text, within=TRACE_TIMEOUT, maximum_size=MAXIMUM_TRACE_SIZE)

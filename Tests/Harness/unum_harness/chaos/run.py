@@ -43,7 +43,7 @@ class Run:
         if engine.encrypts and steps is None:
             # Rotations have their own random numbers, so that all other faults of a seed stay the same.
             self.steps = plan.with_rotations(random.Random(f"{seed} rotations"), self.steps, seconds)
-        self.keys = Keys(engine, self.truth, self.report, bounds.answer, pace)
+        self.keys = Keys(engine, self.truth, self.report, bounds.response, pace)
         self.faults = Faults(engine, self.truth, self.report, self.watch, self.keys, seed)
         # Figures for the verdict.
         self.final, self.lost, self.value_after, self.members_after, self.copies_after = None, [], 0.0, 0.0, 0.0
@@ -124,7 +124,7 @@ class Run:
         nodes = range(self.engine.count)
         required = [self.truth.required(node, time.monotonic()) or FIRST for node in nodes]
         self._await("each node, still alone, holds what it acknowledged",
-                    lambda: all(map(operator.ge, self._stamps(nodes), required)), self.bounds.answer, kind="lost")
+                    lambda: all(map(operator.ge, self._stamps(nodes), required)), self.bounds.response, kind="lost")
         for node in nodes:
             self.faults.apply("connect", (node,))
         greatest = max(self.truth.acknowledged, default=FIRST)
@@ -256,15 +256,15 @@ class Run:
             time.sleep(0.02 / self.pace)
 
     def _stamps(self, nodes):
-        """What these nodes hold; something less than any stamp for one that does not answer."""
+        """What these nodes hold; something less than any stamp for one that does not respond."""
         for node in nodes:
             try:
                 yield queries.stamp(self.engine.client_address(node))
-            except queries.Unanswered:
+            except queries.NoResponse:
                 yield (-1, 0)
 
     def _is_agreed(self):
-        """Whether all nodes answer and hold the same stamp, which is the final one then: nobody writes any more."""
+        """Whether all nodes respond and hold the same stamp, which is the final one then: nobody writes any more."""
         stamps = set(self._stamps(range(self.engine.count)))
         if len(stamps) == 1 and min(stamps) >= (0, 0):
             self.final = stamps.pop()
@@ -279,7 +279,7 @@ class Run:
                 alive = {it["address"] for it in queries.members(address) if it["status"] == "alive"}
                 if not wanted <= alive or queries.ask(address, "GET /readyz").status != 200:
                     return False
-        except queries.Unanswered:
+        except queries.NoResponse:
             return False
         return True
 
@@ -290,7 +290,7 @@ class Run:
             return all(
                 wanted <= {(it["address"], (it["generation"], it["value"])) for it in queries.members(address)}
                 for address in map(self.engine.client_address, range(self.engine.count)))
-        except queries.Unanswered:
+        except queries.NoResponse:
             return False
 
     def _check_logs(self):
@@ -326,7 +326,7 @@ class Run:
             try:
                 if not (path := self.engine.path(node, "trace")).exists():
                     path.write_text(queries.trace(self.engine.client_address(node)))
-            except queries.Unanswered as error:
+            except queries.NoResponse as error:
                 self.report.say(f"no trace of n{node + 1}: {error}")
 
     def close(self, keep):

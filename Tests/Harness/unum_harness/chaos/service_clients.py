@@ -1,6 +1,6 @@
 """The clients and judges of `deploy/chaos`, for a cluster behind the Kubernetes service `unum`.
 
-A client of a service cannot tell which pod answers. So the judges see the service as one node, `n1`, that is always up: it must
+A client of a service cannot tell which pod responds. So the judges see the service as one node, `n1`, that is always up: it must
 take every write, and show it once the value has had the time to spread. At the end, each pod is asked directly.
 """
 
@@ -22,7 +22,7 @@ BOUNDS = Bounds()
 # Half of the requests of `deploy/chaos`, which are some six writes a second: Kubernetes needs the processors too.
 PACE = 0.5
 # So many writes must be acknowledged before a procedure and after it, or a judge that saw nothing would pass.
-LEAST_WRITES = 10
+MINIMUM_WRITES = 10
 # A line for each change of a pod: its name, how often its container was restarted, and the exit status if it has ended.
 CHANGES = r"{.metadata.name} {.status.containerStatuses[*].restartCount} {.status.containerStatuses[*].state.terminated.exitCode}{'\n'}"
 
@@ -46,13 +46,13 @@ class ServiceTruth(Truth):
 
 
 class ServiceJudge(Judge):
-    """During an outage, requests may fail. An answer must be right at any time."""
+    """During an outage, requests may fail. A response must be right at any time."""
 
     outage_ends = -math.inf
 
-    def wrote(self, node, before, required, value, answer, asked, now):
-        if not isinstance(answer, queries.Unanswered) or asked > self.outage_ends:
-            super().wrote(node, before, required, value, answer, asked, now)
+    def wrote(self, node, before, required, value, result, asked, now):
+        if not isinstance(result, queries.NoResponse) or asked > self.outage_ends:
+            super().wrote(node, before, required, value, result, asked, now)
 
     def observe(self, observation, now):
         if (not observation.failure and observation.ready == 200) or now > self.outage_ends:
@@ -93,12 +93,12 @@ class Clients(contextlib.AbstractContextManager):
         assert error or not (found := self.report.violations + self.report.failures), f"{len(found)} violations: {found[:10]}"
 
     def stamp(self, address):
-        """None without an answer."""
-        with contextlib.suppress(queries.Unanswered):
+        """None without a response."""
+        with contextlib.suppress(queries.NoResponse):
             return self.namespace.as_client(queries.stamp, address)
 
     def await_writes(self):
-        enough = self.acknowledged() + LEAST_WRITES
+        enough = self.acknowledged() + MINIMUM_WRITES
         until(lambda: self.acknowledged() >= enough, 60)
 
     def _await(self, what, condition, bound):
@@ -112,7 +112,7 @@ class Clients(contextlib.AbstractContextManager):
         addresses = set(self.namespace.pods().values())
 
         def alive(address):
-            with contextlib.suppress(queries.Unanswered):
+            with contextlib.suppress(queries.NoResponse):
                 members = self.namespace.as_client(queries.members, (address, 8080))
                 return {member["address"].rpartition(":")[0] for member in members if member["status"] == "alive"}
 
@@ -189,7 +189,7 @@ class CounterClients(Clients):
         self.clients.stop()
         self._final_stamp()
         read = lambda: self.namespace.as_client(self.clients.ask, 0, ledger.READ).number
-        if counter := self._await("a linearizable read is answered", read, BOUNDS.answer):
+        if counter := self._await("a linearizable read is answered", read, BOUNDS.response):
             for kind, text in ledger.violations(self.clients.entries, counter):
                 self.report.violation(kind, text)
         self.report.say(f"the counter is {counter}, after {self.acknowledged()} writes in {len(self.clients.entries)} requests")

@@ -13,7 +13,7 @@ killed before it could pass the write on, the write may be gone with that proces
 silently: the verdict counts it. When a node is killed, its lower bound is reset, but not those of others. So a value that had
 time to spread cannot be lost unnoticed, unless all nodes that held it were killed.
 
-Where nodes keep the value on disk, no acknowledged write may be lost. A node answers a write only after it is on its disk,
+Where nodes keep the value on disk, no acknowledged write may be lost. A node acknowledges a write only after it is on its disk,
 so all its later processes must hold that stamp as well, from the moment they start.
 """
 
@@ -34,7 +34,7 @@ class State:
     name: str = CHANGING
     side: int = TOGETHER
     since: float = 0.0
-    # Counts changes of state, so that an answer from before a change is not judged by the state after it.
+    # Counts changes of state, so that a response from before a change is not judged by the state after it.
     epoch: int = 0
     # When the process started.
     started_at: float = 0.0

@@ -45,10 +45,10 @@ RARE_CANCELLATIONS = 0.002
 TIMER_MILLISECONDS = 1000
 # Adds never reach these bits. Two can overwrite each other, and more make the search for a linearization longer.
 BITS = (40, 41)
-# A run must see each kind of answer this often in a second. The rarest, a condition that holds, comes ten times as often.
-LEAST_EACH = 0.2
+# A run must see each kind of response this often in a second. The rarest, a condition that holds, comes ten times as often.
+MINIMUM_EACH = 0.2
 # One violation causes hundreds more, so only the first few of each kind are reported.
-MOST_REPORTED = 5
+MAXIMUM_REPORTED = 5
 
 
 def make_plan(rng, nodes, seconds):
@@ -149,20 +149,20 @@ class Clients:
         return entry
 
     def _exchange(self, node, kind, expected, argument):
-        """The outcome, and the stamp if the answer has it."""
+        """The outcome, and the stamp if the response has it."""
         line = f"{'GET' if kind in (READ, PLAIN_READ) else 'POST'} {_path(kind, argument)}"
         condition = expected and f'If-Match: "{".".join(map(str, expected))}"'
         try:
-            answer = queries.ask(self.engine.client_address(node), line, condition, within=queries.WRITE_TIMEOUT)
+            response = queries.ask(self.engine.client_address(node), line, condition, within=queries.WRITE_TIMEOUT)
         except queries.Refused as error:
             self.report.violation("refused", f"n{node + 1} gave a malformed answer to {error}")
             return UNKNOWN, None
-        except queries.Unanswered as error:
+        except queries.NoResponse as error:
             return NOT_APPLIED if isinstance(error.__cause__, ConnectionRefusedError) else UNKNOWN, None
-        status, tag = answer.status, queries.tag(answer)
+        status, tag = response.status, queries.tag(response)
         if status in (503, 504):
             return NOT_APPLIED if status == 503 else UNKNOWN, None
-        said = f"n{node + 1} answered {line} with {queries.summary(answer)}"
+        said = f"n{node + 1} answered {line} with {queries.summary(response)}"
         if not tag or status not in (200, 412 if expected else 409 if kind in (ADD, BIT) and has_timer(tag) else 200):
             self.report.violation("refused", said)
             return UNKNOWN, None
@@ -234,20 +234,20 @@ class VotersRun(Run):
     def _judge(self):
         # A write whose client gave up may still take effect, so the counter is read when all nodes agree.
         self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
-        self._await("a linearizable read is answered", lambda: self.clients.ask(0, READ).outcome == DONE, self.bounds.answer)
+        self._await("a linearizable read is answered", lambda: self.clients.ask(0, READ).outcome == DONE, self.bounds.response)
         entries, reported = self.clients.entries, collections.Counter()
         (self.directory / "ledger.log").write_text("".join(f"{entry!r}\n" for entry in entries))
         # Without that read the run has failed already, but the ledger may still say why.
         self.counter = next((it.number for it in reversed(entries) if it.kind != PLAIN_READ and it.number is not None), 0)
         for kind, text in ledger.violations(entries, self.counter):
             reported[kind] += 1
-            if reported[kind] <= MOST_REPORTED:
+            if reported[kind] <= MAXIMUM_REPORTED:
                 self.report.violation(kind, text)
 
     def _check_coverage(self):
         seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
         for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (PLAIN_READ, DONE):
-            if seen[kind, outcome] < (least := LEAST_EACH * self.seconds):
+            if seen[kind, outcome] < (least := MINIMUM_EACH * self.seconds):
                 self.report.failure(f"only {seen[kind, outcome]} times {kind}: {outcome}, and fewer than {least:g} prove nothing")
 
     def figures(self):

@@ -72,14 +72,14 @@ class Watch:
             required = self.truth.required(node, time.monotonic())
             try:
                 stamp = queries.stamp(address)
-            except queries.Unanswered as error:
+            except queries.NoResponse as error:
                 stamp = error
             try:
                 members = queries.members(address)
                 live = queries.ask(address, "GET /livez").status
                 ready, why = queries.ask(address, "GET /readyz").brief
                 observation = Observation(node, states, required, stamp, members, live, ready, why)
-            except queries.Unanswered as error:
+            except queries.NoResponse as error:
                 observation = Observation(node, states, required, stamp, failure=error)
             self.judge.observe(observation, time.monotonic())
 
@@ -99,7 +99,7 @@ class Watch:
                     self.seen[number] = stamp
                     self.events[number] += 1
                 self.hops[number] += not self.writing_ends.is_set()
-            except queries.Unanswered:
+            except queries.NoResponse:
                 pass
             living = [other for other, state in enumerate(self.truth.view()) if state.name == UP]
             node = rng.choice([other for other in living if other != node] or living or [node])
@@ -129,11 +129,11 @@ class Watch:
         required = self.truth.required(node, asked)
         self.judge.written.attempt(value)
         try:
-            answer = queries.write(self.engine.client_address(node), value)
-        except queries.Unanswered as error:
-            answer = error
-        self.judge.wrote(node, before, required, value, answer, asked, time.monotonic())
-        return None if isinstance(answer, queries.Unanswered) else answer
+            result = queries.write(self.engine.client_address(node), value)
+        except queries.NoResponse as error:
+            result = error
+        self.judge.wrote(node, before, required, value, result, asked, time.monotonic())
+        return None if isinstance(result, queries.NoResponse) else result
 
     def write_during(self, act, node):
         """Writes to a node before and while something is done to it; returns the last stamp that the node confirmed.

@@ -18,7 +18,7 @@ SHIPPED_CODE = 23
 FLAG = "POST /ofrep/v1/evaluate/flags/on"
 # Fields that bring a request close to the limits of 100 fields and 16 KiB.
 PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
-# What a client can make a node hold: the largest head, the largest body, and answers that it does not read with requests behind them.
+# What a client can make a node hold: the largest head, the largest body, and responses that it does not read with requests behind them.
 WORST = {
     "heads": request("GET /get", *PADDING)[:-2],
     "bodies": request(FLAG, *PADDING, body=" " * 65_536)[:-1],
@@ -30,7 +30,7 @@ def peak_with_all_connections_in_use(node, kind, connect):
     """The most mebibytes of the node and its sockets, with the largest requests on watchers' connections, and this kind on others."""
     metrics = node.metrics()
     watchers, others = int(metrics["unum_http_watchers_limit"]), int(metrics["unum_http_connections_limit"]) + SPARE - 1
-    # A node may keep the fields of a request for as long as it answers it, and one read behind it.
+    # A node may keep the fields of a request for as long as it responds to it, and one read behind it.
     watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING) + request("GET /get", *PADDING)
     streams = [connect(machine=2 + number % 200).write(watch) for number in range(watchers)]
     assert all(stream.head().status == 200 for stream in streams)
@@ -44,7 +44,7 @@ def peak_with_all_connections_in_use(node, kind, connect):
             with contextlib.suppress(OSError):
                 connection.socket.recv(1)
                 socket.socket.shutdown(connection.socket, socket.SHUT_WR)
-    # The node reads its connections in turn, so it has read the others by the time that it answers this. That takes the shipped
+    # The node reads its connections in turn, so it has read the others by the time that it responds to this. That takes the shipped
     # program a second or two. A debug build needs nine on an idle machine, so there this request may miss its own deadline.
     status = node.ask(FLAG, *PADDING, body=" " * 65_536, within=PATIENCE if IS_SHIPPED else 120).status
     assert status in (200, 503) or status == 408 and not IS_SHIPPED, status

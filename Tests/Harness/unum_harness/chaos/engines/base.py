@@ -2,7 +2,7 @@
 
 Each node has two networks. Over the gossip network the nodes talk to each other, and that is where the faults are. Over
 the client network this script reads and writes, so that it still reaches a node that is cut off from the others: such a
-node must keep answering.
+node must keep responding.
 """
 
 import ipaddress

@@ -28,7 +28,7 @@ ERROR = 2
 # a packet that is gone, because the node's namespace or its queue overflowed, needs no verdict.
 SETTING, DECISION = 1, 2
 # More packets than a node gets in a second. Beyond that the kernel drops packets, as a full router does.
-LONGEST_QUEUE = 4096
+MAXIMUM_QUEUE_LENGTH = 4096
 
 
 def attribute(kind, payload):
@@ -65,7 +65,7 @@ def main():
     kernel.bind((0, 0))
     kernel.send(message(CONFIG, queue, attribute(CONFIG_COMMAND, struct.pack("!BBH", BIND, 0, 0))))
     kernel.send(message(CONFIG, queue, attribute(CONFIG_PARAMETERS, struct.pack("!IB", 0, COPY_META))))
-    kernel.send(message(CONFIG, queue, attribute(CONFIG_LENGTH, struct.pack("!I", LONGEST_QUEUE))))
+    kernel.send(message(CONFIG, queue, attribute(CONFIG_LENGTH, struct.pack("!I", MAXIMUM_QUEUE_LENGTH))))
     held = []
     while True:
         wait = max(held[0][0] - time.monotonic(), 0) if held else None
