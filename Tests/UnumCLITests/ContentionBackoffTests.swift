@@ -1,4 +1,4 @@
-// How long a waiter for the lock holds back.
+// How long a waiter for the lock backs off.
 
 import Testing
 
@@ -12,7 +12,7 @@ struct ContentionBackoffTests {
     return Set((0..<1000).map { _ in Int((backoff.delay() / .milliseconds(1)).rounded()) })
   }
 
-  @Test func `a waiter that may be alone does not hold back`() {
+  @Test func `a waiter that may be alone does not back off`() {
     #expect(delays(afterLosses: []) == [0])
     #expect(delays(afterLosses: [5]) == [0])
   }

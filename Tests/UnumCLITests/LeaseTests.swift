@@ -9,13 +9,13 @@ import Testing
 private final class FakeVoters: ValueStore, LeaseStore {
   enum Fault {
     /// The write is applied, and after this time its outcome is reported as unknown.
-    case answerLost(after: Duration)
+    case responseLost(after: Duration)
     /// The outcome is unknown, and the write arrives just before the next one.
     case arrivesLate
     /// The write is applied, and confirmed after this time.
     case slow(Duration)
     case refused(StoreError.Code)
-    /// No answer comes. The write is applied or not.
+    /// No response comes. The write is applied or not.
     case hangs(applied: Bool)
   }
 
@@ -90,7 +90,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
     case .slow(let time):
       advance(time)
       return try apply(write)
-    case .answerLost(let time):
+    case .responseLost(let time):
       _ = try? apply(write)
       advance(time)
     case .arrivesLate: state.withLockedValue { $0.late = write }
@@ -174,7 +174,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
   {
     let lease = try await held()
     voters.advance(.seconds(20))
-    voters.fail(.answerLost(after: .seconds(7)))
+    voters.fail(.responseLost(after: .seconds(7)))
     try await lease.renew()
     #expect(voters.state.withLockedValue { $0.timing } == [.seconds(10), .seconds(33)])
   }
@@ -204,7 +204,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
   @Test func `a renewal that is found applied counts from its first copy`() async throws {
     let lease = try await held()
     voters.advance(.seconds(20))
-    voters.fail(.answerLost(after: .seconds(30)))
+    voters.fail(.responseLost(after: .seconds(30)))
     try await lease.renew()
     voters.advance(.seconds(29))
     #expect(lease.permission() == .mayRun)
@@ -226,7 +226,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
   }
 
   @Test func `an attempt that is confirmed late is renewed before it counts`() async throws {
-    voters.fail(.answerLost(after: .seconds(95)))
+    voters.fail(.responseLost(after: .seconds(95)))
     let lease = try await held()
     #expect(lease.permission() == .mayRun)
     #expect(voters.stamp.generation == 3)
@@ -295,9 +295,9 @@ private final class FakeVoters: ValueStore, LeaseStore {
     #expect(voters.reports.all.last?.hasPrefix("could not release the lock") == true)
   }
 
-  @Test func `a release whose answer is lost is not taken for somebody else's write`() async throws {
+  @Test func `a release whose response is lost is not taken for somebody else's write`() async throws {
     let lease = try await held()
-    voters.fail(.answerLost(after: .zero))
+    voters.fail(.responseLost(after: .zero))
     #expect(await lease.release() == nil)
     #expect(voters.stamp == Stamp(generation: 3, value: 0))
   }

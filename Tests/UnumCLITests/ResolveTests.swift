@@ -130,7 +130,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("0.0.0.0", "0.0.0.0"), ("::", "::"), ("224.0.0.1", "0.0.0.0"), ("255.255.255.255", "0.0.0.0"),
     ("ff02::1", "::"), ("10.0.0.300", "0.0.0.0"), ("10.0.0.0/33", "::"), ("10.0.0.0/", "::"), ("eth0/8", "::"),
     ("10.0.0.0:1/8", "::"), ("eth0:x", "::"), ("", "0.0.0.0"), ("0.0.0.0:7946", "0.0.0.0"),
-    // It is of the other address family than the socket, so the node could not answer.
+    // It is of the other address family than the socket, so the node could not respond.
     ("fd00::1", "0.0.0.0"), ("10.0.0.1", "fd00::1"), ("fd00::/8", "0.0.0.0"),
   ])
   func anAdvertisedAddressThatNobodyCanReachIsRefused(text: String, bind: String) {

@@ -83,7 +83,7 @@ import UnumClient
   }
 
   @Test(arguments: [("no_majority", StoreError.Code.noMajority), ("overloaded", .unavailable)])
-  func `the error has the code that all answers share`(reason: String, code: StoreError.Code) async throws {
+  func `the error has the code that all responses share`(reason: String, code: StoreError.Code) async throws {
     let first = try await FakeNode(.problem(503, "no_majority"))
     let second = try await FakeNode(.problem(503, reason))
     let client = try client(first.address, FakeNode.nobody, second.address)

@@ -18,7 +18,7 @@ import UnumClient
     (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
     (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
   ])
-  func `a read believes only a complete answer of a ready node`(reply: FakeNode.Reply, words: String) async throws {
+  func `a read believes only a complete response of a ready node`(reply: FakeNode.Reply, words: String) async throws {
     let bad = try await FakeNode(reply)
     let good = try await FakeNode(.value(5))
     #expect(try await client(bad.address, good.address).read().value == 5)
@@ -60,7 +60,7 @@ import UnumClient
     #expect(try await client(first.address, second.address).set(5).stamp.value == 5)
   }
 
-  @Test func `the address that answered last is asked first`() async throws {
+  @Test func `the address that responded last is asked first`() async throws {
     let bad = try await FakeNode(.notANode(502))
     let good = try await FakeNode(.value(5))
     let client = try client(bad.address, good.address)
@@ -116,7 +116,7 @@ import UnumClient
     #expect([alone, full].map(\.writes) == [0, 1])
   }
 
-  @Test func `a node that is cut off cannot refuse a read that a good one answers`() async throws {
+  @Test func `a node that is cut off cannot refuse a read that a good one serves`() async throws {
     let alone = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "alone"))
     let good = try await FakeNode(.value(5))
     #expect(try await client(alone.address, good.address).read().value == 5)
@@ -133,7 +133,8 @@ import UnumClient
   }
 
   @Test(arguments: [(Duration.unreached, 1), (.zero, 3)])
-  func `a write needs a probe only if its node has not just answered`(stateLifetime: Duration, probes: Int) async throws
+  func `a write needs a probe only if its node has not just responded`(stateLifetime: Duration, probes: Int)
+    async throws
   {
     let good = try await FakeNode(.value(5))
     let client = try client(good.address, FakeNode.nobody) { $0.tuning.stateLifetime = stateLifetime }
@@ -155,7 +156,7 @@ import UnumClient
     withExtendedLifetime(hung) {}
   }
 
-  @Test func `one node's recent answer spares no other node its probe`() async throws {
+  @Test func `one node's recent response spares no other node its probe`() async throws {
     let full = try await FakeNode(.problem(503, "overloaded"))
     let alone = try await FakeNode { _ in .value(9, state: "alone") }
     let good = try await FakeNode(.value(5))

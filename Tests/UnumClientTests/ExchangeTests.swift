@@ -9,7 +9,7 @@ import Testing
 @testable import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ExchangeTests {
-  /// The failure of a request to a node that never answers the TLS handshake.
+  /// The failure of a request to a node that never responds to the TLS handshake.
   private func failure(of request: ClientRequest, within ours: Duration, ofHTTPClient: Duration) async throws
     -> NodeError?
   {

@@ -1,4 +1,4 @@
-// A server that answers with whatever bytes a test gives it, so that it can also do what no HTTP library would.
+// A server that responds with whatever bytes a test gives it, so that it can also do what no HTTP library would.
 
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -39,7 +39,7 @@ final class FakeNode: Sendable {
     }
   }
 
-  /// The name in each answer.
+  /// The name in each response.
   static let cluster = "a &+"
   /// Nobody listens here.
   static let nobody = try! TestNetwork.unusedAddress()

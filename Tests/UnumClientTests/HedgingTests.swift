@@ -91,15 +91,15 @@ import Testing
     #expect(error?.refusal?.status == 403)
   }
 
-  @Test func `the first node that answers decides the cluster, even if a later one is better`() async throws {
+  @Test func `the first node that responds decides the cluster, even if a later one is better`() async throws {
     let alone = try await FakeNode { _ in .value(9, state: "alone") }
-    let foreign = try await FakeNode {
+    let otherCluster = try await FakeNode {
       $0.contains("cluster=") ? .problem(409, "other_cluster") : Self.other(.value(5))
     }
-    #expect(try await client(alone.address, foreign.address).read().value == 9)
-    let client = try client(alone.address, foreign.address)
-    #expect(try await client.set(9).stamp.value == 9 && foreign.writes == 0)
-    #expect(client.addressInOtherCluster == foreign.address)
+    #expect(try await client(alone.address, otherCluster.address).read().value == 9)
+    let client = try client(alone.address, otherCluster.address)
+    #expect(try await client.set(9).stamp.value == 9 && otherCluster.writes == 0)
+    #expect(client.addressInOtherCluster == otherCluster.address)
     #expect(alone.requests.last?.contains("cluster=a") == true)
   }
 }

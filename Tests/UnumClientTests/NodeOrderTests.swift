@@ -4,7 +4,7 @@ import Testing
 @testable import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct NodeOrderTests {
-  @Test func `a node that has timed out goes last, until it answers`() async throws {
+  @Test func `a node that has timed out goes last, until it responds`() async throws {
     let hung = try await FakeNode { _ in .hold("") }
     let client = try client(hung.address, FakeNode.nobody, timeout: .milliseconds(300))
     let nodes = client.resolver.nodes

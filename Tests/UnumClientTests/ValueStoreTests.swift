@@ -40,7 +40,7 @@ import UnumHTTP
     let running = Task { try await server.run() }
     defer { running.cancel() }
     if isReady { try await node.waitUntilReady() } else { try await node.waitUntilStarted() }
-    if hasVoters { try await eventually("the voter answers") { (try? await node.readLinearizable()) != nil } }
+    if hasVoters { try await eventually("the voter responds") { (try? await node.readLinearizable()) != nil } }
     let client = try client("\(try #require(server.address))")
     let following = kind == .client ? Task { await client.run() } : nil
     defer { following?.cancel() }
@@ -106,7 +106,7 @@ import UnumHTTP
       defer { end.signal() }
       try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
         async let first = store.firstWatched().map { ($0, node.current == nil) }
-        // This takes seconds, so the watch has begun before the seed answers.
+        // This takes seconds, so the watch has begun before the seed responds.
         await #expect(throws: StoreError.self) { try await node.read() }
         #expect(store.current == nil)
         end.signal()
@@ -297,7 +297,7 @@ import UnumHTTP
   @Test(arguments: Kind.allCases)
   func `cancellation ends a wait for copies, and does not undo the write`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
-      // After a first write the node holds back no other, so the request that waits is the one for copies.
+      // After a first write the node defers no other, so the request that waits is the one for copies.
       try await store.set(4)
       let error = try await error(whenCancelledAt: node) {
         try await store.set(5, waitFor: .count(2), timeout: .seconds(300))

@@ -101,7 +101,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 9) == [.value(stamp(3)), .warning(.cutOff)])
   }
 
-  @Test func `a node that is cut off does not win by answering first`() throws {
+  @Test func `a node that is cut off does not win by responding first`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 9, .alone)
     #expect(try watcher.events(for: 1) == [])
@@ -127,7 +127,7 @@ struct WatchStateMachineTests {
   }
 
   @Test(arguments: [Readiness.alone, .unready])
-  func `it never goes back on the word of a node that is not connected`(state: Readiness) throws {
+  func `it never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
     var watcher = try Watcher(floor: stamp(7))
     try watcher.open(0, 1, state)
     #expect(try watcher.events(for: 60) == [.warning(.cutOff)])
@@ -144,7 +144,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 1) == [.value(stamp(1)), .recovered])
   }
 
-  @Test func `it does not go back to the last word of a node that hangs`() throws {
+  @Test func `it does not go back to the last report of a node that hangs`() throws {
     var watcher = try Watcher(floor: stamp(7))
     try watcher.open(0, 1)
     #expect(try watcher.events(for: 1) == [])
@@ -229,7 +229,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 600) == [])
   }
 
-  @Test func `a handshake gets twice the time after each timeout, until the node answers`() throws {
+  @Test func `a handshake gets twice the time after each timeout, until the node responds`() throws {
     var watcher = try Watcher()
     for seconds in [15, 30, 60, 120, 120] {
       // A timeout of TCP says nothing about handshakes.
@@ -248,7 +248,7 @@ struct WatchStateMachineTests {
     #expect((Duration.milliseconds(1400)...Duration.milliseconds(1500)).contains(pauses[999]))
   }
 
-  @Test func `it gives up if no address answers at the start`() throws {
+  @Test func `it gives up if no address responds at the start`() throws {
     var watcher = try Watcher()
     _ = watcher.end(0, with: nil)
     #expect(try watcher.events(for: 9) == [])

@@ -1,4 +1,4 @@
-// What servers with voters answer.
+// How servers with voters respond.
 
 import Foundation
 import SocketFixtures
@@ -13,13 +13,13 @@ private struct TestServer {
   let server: UnumServer
   let running: Task<Void, any Error>
 
-  func ask(_ line: String, _ fields: String...) async throws -> RawAnswer {
+  func ask(_ line: String, _ fields: String...) async throws -> RawResponse {
     let address = try #require(server.address)
-    return try await RawAnswer(to: line, fields, atPort: Int(address.port), of: address.host)
+    return try await RawResponse(to: line, fields, atPort: Int(address.port), of: address.host)
   }
 
   func waitUntilAgreeing() async throws {
-    try await eventually("the voters answer") { (try? await server.node.readLinearizable()) != nil }
+    try await eventually("the voters respond") { (try? await server.node.readLinearizable()) != nil }
   }
 
   func stop() async throws {
@@ -89,10 +89,10 @@ private struct TestServer {
     let read = try await one.ask("GET /get", json)
     let refused = try await one.ask("POST /set/bit-1/on", json)
     #expect(refused.has(409, #""timer_running""#, tag: tag))
-    for answer in [written, read, refused] {
-      #expect(answer.tag == tag && answer.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(answer)")
-      let left = try #require(answer.head.firstMatch(of: /Unum-Time-Left: ([23]\d{3})\.(\d{3})/.ignoresCase()))
-      #expect(answer.body.contains("\"left_ms\":\(left.1)\(left.2),"))
+    for response in [written, read, refused] {
+      #expect(response.tag == tag && response.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(response)")
+      let left = try #require(response.head.firstMatch(of: /Unum-Time-Left: ([23]\d{3})\.(\d{3})/.ignoresCase()))
+      #expect(response.body.contains("\"left_ms\":\(left.1)\(left.2),"))
     }
     try await eventually("a later read has less time left") { try await one.ask("GET /get", json).body != read.body }
     #expect(try await one.ask("GET /members", json).body.contains(/"left_ms":[23]\d{6},.*"stamp":\{"generation":4,/))
@@ -135,7 +135,7 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test func `without voters, the answer says to name some`() async throws {
+  @Test func `without voters, the response says to name some`() async throws {
     let one = try await start(of: [])
     #expect(try await one.ask("POST /add/1").has(400, "See the setting voters."))
     #expect(try await one.ask("POST /set/1", "If-Match: *").has(400, "See the setting voters."))
@@ -152,9 +152,10 @@ private struct TestServer {
     let one = try await start(of: ["a", "b", "c"]) { $0.tuning.consensusTimeout = .milliseconds(200) }
     try await eventually("it knows") { try await one.ask("GET /members", json).body.contains("have not all met") }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
-      let answer = try await one.ask(line)
+      let response = try await one.ask(line)
       #expect(
-        answer.has(503, "(b is away, c is away)") && answer.head.contains(/Retry-After: 1/.ignoresCase()), "\(answer)")
+        response.has(503, "(b is away, c is away)") && response.head.contains(/Retry-After: 1/.ignoresCase()),
+        "\(response)")
     }
     #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_bootstrapped""#))
     #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
@@ -170,7 +171,7 @@ private struct TestServer {
     try await one.waitUntilAgreeing()
     #expect(try await one.ask("POST /add/1", #"If-Match: "9.9""#).status == 412)
     try FileManager.default.removeItem(atPath: directory + "/value")
-    // The answer comes only at the timeout, because nobody can tell what became of the write.
+    // The response comes only at the timeout, because nobody can tell what became of the write.
     #expect(try await one.ask("POST /add/1?timeout=1s").has(504, "may have taken effect"))
     try await eventually("the node knows of the failure") { try await one.ask("GET /readyz").status == 503 }
     #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))

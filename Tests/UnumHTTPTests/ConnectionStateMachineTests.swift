@@ -57,7 +57,7 @@ private struct Connection {
   }
 
   /// A connection that has got these bytes, and has decoded the first request in them.
-  static func answering(_ summary: RequestSummary = RequestSummary(), _ text: String = request) -> Connection {
+  static func responding(_ summary: RequestSummary = RequestSummary(), _ text: String = request) -> Connection {
     var connection = Connection()
     _ = connection.react(to: .bytes(text))
     _ = connection.next()
@@ -70,13 +70,13 @@ private struct Connection {
     var connection = Connection(state == "idle" ? [] : [.bytes(request), .headDecoded(write)])
     switch state {
     case "held": connection.handle(.requestDecoded)
-    case "answering":
+    case "responding":
       connection = inState("held")
       connection.handle(.turnEnded(mayBeStale: false))
     case "polling", "watching", "streaming":
-      connection = inState("answering")
+      connection = inState("responding")
       connection.handle(state == "polling" ? .pollBegan : .responseReady(state == "watching" ? .events : .stream))
-    case "answered": _ = connection.react(to: .requestFailed(.tooSlow))
+    case "responded": _ = connection.react(to: .requestFailed(.tooSlow))
     case "flushing": connection.handle(.requestFailed(.tooSlow))
     case "lingering": for event in [.requestFailed(.tooSlow), .flushed] as [Event] { connection.handle(event) }
     case "aborted": _ = connection.react(to: .aborted(.evicted))
@@ -93,7 +93,7 @@ extension ConnectionStateMachine.Event {
 
 struct ConnectionStateMachineTests {
   private static let states = [
-    "idle", "receiving", "held", "answering", "polling", "watching", "streaming", "answered", "flushing", "lingering",
+    "idle", "receiving", "held", "responding", "polling", "watching", "streaming", "responded", "flushing", "lingering",
     "aborted", "closed",
   ]
 
@@ -129,19 +129,19 @@ struct ConnectionStateMachineTests {
       "aborted": "refuse 503 last, close, closed",
     ],
     "held": [
-      "": "held", "readCompleted": "read, held", "inputClosed": "endWatch, held", "holdEnded": "start, answering",
-      "turnEnded": "start, answering", "stalled": "hold, held",
+      "": "held", "readCompleted": "read, held", "inputClosed": "endWatch, held", "holdEnded": "start, responding",
+      "turnEnded": "start, responding", "stalled": "hold, held",
       "stopping": "endWatch, held", "finishing": "endWatch, held", "aborted": "refuse 503 last, close, closed",
     ],
-    "answering": [
-      "": "answering", "readCompleted": "read, answering", "inputClosed": "endWatch, answering",
-      "responseReady": "respond, idle", "streamReady": "respond chunked, streaming", "stopping": "endWatch, answering",
-      "finishing": "endWatch, answering", "aborted": "refuse 504 last, close, closed",
+    "responding": [
+      "": "responding", "readCompleted": "read, responding", "inputClosed": "endWatch, responding",
+      "responseReady": "respond, idle", "streamReady": "respond chunked, streaming", "stopping": "endWatch, responding",
+      "finishing": "endWatch, responding", "aborted": "refuse 504 last, close, closed",
       "eventsReady": "respond chunked, watching", "pollBegan": "subscribe, polling",
     ],
     "polling": [
       "": "polling", "readCompleted": "read, polling", "inputClosed": "endWatch, polling",
-      "visited": "setTimer, polling", "over": "respondToPoll, answering", "stopping": "endWatch, polling",
+      "visited": "setTimer, polling", "over": "respondToPoll, responding", "stopping": "endWatch, polling",
       "finishing": "endWatch, polling", "aborted": "refuse 503 last, close, closed",
     ],
     "watching": [
@@ -154,7 +154,7 @@ struct ConnectionStateMachineTests {
       "streamEnded": "endStream, idle", "stopping": "endWatch, streaming", "finishing": "endWatch, streaming",
       "aborted": "close, closed",
     ],
-    "answered": [
+    "responded": [
       "": "flush, flushing", "readCompleted": "flush, read, flushing", "inputClosed": "endWatch, flush, flushing",
       "stopping": "endWatch, flush, flushing", "finishing": "endWatch, flush, flushing", "swept": "close, closed",
       "aborted": "close, closed",
@@ -207,7 +207,7 @@ struct ConnectionStateMachineTests {
 
   @Test(arguments: [(true, [4, 7, 10]), (false, [])])
   func `a stream gets a heartbeat at every third sweep since its start, if its client reads`(reads: Bool, due: [Int]) {
-    var connection = Connection.answering()
+    var connection = Connection.responding()
     connection.sweep = 1
     connection.handle(.responseReady(.events))
     if !reads { connection.handle(.writabilityChanged(false)) }
@@ -232,7 +232,7 @@ struct ConnectionStateMachineTests {
 
   @Test(arguments: [ServerPhase.draining, .stopping, .finishing])
   func `from the start of a drain, a response closes its connection`(phase: ServerPhase) {
-    var connection = Connection.answering(RequestSummary(), Connection.request + Connection.request)
+    var connection = Connection.responding(RequestSummary(), Connection.request + Connection.request)
     connection.handle(.serverEntered(phase))
     #expect(connection.handle(.responseReady(.whole)) == ["respond last", "flush"])
   }
@@ -251,12 +251,12 @@ struct ConnectionStateMachineTests {
   }
 
   @Test func `a read that is aborted is refused, because only a write may have taken effect`() {
-    var connection = Connection.answering(RequestSummary(isHead: true))
+    var connection = Connection.responding(RequestSummary(isHead: true))
     #expect(connection.handle(.aborted(.stopped)) == ["refuse 503 last bodiless", "close"])
   }
 
   @Test func `the next request waits for the response before it, and for room`() {
-    var connection = Connection.answering(RequestSummary(), Connection.request + "GET")
+    var connection = Connection.responding(RequestSummary(), Connection.request + "GET")
     #expect(connection.handle(.readCompleted) == [])
     connection.handle(.writabilityChanged(false))
     #expect(connection.handle(.responseReady(.whole)) == ["respond"])
@@ -264,7 +264,7 @@ struct ConnectionStateMachineTests {
   }
 
   @Test func `empty lines behind a request begin no other`() {
-    var connection = Connection.answering()
+    var connection = Connection.responding()
     connection.handle(.bytes("\r\n\n"))
     connection.handle(.responseReady(.whole))
     #expect(connection.handle(.serverEntered(.finishing)).last == "flush")
@@ -276,7 +276,7 @@ struct ConnectionStateMachineTests {
     (RequestSummary(isHTTP10: true), "respond last", "streaming"),
   ])
   func `a stream is framed as its request allows`(summary: RequestSummary, action: String, state: String) {
-    var connection = Connection.answering(summary)
+    var connection = Connection.responding(summary)
     #expect(connection.handle(.responseReady(.stream)) == [action])
     #expect(connection.state == state)
   }

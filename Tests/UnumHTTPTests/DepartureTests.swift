@@ -143,8 +143,8 @@ import UnumHummingbird
     let router = Router()
     UnumRoutes(node: node).add(to: router)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
-      let answer = try await client.execute(uri: "/get?after=9.9&wait=2s", method: .get)
-      #expect(answer.status == .noContent)
+      let response = try await client.execute(uri: "/get?after=9.9&wait=2s", method: .get)
+      #expect(response.status == .noContent)
     }
   }
 }

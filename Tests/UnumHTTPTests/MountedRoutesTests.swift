@@ -1,4 +1,4 @@
-// The routes in somebody else's router. `Tests/System` has what they answer, as the program serves them.
+// The routes in somebody else's router. `Tests/System` has their responses, as the program serves them.
 
 import HTTPTypes
 import Hummingbird
@@ -98,21 +98,21 @@ extension HTTPField.Name {
     async throws
   {
     try await run(keys: keys, rules) { client, node in
-      let answer = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
-      #expect(answer.status.code == expected && (node.current!.value == -5) == (expected == 200), "\(fields)")
+      let response = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
+      #expect(response.status.code == expected && (node.current!.value == -5) == (expected == 200), "\(fields)")
     }
   }
 
-  @Test func `mounted routes take an encrypted notify without a token, and answer with the status alone`() async throws
+  @Test func `mounted routes take an encrypted notify without a token, and respond with the status alone`() async throws
   {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
     let body = try #require(NotifyKeys(keys.ring, cluster: "unum").encrypt((stamp, .unknown, "n2")))
     try await run(keys: keys, .init(tokens: try AccessTokens(text: "write \(token)"))) { client, node in
-      let answer = try await client.execute(
+      let response = try await client.execute(
         uri: "/unum/notify", method: .post, headers: [.contentType: NotifyBody.mediaType], body: ByteBuffer(bytes: body)
       )
-      #expect(answer.status == .ok && answer.headers[.unumState] == nil)
+      #expect(response.status == .ok && response.headers[.unumState] == nil)
       #expect(node.current == stamp)
     }
   }

@@ -94,16 +94,16 @@ import UnumSimulation
     plan.faults = .seconds(10)
     let sweep = broken(plan)
     #expect(sweep.broken.map(\.seed) == [9])
-    let report = TrialReport(plan: plan, sweep: sweep, elapsed: .seconds(1))
+    let report = TrialReport(plan: plan, totals: sweep, elapsed: .seconds(1))
     let replay = "unum-sim trials --count 1 --seed 9 --nodes 5 --seconds 10 --trace"
     #expect(report.text.contains("\nHeld           0 of 1\n"))
     #expect(report.text.contains("\nBROKEN seed 9: stampsGrow broken by n2 at "))
     #expect(report.text.hasSuffix("\n  \(replay)"))
     let object = try JSONSerialization.jsonObject(with: Data(report.json.utf8)) as? [String: Any]
-    let told = try #require((object?["broken"] as? [[String: Any]])?.first)
-    #expect(told["seed"] as? Int == 9)
-    #expect(told["rule"] as? String == "stampsGrow")
-    #expect(told["replay"] as? String == replay)
+    let reported = try #require((object?["broken"] as? [[String: Any]])?.first)
+    #expect(reported["seed"] as? Int == 9)
+    #expect(reported["rule"] as? String == "stampsGrow")
+    #expect(reported["replay"] as? String == replay)
     #expect(object?["held"] as? Int == 0)
   }
 

@@ -61,8 +61,8 @@ struct AlarmFormatterTests {
   @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
     #expect(faults { $0.areSeedsSilent = true }.isEmpty)
     let peer = IncompatiblePeer(.cluster, address)
-    let foreign = faults { ($0.isCutOff, $0.areSeedsSilent, $0.incompatiblePeer) = (true, true, peer) }
-    #expect(foreign.first?.detail?.contains("no seed") == false)
+    let incompatible = faults { ($0.isCutOff, $0.areSeedsSilent, $0.incompatiblePeer) = (true, true, peer) }
+    #expect(incompatible.first?.detail?.contains("no seed") == false)
   }
 
   @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {
@@ -73,12 +73,12 @@ struct AlarmFormatterTests {
   }
 
   @Test func `the advice about an address depends on the complaint, and on where the address came from`() {
-    let unreachable = AddressComplaint(why: .unreachable, by: address)
+    let unreachable = AddressComplaint(problem: .unreachable, reporter: address)
     let bound = faults { $0.addressComplaint = unreachable }
     expect(bound, .addressUnreachable, says: "cannot reach this node at its advertised address 10.0.0.1:7946")
     expect(bound, .addressUnreachable, says: "leads to the node; see the setting advertise")
     expect(faults(source: .configured) { $0.addressComplaint = unreachable }, .addressUnreachable, says: "--dport 7946")
-    let taken = faults { $0.addressComplaint = AddressComplaint(why: .taken, by: address) }
+    let taken = faults { $0.addressComplaint = AddressComplaint(problem: .taken, reporter: address) }
     expect(taken, .addressUnreachable, says: "find another process")
   }
 

@@ -44,8 +44,7 @@ import UnumCore
     await close(third)
   }
 
-  @Test func `a write that waited for the disk is in the log when it is answered, whatever others bring`() async throws
-  {
+  @Test func `a write that waited for the disk is in the log when it completes, whatever others bring`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
@@ -106,8 +105,8 @@ import UnumCore
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()
     try FileManager.default.createDirectory(atPath: directory + "/probe", withIntermediateDirectories: false)
-    let due = Instant.sinceBoot + .seconds(30)
-    disk.probeIfDue(at: due)
+    let deadline = Instant.sinceBoot + .seconds(30)
+    disk.probeIfDue(at: deadline)
     try await eventually("the probe has failed") { disk.takeFault(at: .sinceBoot) != nil }
     let errors = Collected<String?>()
     disk.store(stamp, lineage) { errors.add($0) }
@@ -115,7 +114,7 @@ import UnumCore
     #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
     try FileManager.default.removeItem(atPath: directory + "/probe")
     try await eventually("the fault has ended") {
-      disk.probeIfDue(at: due)
+      disk.probeIfDue(at: deadline)
       return disk.takeFault(at: .sinceBoot) == nil
     }
     await close(disk)

@@ -55,7 +55,7 @@ final class EncryptedNode {
 
   func change(_ ring: KeyRing<ClusterKey>) { encryption.use(ring) }
 
-  /// Its node found out that this answers a request. What comes next comes a second later.
+  /// Its node found out that this responds to a request. What comes next comes a second later.
   func prove(_ bytes: [UInt8]) {
     encryption.markFresh(bytes, at: now)
     now = now + .seconds(1)
@@ -91,15 +91,15 @@ final class EncryptedNode {
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
-  /// Headers that answer foreign datagrams have no checksum; the longest datagram fills the space that encryption
-  /// leaves.
+  /// Headers that respond to incompatible datagrams have no checksum; the longest datagram fills the space that
+  /// encryption leaves.
   @Test func `an encrypted datagram is 48 bytes longer, and decrypts to exactly the original`() throws {
     let header = [UInt8](EncryptionFixtures.datagram().prefix(10))
-    let answer = [UInt8](EncryptionFixtures.datagram().prefix(18))
+    let response = [UInt8](EncryptionFixtures.datagram().prefix(18))
     let datagrams = [EncryptionFixtures.datagram(), EncryptionFixtures.datagram(paddedSize: Wire.maximumPlainSize)]
     let sender = EncryptedNode(try EncryptionFixtures.ring(1))
     let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
-    for plain in datagrams + [header, answer] {
+    for plain in datagrams + [header, response] {
       let encrypted = try sender.send(plain)
       #expect(try receiver.read(encrypted).get() == plain)
       #expect(
@@ -180,17 +180,17 @@ final class EncryptedNode {
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == .replayed })
   }
 
-  /// It does not matter who speaks first. Before the sender has answered, its member's datagrams are those of an
+  /// It does not matter who speaks first. Before the sender has responded, its member's datagrams are those of an
   /// unverified peer.
-  @Test func `after a restart of the receiver, old datagrams are dropped once the sender has answered it`() throws {
+  @Test func `after a restart of the receiver, old datagrams are dropped once the sender has responded to it`() throws {
     let ring = try EncryptionFixtures.ring(1)
     let sender = EncryptedNode(ring)
     let recorded = try (0..<50).map { try sender.send(EncryptionFixtures.datagram(Int64($0))) }
     let restarted = EncryptedNode(ring, boot: 3)
     #expect(restarted.dropReason(of: recorded[0]) == nil)
-    let answer = try sender.send()
-    #expect(restarted.dropReason(of: answer) == nil)
-    restarted.prove(answer)
+    let response = try sender.send()
+    #expect(restarted.dropReason(of: response) == nil)
+    restarted.prove(response)
     #expect(recorded.allSatisfy { restarted.dropReason(of: $0) == .replayed })
     #expect(try restarted.dropReason(of: sender.send()) == nil)
   }

@@ -30,8 +30,8 @@ import UnumCore
     await seed.close()
   }
 
-  @Test func `a batch shares a port, answers come back, and beyond the limit the usual socket sends`() async throws {
-    let (usual, answers) = try await open()
+  @Test func `a batch shares a port, responses come back, and beyond the limit the usual socket sends`() async throws {
+    let (usual, responses) = try await open()
     let (seed, received) = try await open()
     let ports = EphemeralJoinSockets(beside: usual, lifetime: .unreached)
     let batches = UInt8(EphemeralJoinSockets.maximumOpen + 1)
@@ -42,7 +42,7 @@ import UnumCore
     #expect(Set(received.all.map(\.from)).count == Int(batches))
     #expect(received.all.filter { $0.from == usual.localAddress }.map(\.bytes) == [[batches - 1], [batches - 1]])
     seed.send(received.all.map { ($0.bytes, $0.from) })
-    try await eventually("all are answered") { answers.all.count == 2 * Int(batches) }
+    try await eventually("all get a response") { responses.all.count == 2 * Int(batches) }
     await ports.close()
     await usual.close()
     await seed.close()

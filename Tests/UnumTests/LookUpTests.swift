@@ -12,7 +12,7 @@ import UnumCore
   private let loop = Loopback.group.next()
   private let seeds = (0..<100).map { "seed-\($0)" }
 
-  /// Finds an address while no look-up is answered, and then answers them.
+  /// Finds an address while no look-up completes, and then completes them.
   private func find(_ seeds: [String], within time: TimeAmount) async throws -> AdvertisedAddress {
     let names = seeds.map { _ in loop.makePromise(of: [Address].self) }
     defer { for name in names { name.succeed([]) } }
@@ -25,7 +25,7 @@ import UnumCore
     }
   }
 
-  @Test func `all names together take the time of one, and a seed that answers is still used`() async throws {
+  @Test func `all names together take the time of one, and a seed that resolves is still used`() async throws {
     let results = Collected<AdvertisedAddress>()
     async let _ = results.add(find(seeds + ["127.0.0.1"], within: .seconds(2)))
     // One after another they would take 200 s, which is longer than this wait.

@@ -25,7 +25,7 @@ import UnumSystem
   }
 
   @Test func `the connection to a monitored member is kept, and its end is reported`() async throws {
-    let server = try await RawHTTPServer(answer: Self.empty)
+    let server = try await RawHTTPServer(response: Self.empty)
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])
     for round in 1...3 {
@@ -42,7 +42,7 @@ import UnumSystem
   }
 
   @Test func `a connection that ends under a notify is reported as well`() async throws {
-    let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
+    let server = try await RawHTTPServer(response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])
     for round in 1...2 {
@@ -57,7 +57,7 @@ import UnumSystem
   }
 
   @Test func `connections that we end ourselves, and those to others, are reported to nobody`() async throws {
-    let server = try await RawHTTPServer(answer: Self.empty)
+    let server = try await RawHTTPServer(response: Self.empty)
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])
     notifier.post(.initial, to: .member(member, http: server.address))
@@ -73,14 +73,14 @@ import UnumSystem
   }
 
   /// A paused process is silent as well, and its kernel would say if it had ended.
-  @Test func `a connection that we end for a late answer is no evidence`() async throws {
-    let server = try await RawHTTPServer(answer: Self.empty)
+  @Test func `a connection that we end for a late response is no evidence`() async throws {
+    let server = try await RawHTTPServer(response: Self.empty)
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
     server.hold()
-    notifier.use(.unreached(answer: .milliseconds(1)))
+    notifier.use(.unreached(response: .milliseconds(1)))
     notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
     try await eventually("it is given up on both connections") { notifier.count(of: .failed) == 1 }
     #expect(events.all == [.notifyDelivered(member)])
@@ -94,7 +94,7 @@ import UnumSystem
 
   @Test(.needsRandomHost)
   func `a port says whether something listens there`() async throws {
-    let server = try await RawHTTPServer(answer: nil)
+    let server = try await RawHTTPServer(response: nil)
     #expect(try await Self.isOpen(server.address))
     try await eventually("the connection is closed") { !server.closed.all.isEmpty }
     try await server.close()

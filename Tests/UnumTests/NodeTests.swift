@@ -287,14 +287,14 @@ import UnumCore
       return counters.dropCount(.oversized) == 2 && DropReason.allCases.map(counters.dropCount).reduce(0, +) == 4
     }
     // Each line counts what came since the one before it.
-    let told = {
+    let loggedCount = {
       log.all.filter { $0.hasPrefix("notice Dropped in the last 0.2 s: ") }
         .flatMap { $0.matches(of: /(\d+) [a-z]{2,}/) }.reduce(0) { $0 + (Int($1.output.1) ?? 0) }
     }
-    try await eventually("the log tells of all") { told() >= 4 }
+    try await eventually("the log tells of all") { loggedCount() >= 4 }
     try await Loopback.send(Array("hello".utf8), to: one.address)
-    try await eventually("and of the next one") { told() >= 5 }
-    #expect(told() == 5, "of none twice")
+    try await eventually("and of the next one") { loggedCount() >= 5 }
+    #expect(loggedCount() == 5, "of none twice")
     #expect(!log.all.contains("notice Dropped in the last 0.2 s: "), "a line about nothing")
     #expect(one.node.current == .initial)
     try await one.stop()
@@ -315,14 +315,14 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `datagrams and answers go out once each, in the order of the core's effects`() async throws {
+  @Test func `datagrams and results go out once each, in the order of the core's effects`() async throws {
     let one = try await TestNode.start()
     let agent = try #require(one.node.agent)
     // The system refuses a datagram of this size at once, so the count of refusals shows when each was sent.
     let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
     let counts = Collected<UInt64?>()
     let sampleCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
-    // The core never hears of this request, so only the answer below ends it.
+    // The core never hears of this request, so only the result below ends it.
     let request = agent.request(for: AgentState.Client(request: .read) { _ in sampleCount() }) { _ in .timePassed }
     try await agent.loop.submit {
       agent.perform(AgentState.PendingWork(effects: [send, .complete(request, .done(.initial)), send]))

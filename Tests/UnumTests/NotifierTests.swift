@@ -15,16 +15,16 @@ import UnumSystem
 
   /// A notifier that does not give up even on a busy machine, unless the test says when.
   private func make(
-    peers: [String] = [], name: String = "n1", answer: TimeAmount = .unreached,
+    peers: [String] = [], name: String = "n1", response: TimeAmount = .unreached,
     loop: any EventLoop = Loopback.group.next()
   ) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    let times = NotifyTimeouts.unreached(answer: answer)
+    let times = NotifyTimeouts.unreached(response: response)
     return (Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }, events)
   }
 
   @Test func aMemberIsToldInTheOriginalsWordsAndWithTheClustersName() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty)
+    let server = try await RawHTTPServer(response: NotifierTests.empty)
     let (notifier, events) = make(name: "a b/ü&")
     notifier.post(Stamp(generation: 3, value: -7), to: .member(member, http: server.address))
     try await eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
@@ -39,11 +39,11 @@ import UnumSystem
 
   @Test(arguments: [("ETag: \"1.5\"\r\n", true), ("", false)])
   func `a 409 is a sign of life only from a member that names its stamp`(field: String, isMember: Bool) async throws {
-    let server = try await RawHTTPServer(answer: "HTTP/1.1 409 Conflict\r\n\(field)Content-Length: 2\r\n\r\nno")
+    let server = try await RawHTTPServer(response: "HTTP/1.1 409 Conflict\r\n\(field)Content-Length: 2\r\n\r\nno")
     let (notifier, events) = make()
     for round in 1...2 as ClosedRange<UInt64> {
       notifier.post(Stamp(generation: round, value: 1), to: .member(member, http: server.address))
-      try await eventually("it is answered") { notifier.count(of: isMember ? .delivered : .rejected) == round }
+      try await eventually("the response arrives") { notifier.count(of: isMember ? .delivered : .rejected) == round }
     }
     await notifier.close()
     #expect(events.all == (isMember ? [.notifyDelivered(member), .notifyDelivered(member)] : []))
@@ -53,7 +53,7 @@ import UnumSystem
 
   /// Without brackets the port looks like a part of the address, and strict servers refuse the request.
   @Test(.needsIPv6) func `a notify names an IPv6 address in brackets`() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: "::1")
+    let server = try await RawHTTPServer(response: NotifierTests.empty, host: "::1")
     let (notifier, _) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
@@ -64,21 +64,21 @@ import UnumSystem
 
   @Test func aConnectionThatThePeerClosedIsReplacedSilently() async throws {
     let closing = try await RawHTTPServer(
-      answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+      response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
     let (notifier, events) = make()
     for round in 1...3 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: closing.address))
       try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(closing.requests.all.map(\.connection) == [1, 2, 3])
-    #expect(notifier.count(of: .failed) == 0, "an answer that ends its connection is still an answer")
+    #expect(notifier.count(of: .failed) == 0, "a response that ends its connection is still a response")
     #expect(events.all.allSatisfy { $0 == .notifyDelivered(member) })
     await notifier.close()
     try await closing.close()
   }
 
   @Test func aKeptConnectionThatClosesUnderTheRequestIsNoFailure() async throws {
-    let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
+    let server = try await RawHTTPServer(response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
     let (notifier, _) = make()
     for round in 1...2 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
@@ -92,7 +92,7 @@ import UnumSystem
 
   @Test(.needsRandomHost)
   func aRefusedPortIsCounted() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty)
+    let server = try await RawHTTPServer(response: NotifierTests.empty)
     let nobody = server.address
     try await server.close()
     let (notifier, events) = make()
@@ -103,25 +103,25 @@ import UnumSystem
   }
 
   @Test func onlyTheNewestStampWaitsForAPeerThatIsSlow() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty, isHolding: true)
+    let server = try await RawHTTPServer(response: NotifierTests.empty, isHolding: true)
     let loop = Loopback.group.next()
     let (notifier, _) = make(loop: loop)
     for generation in [1, 3, 2] as [UInt64] {
       notifier.post(Stamp(generation: generation, value: 0), to: .member(member, http: server.address))
     }
-    // After all three: a loop reads before it runs tasks, so an answer could come before it knows of the last notify.
+    // After all three: a loop reads before it runs tasks, so a response could come before it knows of the last notify.
     try await loop.submit {}.get()
     try await eventually("the first is asked") { server.requests.all.count == 1 }
     server.release()
-    try await eventually("both are answered") { notifier.count(of: .delivered) == 2 }
+    try await eventually("both are delivered") { notifier.count(of: .delivered) == 2 }
     #expect(server.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/1", "POST /notify/0/3"])
     await notifier.close()
     try await server.close()
   }
 
   @Test(arguments: [false, true]) func aPeerThatStaysSilentTimesOut(isEncrypted: Bool) async throws {
-    let server = try await RawHTTPServer(answer: nil)
-    let (notifier, events) = make(answer: .milliseconds(50))
+    let server = try await RawHTTPServer(response: nil)
+    let (notifier, events) = make(response: .milliseconds(50))
     if isEncrypted { notifier.use(NotifyKeys(try EncryptionFixtures.ring(1), cluster: "our own")) }
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is given up") { notifier.count(of: .failed) == 1 }
@@ -131,8 +131,8 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test func anAnswerOtherThan200IsNoDelivery() async throws {
-    let server = try await RawHTTPServer(answer: "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
+  @Test func aResponseOtherThan200IsNoDelivery() async throws {
+    let server = try await RawHTTPServer(response: "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
     let (notifier, events) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is counted") { notifier.count(of: .rejected) == 1 }
@@ -145,8 +145,8 @@ import UnumSystem
     "nonsense\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n" + String(repeating: "x", count: 99999),
     "HTTP/1.1 200 OK\r\nX: " + String(repeating: "x", count: 99999) + "\r\n\r\n",
   ])
-  func aMalformedOrOverlongAnswerIsAFailure(answer: String) async throws {
-    let server = try await RawHTTPServer(answer: answer)
+  func aMalformedOrOverlongResponseIsAFailure(response: String) async throws {
+    let server = try await RawHTTPServer(response: response)
     let (notifier, events) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is counted") { notifier.count(of: .failed) == 1 }
@@ -156,7 +156,7 @@ import UnumSystem
   }
 
   @Test func anExtraPeerIsFoundByNameAndReportsNothing() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: "127.0.0.1")
+    let server = try await RawHTTPServer(response: NotifierTests.empty, host: "127.0.0.1")
     let (notifier, events) = make(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(9))
@@ -171,19 +171,19 @@ import UnumSystem
 
   @Test(.needsRandomHost)
   func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
-    let gone = try await RawHTTPServer(answer: nil)
+    let gone = try await RawHTTPServer(response: nil)
     try await gone.close()
-    let server = try await RawHTTPServer(answer: NotifierTests.empty)
+    let server = try await RawHTTPServer(response: NotifierTests.empty)
     let loop = Loopback.group.next()
-    let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
+    let response = try await NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
       .flatMap { connection in connection.post("/notify/2/1", within: .unreached).always { _ in connection.close() } }
       .get()
-    #expect(answer.status.code == 200)
+    #expect(response.status.code == 200)
     try await server.close()
   }
 
   @Test func membersAreNotKeptWaitingByPeersNorTakenBeyondTheLimit() async throws {
-    let silent = try await RawHTTPServer(answer: nil)
+    let silent = try await RawHTTPServer(response: nil)
     let (notifier, _) = make(peers: (0..<64).map { _ in "\(silent.address)" })
     for index in 0..<64 { notifier.post(.initial, to: .peer(index)) }
     for index in 0..<65 {
@@ -197,13 +197,13 @@ import UnumSystem
   }
 
   @Test func aMemberThatMovesToAnotherPortIsToldThere() async throws {
-    let old = try await RawHTTPServer(answer: NotifierTests.empty)
-    let new = try await RawHTTPServer(answer: NotifierTests.empty)
+    let old = try await RawHTTPServer(response: NotifierTests.empty)
+    let new = try await RawHTTPServer(response: NotifierTests.empty)
     let (notifier, _) = make()
     notifier.post(.initial, to: .member(member, http: old.address))
-    try await eventually("it is told") { notifier.count(of: .delivered) == 1 }
+    try await eventually("it is notified") { notifier.count(of: .delivered) == 1 }
     notifier.post(.initial, to: .member(member, http: new.address))
-    try await eventually("it is told") { notifier.count(of: .delivered) == 2 }
+    try await eventually("it is notified") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.count == 1)
     await notifier.close()
     try await old.close()
@@ -211,17 +211,17 @@ import UnumSystem
   }
 
   @Test func `a member that moves while its old port is asked is told at the new one`() async throws {
-    let old = try await RawHTTPServer(answer: NotifierTests.empty, isHolding: true)
-    let new = try await RawHTTPServer(answer: NotifierTests.empty)
+    let old = try await RawHTTPServer(response: NotifierTests.empty, isHolding: true)
+    let new = try await RawHTTPServer(response: NotifierTests.empty)
     let loop = Loopback.group.next()
     let (notifier, _) = make(loop: loop)
     notifier.post(Stamp(generation: 1, value: 0), to: .member(member, http: old.address))
     notifier.post(Stamp(generation: 2, value: 0), to: .member(member, http: new.address))
-    // After both: a loop reads before it runs tasks, so an answer could come before it knows of the second notify.
+    // After both: a loop reads before it runs tasks, so a response could come before it knows of the second notify.
     try await loop.submit {}.get()
     try await eventually("the old port is asked") { old.requests.all.count == 1 }
     old.release()
-    try await eventually("both are answered") { notifier.count(of: .delivered) == 2 }
+    try await eventually("both are delivered") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/2"])
     #expect(old.requests.all.count == 1)
     await notifier.close()

@@ -7,7 +7,7 @@ import Testing
 import Unum
 import UnumCore
 
-/// A server that records everything that it receives, and answers each request head with the same bytes.
+/// A server that records everything that it receives, and responds to each request head with the same bytes.
 final class RawHTTPServer: Sendable {
   /// Each request as it arrived, with the number of its connection.
   let requests = Collected<(connection: Int, text: String)>()
@@ -16,13 +16,13 @@ final class RawHTTPServer: Sendable {
   let address: Address
   private let channel: any Channel
   private let children = Collected<any Channel>()
-  /// Answers that wait to be released; nil if answers go out at once.
+  /// Responses that wait to be released; nil if responses go out at once.
   private let held: NIOLockedValueBox<[@Sendable () -> Void]?>
 
   /// - Parameters:
-  ///   - answer: the answer; with nil there is none.
-  ///   - isHolding: whether answers wait for `release`.
-  init(answer: String?, isHolding: Bool = false, host: String = TestNetwork.randomHost()) async throws {
+  ///   - response: the response; with nil there is none.
+  ///   - isHolding: whether responses wait for `release`.
+  init(response: String?, isHolding: Bool = false, host: String = TestNetwork.randomHost()) async throws {
     let requests = self.requests
     let closed = self.closed
     let children = self.children
@@ -39,7 +39,7 @@ final class RawHTTPServer: Sendable {
         child.closeFuture.whenComplete { _ in closed.add(number) }
         return child.eventLoop.makeCompletedFuture {
           try child.pipeline.syncOperations.addHandler(
-            Recorder(connection: number, requests: requests, answer: answer, held: held))
+            Recorder(connection: number, requests: requests, response: response, held: held))
         }
       }
       .bind(to: try SocketAddress(ipAddress: host, port: 0)).get()
@@ -51,34 +51,34 @@ final class RawHTTPServer: Sendable {
   /// Ends all connections, as the kernel does when a process ends.
   func hangUp() { for child in children.all { child.close(promise: nil) } }
 
-  /// From now on answers wait to be released.
+  /// From now on responses wait to be released.
   func hold() { held.withLockedValue { $0 = $0 ?? [] } }
 
-  /// Releases the answers; later ones go out at once.
+  /// Releases the responses; later ones go out at once.
   func release() {
     let held = held.withLockedValue { held in
       defer { held = nil }
       return held ?? []
     }
-    for answer in held { answer() }
+    for respond in held { respond() }
   }
 
   private final class Recorder: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private let connection: Int
     private let requests: Collected<(connection: Int, text: String)>
-    private let answer: String?
+    private let response: String?
     private let held: NIOLockedValueBox<[@Sendable () -> Void]?>
     private var text = ""
-    private var asked = 0
+    private var requestCount = 0
 
     init(
-      connection: Int, requests: Collected<(connection: Int, text: String)>, answer: String?,
+      connection: Int, requests: Collected<(connection: Int, text: String)>, response: String?,
       held: NIOLockedValueBox<[@Sendable () -> Void]?>
     ) {
       self.connection = connection
       self.requests = requests
-      self.answer = answer
+      self.response = response
       self.held = held
     }
 
@@ -86,19 +86,19 @@ final class RawHTTPServer: Sendable {
       text += String(buffer: unwrapInboundIn(data))
       guard text.hasSuffix("\r\n\r\n") else { return }
       defer { text = "" }
-      guard let answer else { return requests.add((connection, text)) }
-      asked += 1
+      guard let response else { return requests.add((connection, text)) }
+      requestCount += 1
       // Like a peer that closes a kept connection just when it is used.
-      if asked > 1, answer.contains("X-Once") {
+      if requestCount > 1, response.contains("X-Once") {
         requests.add((connection, text))
         return context.close(promise: nil)
       }
       let channel = context.channel
       let say: @Sendable () -> Void = {
-        channel.writeAndFlush(ByteBuffer(string: answer), promise: nil)
-        if answer.contains("Connection: close") { channel.close(promise: nil) }
+        channel.writeAndFlush(ByteBuffer(string: response), promise: nil)
+        if response.contains("Connection: close") { channel.close(promise: nil) }
       }
-      // A test that sees the request recorded can release its answer.
+      // A test that sees the request recorded can release its response.
       let mustWait = held.withLockedValue { held in
         held?.append(say)
         return held != nil

@@ -40,10 +40,10 @@ extension TimeAmount {
 
 extension NotifyTimeouts {
   /// Timeouts that no test meets, except for those that it names.
-  static func unreached(answer: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
+  static func unreached(response: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
     var times = NotifyTimeouts()
     times.connect = .unreached
-    times.response = answer
+    times.response = response
     times.idle = idle
     return times
   }

@@ -47,14 +47,14 @@ private var states: [DetailedReadiness] {
   return states + incompatiblePeers.map(DetailedReadiness.blockedByPeer)
 }
 
-private var answers: [RequestResult] {
-  var answers: [RequestResult] = [
+private var results: [RequestResult] {
+  var results: [RequestResult] = [
     .done(stamp), .conditionFailed(stamp), .overflow(stamp), .timerRunning(stamp), .notAgreed(current: stamp),
     .copied(Receipt(stamp: stamp, copies: 1, onDisk: 1, needed: 2, members: 2, behind: ["n1"], waited: .zero)),
     .aboveCeiling(9), .overloaded, .notStored("full"),
   ]
-  for problem in ConsensusProblem.allCases { answers += [.notApplied(problem), .unknown(problem)] }
-  return answers + states.map(RequestResult.notReady)
+  for problem in ConsensusProblem.allCases { results += [.notApplied(problem), .unknown(problem)] }
+  return results + states.map(RequestResult.notReady)
 }
 
 private var reports: [Report] {
@@ -82,7 +82,7 @@ private var effects: [Effect] {
     .publishStatus(round: 1), .confirmFresh, .store(stamp, .unknown, timeLeft: .seconds(1)),
     .storeVotes(votes, stamp, timeLeft: .seconds(1)), .resolve(seed: 0), .left(confirmed: 1),
   ]
-  for answer in answers { effects.append(.complete(request, answer)) }
+  for result in results { effects.append(.complete(request, result)) }
   return effects + states.map(Effect.readiness) + reports.map(Effect.report)
 }
 
@@ -103,11 +103,11 @@ private var consensusMessages: [ConsensusMessage] {
     messages.append(.forwardingToken(token, VoterView(states: [.cutOff], proposer: 0), requestSentAt: time))
   }
   for disk in DiskHealth.allCases {
-    let answer = PollResponse(
+    let response = PollResponse(
       nonce: 1, identity: 1, accepted: .zero, round: 1, highestBallot: .zero, disk: disk, holdsSeat: true,
       isProposing: true,
       responsiveSeats: SeatSet(), impasse: .disksLost)
-    messages.append(.pollResponse(answer))
+    messages.append(.pollResponse(response))
   }
   return messages
 }
@@ -148,7 +148,7 @@ struct TraceWordingTests {
   }
 
   @Test(arguments: [
-    "Events/Event", "Events/Effect", "Events/Answer", "Events/Status/DetailedReadiness", "Wire/Message",
+    "Events/Event", "Events/Effect", "Events/RequestResult", "Events/Status/DetailedReadiness", "Wire/Message",
     "Wire/ConsensusMessage",
   ])
   func `the samples have every case that the core declares`(file: String) throws {

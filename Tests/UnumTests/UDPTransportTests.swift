@@ -194,14 +194,14 @@ import UnumSystem
   @Test(.needsIPv6) func aSocketForAllAddressesTakesBothFamiliesAndKnowsIPv4AsIPv4() async throws {
     let (dual, received) = try await open(Address(high: 0, low: 0, port: 0))
     #expect(await dual.sendToItself() == nil)
-    let (four, heard) = try await open(Loopback.address)
+    let (four, responses) = try await open(Loopback.address)
     let port = dual.localAddress.port
     four.send([([4], to: Loopback.address.with(port: port))])
     try await eventually("IPv4 arrives") { received.all.map(\.bytes) == [[4]] }
     #expect(received.all[0].from == four.localAddress)
     dual.send([([5], to: four.localAddress)])
-    try await eventually("and is answered") { heard.all.map(\.bytes) == [[5]] }
-    #expect(heard.all[0].from == Loopback.address.with(port: port))
+    try await eventually("and gets a response") { responses.all.map(\.bytes) == [[5]] }
+    #expect(responses.all[0].from == Loopback.address.with(port: port))
     dual.send([([6], to: Address(high: 0, low: 1, port: port))])
     try await eventually("IPv6 arrives") { received.all.map(\.bytes) == [[4], [6]] }
     await dual.close()

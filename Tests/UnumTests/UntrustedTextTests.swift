@@ -10,11 +10,11 @@ struct UntrustedTextTests {
     ("\u{1B}[31m", "\\u{1B}[31m"), ("\u{202E}evil", "\\u{202E}evil"), ("a\\u{A}", "a\\\\u{A}"), ("", ""),
     ("\u{85}\u{2028}\u{7F}", "\\u{85}\\u{2028}\\u{7F}"),
   ])
-  func `foreign text is made harmless before it is shown`(text: String, shown: String) {
+  func `untrusted text is made harmless before it is shown`(text: String, shown: String) {
     #expect(UntrustedText.visible(text) == shown)
   }
 
-  @Test func `foreign text is cut between two characters`() {
+  @Test func `untrusted text is cut between two characters`() {
     #expect(UntrustedText.visible("éé", limit: 3) == "é…")
     #expect(UntrustedText.visible("éé", limit: 4) == "éé")
     #expect(UntrustedText.prefix("日本", bytes: 5) == "日")

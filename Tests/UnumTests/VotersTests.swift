@@ -31,7 +31,7 @@ import UnumCore
   }
 
   private func waitUntilAgreeing(_ nodes: TestNode...) async throws {
-    for one in nodes { try await eventually("the voters answer") { (try? await one.node.readLinearizable()) != nil } }
+    for one in nodes { try await eventually("the voters respond") { (try? await one.node.readLinearizable()) != nil } }
   }
 
   private func stop(_ nodes: TestNode...) async throws { for one in nodes { try await one.stop() } }

@@ -34,13 +34,13 @@ struct HedgeSchedule {
   mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
     let unasked = usable.first { attempts[$0.name] == nil }
-    guard let node = unasked ?? mostOverdue(among: usable, at: now) else { return nil }
+    guard let node = unasked ?? earliestDue(among: usable, at: now) else { return nil }
     attempts[node.name, default: Attempts(lastStartedAt: now)].lastStartedAt = now
     attempts[node.name]?.openCount += 1
     return node
   }
 
-  private func mostOverdue(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
+  private func earliestDue(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     var overdue: [(node: Endpoint, time: ContinuousClock.Instant)] = []
     for node in nodes {
       if let time = nextAttemptTime(of: node), time <= now { overdue.append((node, time)) }

@@ -63,7 +63,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
   /// Why the last value may be stale, or an address is ignored.
   @nonexhaustive public enum Warning: Equatable, Sendable, CustomStringConvertible {
     /// No node of the cluster responds. The array has an error for each address.
-    case noAnswer([NodeError])
+    case noResponse([NodeError])
     /// No node serves the watch, and some refuse it, perhaps for its token. The array has an error for each address.
     case refused([NodeError])
     /// All connected nodes are behind the stamp that the watch last reported. This is the greatest stamp that they
@@ -77,7 +77,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     /// One line for people.
     public var description: String {
       switch self {
-      case .noAnswer(let failures): "no node answers (\(failures.formatted)); still trying"
+      case .noResponse(let failures): "no node answers (\(failures.formatted)); still trying"
       case .refused(let failures): "the nodes refuse this watch (\(failures.formatted)); still trying"
       case .behind(let stamp):
         "every connected node is behind, with \(stamp.description) at most; the cluster may have started over"

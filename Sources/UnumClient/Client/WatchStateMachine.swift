@@ -296,7 +296,7 @@ struct WatchStateMachine {
         return NodeError(source.node, .broken("it is in another cluster"))
       }
       let wasRefused = failures.contains { $0.refusal != nil }
-      return wasRefused ? .refused(failures) : .noAnswer(failures)
+      return wasRefused ? .refused(failures) : .noResponse(failures)
     }
     let connected = ourSources.filter(isConnected)
     if connected.isEmpty { return .cutOff }
@@ -330,7 +330,7 @@ extension ValueWatch.Warning {
   /// The descriptions of the causes, without their numbers, which may change while the cause stays the same.
   fileprivate var causes: Set<String> {
     switch self {
-    case .noAnswer(let failures), .refused(let failures):
+    case .noResponse(let failures), .refused(let failures):
       let descriptions = failures.map { failure in failure.description.filter { !$0.isNumber } }
       return Set(descriptions)
     case .behind, .cutOff, .otherCluster: return []
@@ -339,7 +339,7 @@ extension ValueWatch.Warning {
 
   fileprivate func isSameKind(as other: Self) -> Bool {
     switch (self, other) {
-    case (.noAnswer, .noAnswer), (.refused, .refused), (.behind, .behind): true
+    case (.noResponse, .noResponse), (.refused, .refused), (.behind, .behind): true
     default: self == other
     }
   }

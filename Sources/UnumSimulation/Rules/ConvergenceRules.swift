@@ -46,7 +46,7 @@ enum ConvergenceRules {
     } else if let problem = view.status.addressProblem {
       findings.broken(.readyInTheEnd, "is reported unreachable at its address: \(problem)")
     }
-    if !view.isLeaving, view.hasPendingRequest { findings.broken(.answeredOnce, "owes an answer") }
+    if !view.isLeaving, view.hasPendingRequest { findings.broken(.completedOnce, "owes an answer") }
   }
 
   private static func checkKnowsEveryPeer(_ view: NodeView, _ staying: [NodeView], _ findings: inout ViolationCollector)

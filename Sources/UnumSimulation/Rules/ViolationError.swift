@@ -18,9 +18,9 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// Nobody holds a stamp that nobody wrote, other than the end of a timed write.
     case stampsAreWritten
     /// Each request of a client gets exactly one result, and a notify gets it at once.
-    case answeredOnce
+    case completedOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held.
-    case answersAreTrue
+    case resultsAreTrue
     /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's
     /// clock. A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
     case forcedWritesWin
@@ -61,7 +61,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case deafAccuseNobody
     /// A node that gets a newer first-hand record from an active member lists that member as alive: no lie survives its
     /// refutation.
-    case ownWordCounts
+    case firstHandClaimCounts
     /// No node marks a member dead unless it suspected it, and its own pings went unacknowledged often enough. In a
     /// large cluster once is enough, after another member has declared the death.
     case deathIsProven
@@ -110,7 +110,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// An unverified peer's consensus message changes nothing, and gets no vote in response.
     case unverifiedPeersHaveNoVote
     /// Each operation completes within its timeout, not counting the time in which its process was stopped.
-    case answeredInTime
+    case completedInTime
     /// One order of all operations explains all results and commits, and agrees with the order in time.
     case historyIsLinearizable
     /// That order needs no operation whose client was told "not applied".

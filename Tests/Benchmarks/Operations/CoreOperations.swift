@@ -43,19 +43,19 @@ struct CoreOperations {
   /// The first member joins by itself, and brings the others.
   private mutating func join() {
     let first = CoreOperations.record(members[0])
-    var asked: UInt64?
+    var pingNonce: UInt64?
     let contact = CoreOperations.message(from: members[0], .join, introduces: true, rumours: [first])
     for case .send(let bytes, members[0]) in handle(.received(contact, from: members[0])) {
       guard let message = try? Wire.decode(bytes, cluster: CoreOperations.cluster) else { continue }
-      if case .ping = message.body { asked = message.nonce }
+      if case .ping = message.body { pingNonce = message.nonce }
     }
-    guard let asked else { fatalError("a newcomer is not asked who it is") }
-    receive(.ack, nonce: asked, rumours: [first])
+    guard let pingNonce else { fatalError("a newcomer is not asked who it is") }
+    receive(.ack, nonce: pingNonce, rumours: [first])
     for start in stride(from: 1, to: members.count, by: CoreOperations.recordsPerDatagram) {
       let end = min(start + CoreOperations.recordsPerDatagram, members.count)
       meet(members[start..<end])
     }
-    // Every answer carries rumours, until each has been sent often enough.
+    // Every ack carries rumours, until each has been sent often enough.
     let own = node.identity.address
     for _ in 0..<members.count { receive(.ping(target: own), nonce: 1) }
     pass(.seconds(10))
@@ -63,22 +63,23 @@ struct CoreOperations {
     guard listed == members.count + 1 else { fatalError("\(listed) members instead of \(members.count + 1)") }
   }
 
-  /// The first member announces others, and each answers the ping that follows.
+  /// The first member announces others, and each acknowledges the ping that follows.
   private mutating func meet(_ others: ArraySlice<Address>) {
-    let told = CoreOperations.message(from: members[0], .gossip, rumours: others.map { CoreOperations.record($0) })
-    for case .send(let bytes, let address) in handle(.received(told, from: members[0])) {
+    let announcement = CoreOperations.message(
+      from: members[0], .gossip, rumours: others.map { CoreOperations.record($0) })
+    for case .send(let bytes, let address) in handle(.received(announcement, from: members[0])) {
       guard let request = try? Wire.decode(bytes, cluster: CoreOperations.cluster),
         request.body == .ping(target: address)
       else { continue }
-      let answer = CoreOperations.message(
+      let ack = CoreOperations.message(
         from: address, .ack, nonce: request.nonce, rumours: [CoreOperations.record(address)])
-      handle(.received(answer, from: address))
+      handle(.received(ack, from: address))
     }
   }
 
   // MARK: Operations
 
-  /// Pings from a member, each of which is answered.
+  /// Pings from a member, each of which is acknowledged.
   static func pings(_ count: Int, members: Int) {
     var core = CoreOperations(members: members)
     let before = core.sent

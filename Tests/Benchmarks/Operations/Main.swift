@@ -18,7 +18,7 @@ enum Operation: String, CaseIterable {
   case ping
   /// A member's datagram with a greater stamp: merged, published, pushed in three rounds.
   case stamp
-  /// A client's write: published, answered, pushed in three rounds.
+  /// A client's write: published, completed, pushed in three rounds.
   case write
   /// A member's datagram with news of another member, among a hundred and among a thousand: merged, relayed.
   case change100 = "change-100"

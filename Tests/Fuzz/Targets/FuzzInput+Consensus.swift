@@ -25,7 +25,7 @@ extension FuzzInput {
     case 6: return .forwardingToken(forwardingToken(), view(seats: seats), requestSentAt: .distantFuture)
     case 7: return .forward(forward(forwardingToken(), near: clock))
     case 9: return .poll(nonce: UInt64(byte()), sentAt: .distantFuture)
-    case 10: return .pollResponse(pollAnswer(near: clock))
+    case 10: return .pollResponse(pollResponse(near: clock))
     default: return .verdict(forwardID(), verdict(near: clock), forwardingToken())
     }
   }
@@ -86,7 +86,7 @@ extension FuzzInput {
     return VoterView(states: states, proposer: flag() ? below(size) : nil)
   }
 
-  mutating func pollAnswer(near clock: UInt64) -> PollResponse {
+  mutating func pollResponse(near clock: UInt64) -> PollResponse {
     PollResponse(
       nonce: UInt64(byte()), identity: FuzzInput.disk(below(8)), accepted: ballot(near: clock),
       round: count(near: clock),

@@ -4,7 +4,7 @@
 
 /// The rules, and what they remember of a node's past.
 struct NodeRules {
-  /// A request of the node that the fuzzer may answer.
+  /// A request of the node that the fuzzer may respond to.
   struct Request {
     var to: Address
     var nonce: UInt64
@@ -12,11 +12,11 @@ struct NodeRules {
   }
 
   /// The last requests, newest last.
-  private(set) var asked: [Request] = []
+  private(set) var sentRequests: [Request] = []
   /// Every nonce that somebody may still know.
   private var nonces: Set<UInt64> = []
   private var published: Stamp
-  private var unanswered: Set<RequestID> = []
+  private var pendingRequests: Set<RequestID> = []
   /// The last round of the status that a client waits for, and the last that has ended.
   private var wantedRound: UInt64 = 0
   private var finishedRound: UInt64 = 0
@@ -25,7 +25,7 @@ struct NodeRules {
 
   init(_ node: Node) { published = node.stamp }
 
-  var owesAnswers: Bool { !unanswered.isEmpty || finishedRound < wantedRound }
+  var hasPendingRequests: Bool { !pendingRequests.isEmpty || finishedRound < wantedRound }
 
   /// What a rule must know about the node from before the event.
   struct Before {
@@ -42,11 +42,11 @@ struct NodeRules {
   }
 
   mutating func check(_ event: Event, _ before: Before, effects: [Effect], _ node: Node) throws(BrokenRule) {
-    let owed = unanswered.count
+    let owed = pendingRequests.count
     trackRequest(in: event)
     if event == .statusRequested {
       wantedRound = node.wantedStatusRound
-      try expect(wantedRound > finishedRound, "a round that is over answers a new request")
+      try expect(wantedRound > finishedRound, "a round that is over completes a new request")
     }
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
@@ -54,9 +54,9 @@ struct NodeRules {
     let writes = node.replica.register.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
-      try expect(!unanswered.contains(request), "a notify waits for its answer")
+      try expect(!pendingRequests.contains(request), "a notify waits for its result")
     }
-    try checkAnswersToUnverifiedPeers(event, before, effects)
+    try checkResponsesToUnverifiedPeers(event, before, effects)
     // As in the simulation: a few effects for each change, one for each member, two for each record that came.
     let bound = 64 + 4 * max(before.members, node.context.members.count) + 2 * event.records + 2 * owed
     try expect(effects.count <= bound, "\(effects.count) effects of \(event)")
@@ -66,7 +66,7 @@ struct NodeRules {
     switch event {
     case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
       .copiesWanted(_, _, _, let request, _):
-      unanswered.insert(request)
+      pendingRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded,
       .dialCompleted,
@@ -86,10 +86,10 @@ struct NodeRules {
         published.generation > node.context.ceiling.forMembers && stamp.generation <= node.context.ceiling.forMembers,
         "\(published) was given up for \(stamp)")
       published = stamp
-    case .complete(let request, let answer):
-      try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
-      // A notify of generation 0 is answered like any other that brings nothing.
-      guard case .done(let stamp, _) = answer, stamp.generation > 0 else { break }
+    case .complete(let request, let result):
+      try expect(pendingRequests.remove(request) != nil, "a result for \(request) that nobody waits for")
+      // A notify of generation 0 completes like any other that brings nothing.
+      guard case .done(let stamp, _) = result, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
       try expect(!isReady, "ready twice")
@@ -127,8 +127,8 @@ struct NodeRules {
       let message = try Wire.decode(bytes, cluster: FuzzInput.cluster)
       guard message.nonce != 0, !message.body.isResponse else { return }
       nonces.insert(message.nonce)
-      asked.append(Request(to: to, nonce: message.nonce, body: message.body))
-      if asked.count > 32 { asked.removeFirst() }
+      sentRequests.append(Request(to: to, nonce: message.nonce, body: message.body))
+      if sentRequests.count > 32 { sentRequests.removeFirst() }
     } catch {
       throw BrokenRule("a datagram of ours is refused as \(error.reason)")
     }
@@ -136,18 +136,19 @@ struct NodeRules {
 
   /// An unverified peer that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent
   /// them. (The verifying ping goes to where it claims to be, and is paid for by what is left.)
-  private func checkAnswersToUnverifiedPeers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule) {
+  private func checkResponsesToUnverifiedPeers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule)
+  {
     guard case .received(let bytes, let source) = event, !before.isFromMember,
       let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster), !nonces.contains(message.nonce)
     else { return }
     var size = 0
-    for case .send(let answer, source) in effects
-    where answer.count <= Wire.kindOffset || Message.Kind(rawValue: answer[Wire.kindOffset])?.isRequest == false {
-      size += answer.count
-      let alarms = (try? Wire.decode(answer, cluster: FuzzInput.cluster))?.alarms ?? []
+    for case .send(let response, source) in effects
+    where response.count <= Wire.kindOffset || Message.Kind(rawValue: response[Wire.kindOffset])?.isRequest == false {
+      size += response.count
+      let alarms = (try? Wire.decode(response, cluster: FuzzInput.cluster))?.alarms ?? []
       try expect(alarms.isEmpty, "an unverified peer is told the alarms")
     }
-    try expect(size <= bytes.count, "\(size) bytes in answer to an unverified peer's \(bytes.count)")
+    try expect(size <= bytes.count, "\(size) bytes in response to an unverified peer's \(bytes.count)")
   }
 }
 

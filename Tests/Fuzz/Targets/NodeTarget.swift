@@ -1,7 +1,7 @@
-// A whole node, and a history that the fuzzer writes: datagrams of members and of unverified peers, answers to real
+// A whole node, and a history that the fuzzer writes: datagrams of members and of unverified peers, responses to real
 // requests of the node, clients, clocks that jump. After each event, the rules of a node are checked from outside.
 //
-// Checksums and the cluster's hash are correct, and answers carry the nonces of requests, or no input would ever get
+// Checksums and the cluster's hash are correct, and responses carry the nonces of requests, or no input would ever get
 // in. The simulation checks a cluster of honest nodes on a bad network; this is one node among liars.
 
 @testable import UnumCore
@@ -46,14 +46,14 @@ struct History {
       try handle(try nextEvent())
       try settle()
     }
-    for _ in 0..<History.longestQuiet where rules.owesAnswers { try passToDeadline() }
-    try expect(!rules.owesAnswers, "a client was never answered")
+    for _ in 0..<History.maximumQuietDeadlines where rules.hasPendingRequests { try passToDeadline() }
+    try expect(!rules.hasPendingRequests, "a client never got a result")
     let listed = node.status(at: now).members.count
     try expect(listed <= max(node.settings.maximumMembers, 1), "\(listed) members")
   }
 
-  /// Deadlines until a write that waits just after the start is answered. A busy node has a few hundred a second.
-  private static let longestQuiet = 4000
+  /// Deadlines until a write that waits just after the start completes. A busy node has a few hundred a second.
+  private static let maximumQuietDeadlines = 4000
 
   private var now: Now { Now(monotonic: Instant(microseconds: time), wall: wall) }
 
@@ -98,7 +98,7 @@ struct History {
     case 4: return .received(input.take(input.below(64)), from: input.address())
     case 5: return .received(Wire.framed(input.take(Int(input.byte()) * 5)), from: input.address())
     case 6, 7, 8: return datagram(nonce: nil)
-    case 9, 10, 11: return answer()
+    case 9, 10, 11: return response()
     case 12:
       requests += 1
       return .setRequested(input.integer(), RequestID(requests))
@@ -131,13 +131,13 @@ struct History {
     return .received(encoded(input.message(from: sender, nonce: nonce, near: wall)), from: source)
   }
 
-  /// An answer to a recent request of the node, mostly honest.
-  private mutating func answer() -> Event {
-    guard !rules.asked.isEmpty else { return datagram(nonce: nil) }
-    let request = rules.asked[rules.asked.count - 1 - input.below(rules.asked.count)]
+  /// A response to a recent request of the node, mostly honest.
+  private mutating func response() -> Event {
+    guard !rules.sentRequests.isEmpty else { return datagram(nonce: nil) }
+    let request = rules.sentRequests[rules.sentRequests.count - 1 - input.below(rules.sentRequests.count)]
     guard input.byte() < 200 else { return datagram(nonce: request.nonce) }
     var message = input.message(from: request.to, nonce: request.nonce, near: wall)
-    // A seed's answer comes under its own name.
+    // A seed's response comes under its own name.
     if input.byte() > 240 { message.sender.address = input.address() }
     switch request.body {
     case .ping, .join: if input.byte() < 160 { message.body = .ack }

@@ -87,7 +87,7 @@ private struct PageReader {
     rules = NodeRules(node)
   }
 
-  /// The peer answers the node's join, and is a member from then on.
+  /// The peer responds to the node's join, and is a member from then on.
   mutating func meet() {
     _ = node.handle(.timePassed, at: now)
     for case .send(let bytes, _) in node.handle(.resolved(seed: 0, [peer], failure: nil), at: now) {
@@ -107,16 +107,16 @@ private struct PageReader {
     }
   }
 
-  /// The peer announces a member, which answers the ping that follows; then the peer says again what became of it.
+  /// The peer announces a member, which acknowledges the ping that follows; then the peer says again what became of it.
   private mutating func teach(_ record: Record) {
     for case .send(let bytes, record.address) in receive(message(.gossip, [record])) {
       guard let request = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { continue }
-      var answer = message(.ack, nonce: request.nonce, [record])
-      answer.sender.address = record.address
-      answer.sender.incarnation = record.incarnation
-      answer.rumours[0].state = .alive
-      answer.rumours[0].accuser = nil
-      receive(answer)
+      var ack = message(.ack, nonce: request.nonce, [record])
+      ack.sender.address = record.address
+      ack.sender.incarnation = record.incarnation
+      ack.rumours[0].state = .alive
+      ack.rumours[0].accuser = nil
+      receive(ack)
     }
     if record.state != .alive { receive(message(.gossip, [record])) }
   }
@@ -135,10 +135,10 @@ private struct PageReader {
     var after: Address?
     for page in 0... {
       try expect(page <= expected.count + 1, "pages without end")
-      let answer = try self.page(after: after, buckets)
-      found += answer.records
-      guard answer.more else { break }
-      guard let last = answer.records.last else { throw BrokenRule("an empty page says that there is more") }
+      let response = try self.page(after: after, buckets)
+      found += response.records
+      guard response.more else { break }
+      guard let last = response.records.last else { throw BrokenRule("an empty page says that there is more") }
       after = last
     }
     let others = found.filter { $0 != FuzzInput.node && $0 != peer }
@@ -156,13 +156,13 @@ private struct PageReader {
     request.paddedSize = buckets.count < Wire.buckets ? Wire.safePlainSize : Wire.maximumPlainSize
     let size = Wire.encode(request, cluster: FuzzInput.cluster).count
     for case .send(let bytes, to: peer) in receive(request) {
-      try expect(bytes.count <= size, "\(bytes.count) bytes in answer to \(size)")
-      guard let answer = try? Wire.decode(bytes, cluster: FuzzInput.cluster), answer.nonce == 99,
-        case .page(let more) = answer.body
+      try expect(bytes.count <= size, "\(bytes.count) bytes in response to \(size)")
+      guard let response = try? Wire.decode(bytes, cluster: FuzzInput.cluster), response.nonce == 99,
+        case .page(let more) = response.body
       else { continue }
-      return (answer.rumours.map(\.address), more)
+      return (response.rumours.map(\.address), more)
     }
-    throw BrokenRule("a pull was not answered")
+    throw BrokenRule("a pull got no response")
   }
 
   @discardableResult

@@ -33,7 +33,7 @@ enum ServerTarget {
   private enum Step {
     case read(ArraySlice<UInt8>)
     /// The wait of the present request ends.
-    case answer
+    case respond
     case halfClose
     case flood
     case enter(ServerPhase)
@@ -44,7 +44,7 @@ enum ServerTarget {
     case cancelWatchers
 
     static let all: [Step] =
-      [.answer, .halfClose, .flood, .block(true), .block(false), .sweeps(1), .sweeps(10), .stop]
+      [.respond, .halfClose, .flood, .block(true), .block(false), .sweeps(1), .sweeps(10), .stop]
       + [.enter(.draining), .enter(.stopping), .enter(.finishing), .newValue, .cancelWatchers]
   }
 
@@ -53,7 +53,7 @@ enum ServerTarget {
   ) {
     switch step {
     case .read(let bytes): _ = try? channel.writeInbound(ByteBuffer(bytes: bytes))
-    case .answer: connection.responseReady(table.routes.finished(RouteResponse(), of: nil, after: nil))
+    case .respond: connection.responseReady(table.routes.finished(RouteResponse(), of: nil, after: nil))
     case .halfClose: channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     case .flood: _ = try? channel.writeInbound(ByteBuffer(repeating: 0x20, count: 2 * HTTPLimits.receiveBuffer))
     case .enter(let phase): table.enter(max(phase, table.phase))
@@ -92,7 +92,7 @@ enum ServerTarget {
     let (jobs, queue) = AsyncThrowingStream.makeStream(
       of: ConnectionTable.Job.self, bufferingPolicy: .bufferingNewest(0))
     let limits = HTTPLimits(openFiles: 1024, watchers: 1, share: nil)
-    // The clock stands still, because a stall would hold back the writes of only one of the runs that we compare.
+    // The clock stands still, because a stall would defer the writes of only one of the runs that we compare.
     let table = ConnectionTable(routes: makeRoutes(), limits: limits, loop: loop, jobs: queue) {
       Instant(microseconds: 0)
     }
@@ -102,7 +102,7 @@ enum ServerTarget {
     var output: [UInt8] = []
     for step in steps {
       let before = output.count
-      let wasAnswering =
+      let wasResponding =
         switch connection.machine.state {
         case .responding, .polling: true
         default: false
@@ -116,7 +116,7 @@ enum ServerTarget {
       try checkWatcher(connection, after: step, sent: new)
       guard case .stop = step else { continue }
       guard case .closed = connection.machine.state else { throw BrokenRule("a connection outlasts its server") }
-      try expect(!wasAnswering || isResponse, "a stop leaves a request without a response")
+      try expect(!wasResponding || isResponse, "a stop leaves a request without a response")
     }
     withExtendedLifetime(jobs) { _ = try? channel.finish() }
     loop.advanceTime(by: .seconds(10))

@@ -1,5 +1,5 @@
 // A node in a cluster with voters, and a history that the fuzzer writes: what voters, other members and unverified
-// peers say, what clients ask, and when the disk answers.
+// peers say, what clients ask, and when the disk responds.
 //
 // Voters that lie can break agreement, so nothing here says that they agree; the simulation checks that. These rules
 // are those that one node keeps whatever it hears. It knows its members from the start, because `node` covers how they
@@ -22,7 +22,7 @@ private struct VoterHistory {
   private let voters: VoterSet
   private let cluster: UInt64
   private let members: [Record]
-  /// One bit for each member that answers no pings.
+  /// One bit for each member that acknowledges no pings.
   private var silent: UInt8 = 0
   private var time: Int64 = 0
   private var synced: VoterRecord
@@ -30,7 +30,7 @@ private struct VoterHistory {
   /// The node's last messages about consensus, newest last.
   private var said: [(message: ConsensusMessage, to: Address)] = []
   private var requests: UInt64 = 0
-  private var unanswered: Set<RequestID> = []
+  private var pendingRequests: Set<RequestID> = []
 
   init(_ bytes: FuzzInput) throws(BrokenRule) {
     input = bytes
@@ -64,8 +64,8 @@ private struct VoterHistory {
       try step()
       try pass(.zero)
     }
-    if !unanswered.isEmpty { try pass(node.settings.consensusTimeout) }
-    try expect(unanswered.isEmpty, "a client was not answered by its deadline")
+    if !pendingRequests.isEmpty { try pass(node.settings.consensusTimeout) }
+    try expect(pendingRequests.isEmpty, "a client had no result by its deadline")
   }
 
   private var now: Now { Now(monotonic: Instant(microseconds: time), wall: FuzzInput.wall + UInt64(time)) }
@@ -77,7 +77,7 @@ private struct VoterHistory {
     case 0, 1: try pass(.milliseconds(input.byte()))
     case 2: try request(input.operation(near: now.wall))
     case 3, 4, 5: try sync()
-    case 6, 7, 8, 9, 10: try answer()
+    case 6, 7, 8, 9, 10: try respond()
     case 11, 12, 13: try hear(anything(), from: members[input.below(members.count)])
     case 14: try hearUnverifiedPeer()
     default: try unusualStep()
@@ -86,7 +86,7 @@ private struct VoterHistory {
 
   private mutating func request(_ operation: ConsensusOperation, moreFollow: Bool = false) throws(BrokenRule) {
     requests += 1
-    unanswered.insert(RequestID(requests))
+    pendingRequests.insert(RequestID(requests))
     try handle(.operationRequested(operation, RequestID(requests)), moreFollow: moreFollow)
   }
 
@@ -116,7 +116,7 @@ private struct VoterHistory {
   private mutating func anything() -> ConsensusMessage { input.consensus(seats: voters.names.count, near: now.wall) }
 
   /// What might follow one of the node's last messages. Random numbers would never match it.
-  private mutating func answer() throws(BrokenRule) {
+  private mutating func respond() throws(BrokenRule) {
     guard !said.isEmpty else { return }
     let (message, address) = said[said.count - 1 - input.below(said.count)]
     guard let number = members.firstIndex(where: { $0.address == address }) else { return }
@@ -142,14 +142,14 @@ private struct VoterHistory {
         holder: identity, round: state.round, batch: [batch.id, 0, 2][input.below(3)], before: state.stamp)
       return .commit(state)
     case .poll(let nonce, let sentAt):
-      var answer = PollResponse(
+      var response = PollResponse(
         nonce: nonce, identity: disk, accepted: record.accepted, round: state.round + UInt64(input.below(2)),
         highestBallot: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(),
         responsiveSeats: SeatSet(bits: .max)
       )
-      answer.pollSentAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
-      answer.quorumDistance = [nil, .zero, .milliseconds(80), .microseconds(UInt32.max - 1)][input.below(4)]
-      return .pollResponse(answer)
+      response.pollSentAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
+      response.quorumDistance = [nil, .zero, .milliseconds(80), .microseconds(UInt32.max - 1)][input.below(4)]
+      return .pollResponse(response)
     case .pollResponse: return .poll(nonce: 1, sentAt: .distantFuture)
     case .forwardingTokenWanted(let sentAt):
       return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count), requestSentAt: sentAt)
@@ -211,7 +211,7 @@ private struct VoterHistory {
     for effect in node.handle(event, at: now, moreFollow: moreFollow) {
       if case .storeVotes(let record, _, _) = effect { try checkStoring(record) }
       if case .complete(let request, _) = effect {
-        try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
+        try expect(pendingRequests.remove(request) != nil, "a result for \(request) that nobody waits for")
       }
       guard case .send(let bytes, let to) = effect else { continue }
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { throw BrokenRule("we sent \(bytes)") }
@@ -243,10 +243,10 @@ private struct VoterHistory {
     if case .vote(let record) = message {
       try expect(record == synced, "a vote of \(record), and the disk has \(synced)")
     }
-    if case .pollResponse(let answer) = message {
+    if case .pollResponse(let response) = message {
       try expect(
-        answer.accepted == synced.accepted && answer.round == synced.state.round,
-        "an answer of \(answer), and the disk has \(synced)")
+        response.accepted == synced.accepted && response.round == synced.state.round,
+        "a response of \(response), and the disk has \(synced)")
     }
     said.append((message, address))
     if said.count > 8 { said.removeFirst() }

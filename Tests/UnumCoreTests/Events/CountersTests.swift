@@ -7,7 +7,7 @@ import Testing
 struct CountersTests {
   @Test func `datagrams and their bytes are counted by kind and direction`() {
     var fixture = NodeFixture()
-    fixture.join([Peer(1)], answering: false)
+    fixture.join([Peer(1)], responding: false)
     let before = fixture.status.counters
     let ping = Peer(1).message(.ping(target: Peer(0).address), nonce: 5, digest: fixture.node.context.members.digest)
     let bytes = Wire.encode(ping, cluster: NodeFixture.cluster)

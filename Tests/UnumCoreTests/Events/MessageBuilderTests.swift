@@ -55,7 +55,7 @@ struct MessageBuilderTests {
     #expect(Self.builder(.ack) { $0.limit = size - 1 } == nil)
   }
 
-  @Test func `a request is padded to the size of its answer`() throws {
+  @Test func `a request is padded to the size of its response`() throws {
     let ping = Message.Body.ping(target: Self.receiver.address)
     let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 16))
     #expect(Self.size(try #require(Self.builder(pull) { $0.limit = 700 })) == 700)

@@ -5,7 +5,7 @@ import Testing
 struct PendingRequestsTests {
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 
-  @Test func `a request is answered once`() {
+  @Test func `a request accepts one response`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let nonce = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     #expect(pending.find(nonce)?.target == Peer(1).address)
@@ -17,12 +17,12 @@ struct PendingRequestsTests {
   }
 
   /// There are thousands a second while clients wait, and probes need the room.
-  @Test func `an answered ping for a copy takes no room`() {
+  @Test func `an acknowledged ping for a copy takes no room`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let probe = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     for number in 0..<10_000 as Range<Int64> {
       let nonce = pending.addRequest(to: Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
-      // The network may bring the answer twice.
+      // The network may bring the response twice.
       let counted = (0..<2).map { _ in pending.recordResponse(nonce) }
       #expect(counted == [true, false])
       #expect(pending.find(nonce) != nil)
@@ -30,7 +30,7 @@ struct PendingRequestsTests {
     #expect(pending.find(probe) != nil)
   }
 
-  @Test func `an answer after five seconds matches no request`() {
+  @Test func `a response after five seconds matches no request`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let old = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     let young = pending.addRequest(to: Peer(1).address, for: .probe, at: at(5))
@@ -49,7 +49,7 @@ struct PendingRequestsTests {
     #expect(pending.find(nonces[4_999]) != nil)
   }
 
-  @Test func `no nonce is zero, which means that no answer is wanted, and none repeats`() {
+  @Test func `no nonce is zero, which means that no response is wanted, and none repeats`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let nonces = (0..<1_000).map { _ in
       pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
@@ -58,9 +58,9 @@ struct PendingRequestsTests {
     #expect(!nonces.contains(0))
   }
 
-  @Test func `an answer with a guessed nonce, or from the wrong sender, is refused`() throws {
+  @Test func `a response with a guessed nonce, or from the wrong sender, is refused`() throws {
     var fixture = NodeFixture()
-    fixture.join([Peer(1), Peer(2)], answering: false)
+    fixture.join([Peer(1), Peer(2)], responding: false)
     let before = fixture.node.outbox.counters.dropCount(.unsolicited)
     let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
     let trip = fixture.member(Peer(1))?.roundTrip
@@ -74,7 +74,7 @@ struct PendingRequestsTests {
     #expect(fixture.member(Peer(1))?.roundTrip != trip)
   }
 
-  @Test func `a foreign answer is matched to its join by hash, and a bare header by its source`() {
+  @Test func `an incompatible response is matched to its join by hash, and a bare header by its source`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let (contact, header) = ([1, 2, 3] as [UInt8], Header(cluster: 7))
     pending.joinSent(contact, nonce: pending.addRequest(to: Peer(1).address, for: .join, at: at(0)))

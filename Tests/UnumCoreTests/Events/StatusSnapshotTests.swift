@@ -14,7 +14,7 @@ struct StatusSnapshotTests {
 
   @Test func `members count as current, behind or unheard, by what they sent since the write`() {
     var fixture = NodeFixture { $0.pushes = [] }
-    fixture.join([Peer(1), Peer(2), Peer(3)], answering: false)
+    fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
     fixture.pass(.milliseconds(1_600))
     #expect(fixture.status.convergence.current == 3)
     // A datagram in the very instant of the write does not count as heard since.
@@ -34,7 +34,7 @@ struct StatusSnapshotTests {
 
   @Test func `the status shows how long ago a member was heard`() throws {
     var fixture = NodeFixture()
-    fixture.join([Peer(1)], answering: false)
+    fixture.join([Peer(1)], responding: false)
     fixture.time += 300_000
     let heard = try #require(fixture.member(Peer(1))?.lastHeard)
     #expect(heard == .milliseconds(300))
@@ -46,7 +46,7 @@ struct StatusSnapshotTests {
   ) {
     var fixture = NodeFixture.settled(3)
     let dead = Peer(1)
-    fixture.answering.removeAll { $0 == dead }
+    fixture.responding.removeAll { $0 == dead }
     let isDead = fixture.pass(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
     #expect(isDead)
     var successor = Peer(4)

@@ -17,7 +17,7 @@ struct Peer: Equatable {
   var lineage = Lineage.unknown
   var timeLeft: Duration?
   var isAuthoritative = true
-  var isHeldBack = false
+  var isBlockedBySeed = false
   var isLossy = false
   var alarms: AlarmSet? = []
   /// What marks its datagrams to the node under test.
@@ -39,7 +39,7 @@ struct Peer: Equatable {
 
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {
     var sender = Message.Sender(
-      address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isBlockedBySeed: isHeldBack)
+      address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isBlockedBySeed: isBlockedBySeed)
     (sender.cookie, sender.isLossy) = (cookie, isLossy)
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage
@@ -60,20 +60,20 @@ struct Sent {
 struct NodeFixture {
   static let wall: UInt64 = 1_795_300_000_000_000
   static let cluster = Hash.of(Settings().cluster)
-  /// The one-way delay to and from peers that answer by themselves, in microseconds.
+  /// The one-way delay to and from peers that respond by themselves, in microseconds.
   static let delay: Int64 = 1000
 
   var node: Node
   /// Microseconds since the start.
   var time: Int64 = 0
   /// Peers that ack pings, and ack or nack ping-reqs, by themselves, as active members do.
-  var answering: [Peer] = []
-  /// Peers that the answering ones reach, and the node does not.
+  var responding: [Peer] = []
+  /// Peers that the responding ones reach, and the node does not.
   var elsewhere: [Peer] = []
-  /// Digests of peers that answer by themselves, if they differ from ours.
+  /// Digests of peers that respond by themselves, if they differ from ours.
   var digests: [Address: UInt64] = [:]
-  /// What answering peers say to polls, apart from the nonce. The others ignore polls.
-  var pollAnswers: [Address: PollResponse] = [:]
+  /// What responding peers say to polls, apart from the nonce. The others ignore polls.
+  var pollResponses: [Address: PollResponse] = [:]
   /// Whether a voter's disk takes no time; otherwise the test says when it has synced.
   var syncsAtOnce = true
   /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
@@ -112,9 +112,9 @@ struct NodeFixture {
   /// A node that has known any number of peers from its first moment, and has probed them for five seconds.
   static func crowded(_ peers: Int, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(seed: seed, change)
-    fixture.answering = (1...peers).map { Peer($0) }
-    let list = Membership(of: [fixture.own] + fixture.answering.map { $0.record() })!
-    fixture.node.preload(list, cookies: [0] + fixture.answering.map(\.cookie))
+    fixture.responding = (1...peers).map { Peer($0) }
+    let list = Membership(of: [fixture.own] + fixture.responding.map { $0.record() })!
+    fixture.node.preload(list, cookies: [0] + fixture.responding.map(\.cookie))
     fixture.pass(.seconds(5))
     return fixture
   }
@@ -131,18 +131,18 @@ struct NodeFixture {
 
   mutating func handle(_ event: Event) -> [Effect] {
     let effects = node.handle(event, at: now)
-    for sent in effects.sent { answer(sent) }
+    for sent in effects.sent { respond(to: sent) }
     if syncsAtOnce, !effects.storedVotes.isEmpty { return effects + handle(.stored) }
     return effects
   }
 
-  /// The answer of an active member.
-  private mutating func answer(_ sent: Sent) {
-    guard let index = answering.firstIndex(where: { $0.address == sent.to }) else { return }
-    if sent.message.stamp > answering[index].stamp {
-      (answering[index].stamp, answering[index].lineage) = (sent.message.stamp, sent.message.lineage)
+  /// The response of an active member.
+  private mutating func respond(to sent: Sent) {
+    guard let index = responding.firstIndex(where: { $0.address == sent.to }) else { return }
+    if sent.message.stamp > responding[index].stamp {
+      (responding[index].stamp, responding[index].lineage) = (sent.message.stamp, sent.message.lineage)
     }
-    let peer = answering[index]
+    let peer = responding[index]
     let nonce = sent.message.nonce
     let digest = digests[peer.address] ?? node.context.members.digest
     switch sent.message.body {
@@ -151,7 +151,7 @@ struct NodeFixture {
       let message = peer.message(.ack, nonce: nonce, digest: digest, rumours: introduction)
       pending.append((time + 2 * NodeFixture.delay, message, peer.address))
     case .pingRequest(let target, let deadline):
-      if let asked = (answering + elsewhere).first(where: { $0.address == target }) {
+      if let asked = (responding + elsewhere).first(where: { $0.address == target }) {
         let body = Message.Body.indirectAck(target: target, incarnation: asked.incarnation)
         let message = peer.message(body, nonce: nonce, digest: digest)
         pending.append((time + 4 * NodeFixture.delay, message, peer.address))
@@ -160,11 +160,11 @@ struct NodeFixture {
         pending.append((time + Int64(deadline) * 800, message, peer.address))
       }
     case .consensus(.poll(let nonce, let sentAt)):
-      guard var answer = pollAnswers[peer.address] else { return }
-      answer.nonce = nonce
-      answer.pollSentAt = sentAt
+      guard var response = pollResponses[peer.address] else { return }
+      response.nonce = nonce
+      response.pollSentAt = sentAt
       pending.append(
-        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollResponse(answer)), digest: digest), peer.address))
+        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollResponse(response)), digest: digest), peer.address))
     default: break
     }
   }
@@ -176,11 +176,11 @@ struct NodeFixture {
     var effects: [Effect] = []
     var (instant, events) = (time, 0)
     while !isStuck {
-      let answer = pending.indices.min { pending[$0].at < pending[$1].at }
+      let response = pending.indices.min { pending[$0].at < pending[$1].at }
       let due = max(node.nextDeadline.microseconds, time)
-      if let answer, pending[answer].at <= min(due, end) {
-        time = max(time, pending[answer].at)
-        let (_, message, from) = pending.remove(at: answer)
+      if let response, pending[response].at <= min(due, end) {
+        time = max(time, pending[response].at)
+        let (_, message, from) = pending.remove(at: response)
         effects += handle(.received(Wire.encode(message, cluster: cluster), from: from))
       } else if due <= end {
         time = due
@@ -243,7 +243,7 @@ struct NodeFixture {
 
   /// Makes peers members in the usual way: each joins the node and acks its verifying ping.
   @discardableResult
-  mutating func join(_ peers: [Peer], answering isAnswering: Bool = true) -> [Effect] {
+  mutating func join(_ peers: [Peer], responding isResponding: Bool = true) -> [Effect] {
     var effects: [Effect] = []
     for peer in peers {
       let asked = receive(
@@ -254,19 +254,19 @@ struct NodeFixture {
         continue
       }
       effects += receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
-      if isAnswering { answering.append(peer) }
+      if isResponding { responding.append(peer) }
     }
     return effects
   }
 
-  /// Makes peers members through another member's hint: each answers the ping that follows.
+  /// Makes peers members through another member's hint: each acknowledges the ping that follows.
   @discardableResult
-  mutating func meet(_ peers: [Peer], toldBy teller: Peer) -> [Effect] {
-    introduce(peers, after: receive(from: teller, rumours: peers.map { $0.record() }))
+  mutating func meet(_ peers: [Peer], reportedBy reporter: Peer) -> [Effect] {
+    introduce(peers, after: receive(from: reporter, rumours: peers.map { $0.record() }))
   }
 
-  /// Peers answer the pings that ask who they are.
-  /// - Returns: these effects, and what the node did about the answers.
+  /// Peers acknowledge the pings that ask who they are.
+  /// - Returns: these effects, and what the node did about the acks.
   @discardableResult
   mutating func introduce(_ peers: [Peer], after effects: [Effect]) -> [Effect] {
     let pings = effects.sent(.ping).filter { $0.message.sender.wantsIntroduction }
@@ -302,7 +302,7 @@ extension [Effect] {
   }
 
   var reports: [Report] { compactMap { if case .report(let report) = $0 { report } else { nil } } }
-  var answers: [RequestResult] { compactMap { if case .complete(_, let answer) = $0 { answer } else { nil } } }
+  var results: [RequestResult] { compactMap { if case .complete(_, let result) = $0 { result } else { nil } } }
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
   var notifiedMembers: [Address] {
@@ -329,8 +329,8 @@ extension RoundTrip {
 }
 
 extension MemberEntry {
-  /// An answer to us, long after the one before.
-  mutating func answered(after elapsed: Duration) {
+  /// An ack, long after the one before.
+  mutating func ackReceived(after elapsed: Duration) {
     recordRoundTrip(elapsed, at: Instant(microseconds: 0) + .seconds(100 * (Int(ackCount) + 1)))
   }
 }

@@ -114,7 +114,7 @@ struct Transcript {
       return "\(text(message.body)) to \(name(to)), \(text(message.stamp))\(records.isEmpty ? "" : ": ")\(records)"
     case .publish(let stamp): return shown.contains("publish") ? "publishes \(text(stamp))" : nil
     case .retract(let stamp): return shown.contains("publish") ? "retracts to \(text(stamp))" : nil
-    case .complete(_, let answer): return shown.contains("answer") ? "answers \(text(answer))" : nil
+    case .complete(_, let result): return shown.contains("answer") ? "answers \(text(result))" : nil
     case .notify(let target, let stamp, _):
       return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
     case .publishMembers, .publishStatus, .confirmFresh: return nil
@@ -221,8 +221,8 @@ struct Transcript {
     return "\(name(record.address))#\(text(record.incarnation)) \(record.state)\(accuser)"
   }
 
-  private func text(_ answer: RequestResult) -> String {
-    if case .done(let stamp, nil) = answer { text(stamp) } else { answer.description }
+  private func text(_ result: RequestResult) -> String {
+    if case .done(let stamp, nil) = result { text(stamp) } else { result.description }
   }
 
   private func text(_ target: NotifyTarget) -> String {

@@ -34,8 +34,8 @@ struct TwinMember: Equatable {
 
   /// What a claim causes besides the new record.
   struct Reply: Equatable {
-    /// The sayer must hear what we hold: "an accusation older than what we hold is answered with what we hold". The
-    /// words do not say whether a suspicion is older than the death of the same incarnation. It need not be answered:
+    /// The sayer must hear what we hold: an accusation older than what we hold gets what we hold in response. The
+    /// words do not say whether a suspicion is older than the death of the same incarnation. It needs no response:
     /// news of the death is on its way to everybody as it is, and each suspicion of a real death would cost a packet
     /// more.
     var tellsWhatIsHeld = false
@@ -43,14 +43,14 @@ struct TwinMember: Equatable {
     var asks = false
   }
 
-  /// - Parameter limit: our effective clock plus a day. Above it, only the member's own word is accepted.
+  /// - Parameter limit: our effective clock plus a day. Above it, only a first-hand record is accepted.
   mutating func merge(_ claim: TwinClaim, from sayer: TwinSender, limit: Int) -> Reply {
     switch sayer {
     case .unverifiedPeer:
       // "Nothing else is merged."
       return Reply()
     case .itself:
-      // "With the right cookie a datagram is M's own word wherever it comes from": a sender that never answered has
+      // With the right cookie a datagram is first-hand wherever it comes from: a sender that never responded has
       // none, and draws nothing with a short datagram.
       guard held != nil else { return Reply() }
       take(claim)
@@ -69,7 +69,7 @@ struct TwinMember: Equatable {
     }
   }
 
-  /// It answered our nonce at its address, so the node accepts its word, whatever it was before.
+  /// It responded to our nonce at its address, so the node accepts its record, whatever it was before.
   mutating func acks(_ incarnation: Int) { take(TwinClaim(incarnation: incarnation, state: 0)) }
 
   private mutating func take(_ claim: TwinClaim) {

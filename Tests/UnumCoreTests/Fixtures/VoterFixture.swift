@@ -26,9 +26,9 @@ struct VoterFixture {
     return record
   }
 
-  /// A working voter's answer to a poll. p1 proposes.
+  /// A working voter's response to a poll. p1 proposes.
   /// - Parameter state: what it has synced. With a blank one it confirms no poll.
-  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
+  static func pollResponse(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
     PollResponse(
       nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : ballot, round: state.round,
       highestBallot: .zero,
@@ -53,7 +53,7 @@ struct VoterFixture {
     }
     fixture.join((1..<size).map { Peer($0) } + [name == "p0" ? VoterFixture.follower : Peer(10, named: "p0")])
     guard name == "p0" else { return }
-    for seat in 1..<size { report(VoterFixture.answer(seat), from: Peer(seat)) }
+    for seat in 1..<size { report(VoterFixture.pollResponse(seat), from: Peer(seat)) }
   }
 
   /// A voter that knows that it holds its seat, and has nothing to do.
@@ -99,11 +99,11 @@ struct VoterFixture {
   @discardableResult
   mutating func askForRound() -> [Effect] { ask(.set(0), if: Stamp(generation: 0, value: -1)) }
 
-  /// A voter answers a poll like this, now and from now on.
+  /// A voter responds to a poll like this, now and from now on.
   @discardableResult
-  mutating func report(_ answer: PollResponse, from peer: Peer) -> [Effect] {
-    fixture.pollAnswers[peer.address] = answer
-    return hear(.pollResponse(answer), from: peer)
+  mutating func report(_ response: PollResponse, from peer: Peer) -> [Effect] {
+    fixture.pollResponses[peer.address] = response
+    return hear(.pollResponse(response), from: peer)
   }
 
   /// A member gossips this stamp.
@@ -149,7 +149,7 @@ struct VoterFixture {
   /// These peers stop, and the node finds that out.
   @discardableResult
   mutating func bury(_ peers: Peer...) -> [Effect] {
-    fixture.answering.removeAll { peer in peers.contains { $0.address == peer.address } }
+    fixture.responding.removeAll { peer in peers.contains { $0.address == peer.address } }
     return peers.flatMap { fixture.receive(from: $0, rumours: [$0.record(.left)]) }
   }
 }
@@ -214,7 +214,7 @@ extension [Effect] {
   var commits: [ConsensusState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
   var polls: [UInt64] { distinct { if case .poll(let nonce, _) = $0 { nonce } else { nil } } }
-  var pollAnswers: [PollResponse] { distinct { if case .pollResponse(let answer) = $0 { answer } else { nil } } }
+  var pollResponses: [PollResponse] { distinct { if case .pollResponse(let response) = $0 { response } else { nil } } }
   /// The time in each question for a forwarding token.
   var tokenQuestions: [Instant] {
     messages.compactMap { if case .forwardingTokenWanted(let sentAt) = $0.message { sentAt } else { nil } }

@@ -14,13 +14,13 @@ struct HealthTests {
     size: Int?, active: Int, expected: Connectivity
   ) {
     var fixture = NodeFixture.settled(4) { $0.size = size }
-    fixture.answering.removeLast(5 - active)
+    fixture.responding.removeLast(5 - active)
     fixture.pass(.seconds(60))
     let health = fixture.node.health
     #expect(health.readiness == .ready(expected))
     #expect(health.activeCount == active)
     #expect(health.isCutOff == (expected == .alone))
-    #expect(fixture.handle(.setRequested(5, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 5))])
+    #expect(fixture.handle(.setRequested(5, RequestID(1))).results == [.done(Stamp(generation: 1, value: 5))])
     fixture.join([Peer(9)])
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
@@ -62,9 +62,9 @@ struct HealthTests {
     var fixture = NodeFixture.settled(1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var member = Peer(1)
-    var stranger = Peer(9)
-    stranger.stamp = fixture.node.stamp
-    for peer in [member, stranger] { fixture.receive(from: peer) }
+    var unverifiedPeer = Peer(9)
+    unverifiedPeer.stamp = fixture.node.stamp
+    for peer in [member, unverifiedPeer] { fixture.receive(from: peer) }
     #expect(fixture.node.replica.unreplicatedWrite == Stamp(generation: 1, value: 5))
     member.stamp = fixture.node.stamp
     fixture.receive(from: member)
@@ -91,7 +91,7 @@ struct HealthTests {
 
   @Test(arguments: [2, 3]) func `a node with all members of its size needs to reach only those`(size: Int) {
     var fixture = NodeFixture.settled(2) { $0.size = size }
-    fixture.answering.removeLast()
+    fixture.responding.removeLast()
     fixture.pass(.seconds(30))
     #expect(fixture.node.needsToReach(Peer(1).address))
     #expect(fixture.node.needsToReach(Peer(2).address) == (size == 3))

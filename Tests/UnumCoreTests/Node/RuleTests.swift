@@ -1,5 +1,5 @@
 // Rules of the protocol that no single part shows, each named after what it prevents. Those that are stories, such as
-// death by hearsay and the heal after forgetting, are transcripts.
+// a second-hand death and the heal after forgetting, are transcripts.
 
 import Testing
 
@@ -8,8 +8,8 @@ import Testing
 struct RuleTests {
   @Test func `confirmations are passed on, although they do not outrank the record held`() {
     var fixture = NodeFixture.settled(8)
-    let peers = fixture.answering
-    fixture.answering = []
+    let peers = fixture.responding
+    fixture.responding = []
     fixture.accuse(peers[0], by: peers[1])
     fixture.pass(.milliseconds(50))
     for (accuser, isNews) in [(2, true), (3, true), (4, false), (2, false)] {
@@ -28,7 +28,7 @@ struct RuleTests {
     #expect(fixture.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
   }
 
-  @Test func `an old accusation is answered with what we hold, or it would go round for ever`() {
+  @Test func `an old accusation gets our record in response, or it would go round for ever`() {
     var fixture = NodeFixture.settled(3)
     var refuted = Peer(1)
     refuted.incarnation += 1
@@ -36,8 +36,8 @@ struct RuleTests {
     fixture.pass(.seconds(1))
     for state in [Record.State.suspect, .dead, .left] {
       let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(state)])
-      let answer = effects.sent(.gossip, to: Peer(2).address).first?.message.rumours.first
-      #expect(answer == refuted.record(), "\(state)")
+      let response = effects.sent(.gossip, to: Peer(2).address).first?.message.rumours.first
+      #expect(response == refuted.record(), "\(state)")
       #expect(effects.changes(of: Peer(1)) == [])
     }
     #expect(fixture.receive(from: Peer(2), rumours: [Peer(1).record(.alive)]).sent(.gossip).isEmpty)
@@ -74,8 +74,8 @@ struct RuleTests {
     var told = 0
     for seed in 1...40 as ClosedRange<UInt64> {
       var fixture = NodeFixture(seed: seed)
-      fixture.join([Peer(1), Peer(2)], answering: false)
-      for start in [3, 23, 43] { fixture.meet((start..<min(start + 20, 64)).map { Peer($0) }, toldBy: Peer(2)) }
+      fixture.join([Peer(1), Peer(2)], responding: false)
+      for start in [3, 23, 43] { fixture.meet((start..<min(start + 20, 64)).map { Peer($0) }, reportedBy: Peer(2)) }
       told += fixture.receive(from: Peer(2), rumours: [Peer(1).record(.left)]).sent(.ping, to: Peer(1).address).count
     }
     // Sixteen of sixty-four: a quarter of forty.
@@ -100,9 +100,9 @@ struct RuleTests {
       [0, 1, ceiling - 1, top, top + 1, top + 2, 1 << 53, .max] + (0..<40).map { _ in generator.next() >> 8 }
     for generation in generations {
       let stamp = Stamp(generation: generation, value: .max)
-      let answer = fixture.handle(.notified(stamp, by: "liar", RequestID(1))).answers
-      #expect(answer == [generation <= top ? .done(stamp) : .aboveCeiling(top)], "\(generation)")
-      let written = fixture.handle(.setRequested(1, RequestID(2))).answers
+      let results = fixture.handle(.notified(stamp, by: "liar", RequestID(1))).results
+      #expect(results == [generation <= top ? .done(stamp) : .aboveCeiling(top)], "\(generation)")
+      let written = fixture.handle(.setRequested(1, RequestID(2))).results
       #expect(written == [.done(fixture.node.stamp)])
       #expect(fixture.node.stamp.value == 1)
     }
@@ -117,21 +117,21 @@ struct RuleTests {
     #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
     liar.stamp.generation -= 1
     #expect(fixture.receive(from: liar).published == [liar.stamp])
-    // Here our own sets end until the clock has moved on: with a clear answer, and no trap.
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.aboveCeiling(liar.stamp.generation)])
+    // Here our own sets end until the clock has moved on: with a clear result, and no trap.
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.aboveCeiling(liar.stamp.generation)])
     fixture.pass(.seconds(1))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.done(fixture.node.stamp)])
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.done(fixture.node.stamp)])
   }
 
-  @Test func `hostile bytes cost a counter each, and at most an answer of 18 bytes`() {
+  @Test func `hostile bytes cost a counter each, and at most a response of 18 bytes`() {
     var fixture = NodeFixture.settled(2)
     let before = fixture.status
     var generator = Generator(seed: 9)
     for length in 0..<1_300 {
       let bytes = (0..<length).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
       let effects = fixture.handle(.received(bytes, from: Peer(1).address))
-      let answer = Header(cluster: NodeFixture.cluster).response(to: bytes)
-      #expect(effects.isEmpty || effects == [.send(answer, to: Peer(1).address)])
+      let response = Header(cluster: NodeFixture.cluster).response(to: bytes)
+      #expect(effects.isEmpty || effects == [.send(response, to: Peer(1).address)])
     }
     #expect(fixture.status.members.map(\.address) == before.members.map(\.address))
     #expect(DropReason.allCases.reduce(0) { $0 + fixture.node.outbox.counters.dropCount($1) } == 1_300)

@@ -42,7 +42,7 @@ struct StallTests {
 
   @Test func `a suspect gets its full time to refute, counted from the end of our stall`() {
     var fixture = NodeFixture.settled(5)
-    fixture.answering.removeFirst()
+    fixture.responding.removeFirst()
     #expect(fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
     fixture.time += 60_000_000
     let line = fixture.timeline(.seconds(3))
@@ -50,7 +50,7 @@ struct StallTests {
     #expect(died >= 1_200, "\(died) ms")
   }
 
-  /// The pause between two answers to accusations is for the others' sake, and their time went on.
+  /// The pause between two responses to accusations is for the others' sake, and their time went on.
   @Test func `a node stopped just after it outbid an accusation outbids the next one when it resumes`() {
     var fixture = NodeFixture.settled(3)
     for state in [Record.State.suspect, .dead] {
@@ -84,9 +84,9 @@ struct StallTests {
     }
   }
 
-  @Test func `a node that slept past the tombstone lifetime joins again, and at first answers no pull`() {
+  @Test func `a node that slept past the tombstone lifetime joins again, and at first responds to no pull`() {
     var fixture = NodeFixture.settled(3) { $0.seeds = ["seed"] }
-    fixture.answering = []
+    fixture.responding = []
     fixture.time += Settings().tombstoneLifetime.microseconds + 10_000_000
     let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 128))
     #expect(fixture.receive(pull, from: Peer(1), nonce: 7, padded: 1184).sent(.page).isEmpty)
@@ -123,7 +123,7 @@ struct StallTests {
 
   @Test func `a long sleep cancels the probe that it interrupted`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering = []
+    fixture.responding = []
     #expect(fixture.pass(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil })
     fixture.time += Settings().tombstoneLifetime.microseconds + 10_000_000
     _ = fixture.handle(.timePassed)
@@ -136,7 +136,7 @@ struct StallTests {
     lowest.address = Address(ipv4: 0x0900_0001, port: 7946)
     fixture.join([lowest, Peer(2)])
     fixture.pass(.seconds(2))
-    fixture.answering = []
+    fixture.responding = []
     fixture.time += 700_000_000
     let effects = fixture.handle(.timePassed) + fixture.pass(.seconds(30))
     #expect(Set(effects.sent(.join).map(\.to)) == [lowest.address, Peer(2).address])

@@ -38,10 +38,10 @@ struct AlarmSetTests {
 
   @Test func `an unverified peer is not told which alarms there are`() throws {
     var fixture = NodeFixture.crowded(2)
-    let stranger = Peer(9)
-    let before = try ack(to: stranger, &fixture)
+    let unverifiedPeer = Peer(9)
+    let before = try ack(to: unverifiedPeer, &fixture)
     _ = fixture.handle(.alarmsChanged(Self.alarms))
-    let after = try ack(to: stranger, &fixture)
+    let after = try ack(to: unverifiedPeer, &fixture)
     #expect(before.message.alarms?.isEmpty == true)
     #expect(after.message.alarms == nil)
     #expect(after.size == before.size)

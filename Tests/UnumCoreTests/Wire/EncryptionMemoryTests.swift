@@ -70,7 +70,7 @@ struct EncryptionMemoryTests {
     #expect(receiver.keysInUse.others.map(\.id) == [Self.id(2)])
   }
 
-  @Test func `once a process has answered, what it sent before is refused`() throws {
+  @Test func `once a process has responded, what it sent before is refused`() throws {
     for hasAcknowledged in [false, true] {
       var (sender, receiver) = (Self.makeEncryption(1, try Self.ring(1)), Self.makeEncryption(2, try Self.ring(1)))
       let (first, second) = (try Self.datagram(of: &sender), try Self.datagram(of: &sender))
@@ -80,9 +80,9 @@ struct EncryptionMemoryTests {
     }
   }
 
-  @Test func `only what answers a request proves its sender`() throws {
+  @Test func `only a response to a request proves its sender`() throws {
     var fixture = NodeFixture.settled(1)
-    fixture.answering = []
+    fixture.responding = []
     let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
     #expect(!fixture.receive(from: Peer(1)).contains(.confirmFresh))
     #expect(fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))

@@ -86,11 +86,11 @@ struct GoldenDatagramsTests {
     ]
     let token = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
     let id = ForwardID(process: 6, number: 1)
-    var answer = PollResponse(
+    var response = PollResponse(
       nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highestBallot: ballot, disk: .hung, holdsSeat: true,
       isProposing: false, responsiveSeats: SeatSet(bits: 6), impasse: .belowKnown)
-    answer.pollSentAt = Instant(microseconds: 13)
-    answer.quorumDistance = .milliseconds(80)
+    response.pollSentAt = Instant(microseconds: 13)
+    response.quorumDistance = .milliseconds(80)
     let all: [(String, ConsensusMessage)] = [
       ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
       ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
@@ -100,8 +100,9 @@ struct GoldenDatagramsTests {
         "forward",
         .forward(ForwardedBatch(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))
       ),
-      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12, sentAt: answer.pollSentAt)),
-      ("poll_answer", .pollResponse(answer)),
+      ("verdict", .verdict(id, .applied(before: timed), token)),
+      ("poll", .poll(nonce: 12, sentAt: response.pollSentAt)),
+      ("poll_answer", .pollResponse(response)),
     ]
     return all.map { ($0, message(.consensus($1))) }
   }()
@@ -163,9 +164,9 @@ struct GoldenDatagramsTests {
     #expect(covered.sorted() == known)
   }
 
-  @Test func `the answer to another version encodes to its golden bytes`() {
-    let answer = Header(cluster: Hash.of("unum")).response(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
-    #expect(Self.hex(answer) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
+  @Test func `the response to another version encodes to its golden bytes`() {
+    let response = Header(cluster: Hash.of("unum")).response(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
+    #expect(Self.hex(response) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
   }
 
   @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {

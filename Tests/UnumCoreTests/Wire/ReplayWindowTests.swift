@@ -58,7 +58,7 @@ struct ReplayWindowTests {
 
   @Test func `a late datagram may be a thousand behind`() {
     var window = ReplayWindow(at: 1)
-    let least = 3001 - ReplayWindow.size
-    #expect([3000, least, least - 1].map { window.take($0, at: Self.time(0)) } == [true, true, false])
+    let oldest = 3001 - ReplayWindow.size
+    #expect([3000, oldest, oldest - 1].map { window.take($0, at: Self.time(0)) } == [true, true, false])
   }
 }

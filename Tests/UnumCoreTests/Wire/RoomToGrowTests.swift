@@ -186,7 +186,7 @@ struct RoomToGrowTests {
     }
   }
 
-  /// It may come from a member of a later version, which may ask something that we cannot answer.
+  /// It may come from a member of a later version, which may ask something that we cannot respond to.
   @Test func `a member's datagram of unknown kind delivers its stamp and news, and is not dropped`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])

@@ -236,7 +236,7 @@ struct WireTests {
     var message = Self.small
     message.body = .ack
     message.rumours = [Record(address: Self.v4, incarnation: 9, state: .alive, name: "ab", httpPort: 1)]
-    // 86 is the number of records, 87 the record's size, 88 the address, 95 the incarnation, 103 the state, 104 the port,
+    // 86 is the record count, 87 the record's size, 88 the address, 95 the incarnation, 103 the state, 104 the port,
     // 106 the name, 109 the version.
     Self.check(nil, message) { _ in }
     Self.check(.malformed, message) { $0[86] = 2 }

@@ -101,7 +101,7 @@ import UnumCore
     settings.size = 100
     var cluster = acquainted(100, settings, quiet: .zero)
     cluster.invariants.ignored = [
-      // A large cluster lists a newcomer on the word of two members, so two liars get fakes listed. We bound that below.
+      // A large cluster lists a newcomer reported by two members, so two liars get fakes listed. We bound that below.
       .membersExist,
       // A listed fake has the incarnation that the liars made up, and no process that could have chosen it.
       .incarnationsAreOwn,

@@ -1,10 +1,10 @@
 // Lifeguard's experiment (Dadgar, Phillips, Currey 2017, section V): some of 128 members are slow to handle what
-// arrives, and accuse healthy members, because they read their answers too late. How often do they accuse healthy
+// arrives, and accuse healthy members, because they read their acks too late. How often do they accuse healthy
 // members, and declare them dead, with Lifeguard and without it?
 //
 // Unum has further rules that protect active members: no node accepts a death that it did not find itself, and any
-// answer of a suspect, however late, is evidence of life. These rules cannot be switched off, and leave few deaths to
-// compare, so the test compares accusations. The first two rows have only the paper's parts, local health (section
+// response from a suspect, however late, is evidence of life. These rules cannot be switched off, and leave few deaths
+// to compare, so the test compares accusations. The first two rows have only the paper's parts, local health (section
 // IV.A) and suspicion that waits for confirmations (section IV.B), without a node's own pings; the third has the
 // defaults. The paper reports more than 50 times fewer deaths. But its slow members stand still, and ours lag by up to
 // four seconds for each datagram and timer; local health, which stretches a probe to three seconds, cures only a part

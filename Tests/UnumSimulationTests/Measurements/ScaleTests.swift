@@ -137,7 +137,7 @@ private func residentMemory() -> Double {
       let logarithm = log2(Double(hosts) + 1)
       // A ping and an ack in each period, and whatever else is due at times.
       #expect(abs(costs.packetsPerSecond - 2 / Settings().period.inSeconds) < 0.3)
-      // Three rounds of four pushes, twice if a newer round begins, and an answer to each that came too late.
+      // Three rounds of four pushes, twice if a newer round begins, and a response to each that came too late.
       #expect(costs.packetsPerWrite < 30)
       #expect(costs.write < 0.01 * logarithm)
       // A suspicion, its confirmations and the death are pushed the same way, and a few nodes ping because of them.

@@ -18,7 +18,7 @@ import UnumSimulation
   }
 
   /// The greatest median and the greatest 99 % in seconds.
-  private static func bounds(_ cause: Cause) -> (median: Double, most: Double) {
+  private static func bounds(_ cause: Cause) -> (median: Double, maximum: Double) {
     switch cause {
     case .heal: (0.3, 1.2)
     case .vanish: (1.3, 2.2)
@@ -64,12 +64,12 @@ import UnumSimulation
   @Test(arguments: Cause.allCases)
   func `clusters settle within a median and a 99th percentile that timers twice as slow would miss`(cause: Cause) async
   {
-    let (median, most) = Self.bounds(cause)
+    let (median, maximum) = Self.bounds(cause)
     let times = await Self.distribution(cause, slowly: false)
     #expect(times.median <= median)
-    #expect(times.percentile(99) <= most)
+    #expect(times.percentile(99) <= maximum)
     let slow = await Self.distribution(cause, slowly: true)
     #expect(slow.median > median)
-    #expect(slow.percentile(99) > most)
+    #expect(slow.percentile(99) > maximum)
   }
 }

@@ -67,7 +67,7 @@ import UnumSimulation
     let found = try stream(5, perSecond: 10_000, writes: 10_000)
     let settings = Settings()
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
-    // And fifty for the probes and their answers.
+    // And fifty for the probes and their acks.
     #expect(found.sent.packets < Double(limit + 50), "\(found.sent.packets)")
     #expect(found.lost > 0)
     #expect(found.lost <= found.overwritten + found.unknown)

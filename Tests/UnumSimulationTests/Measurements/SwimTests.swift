@@ -72,7 +72,7 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
       try #require(isNoticed)
       // It was suspected when its probe ended. A probe in progress at the crash counts for the first period.
       found.add(max(1, ((cluster.time - start - settings.probeTimeout) / settings.period).rounded(.up)))
-      // It is back at once: nodes that suspect this process accept the word of the next one.
+      // It is back at once: nodes that suspect this process accept what the next one reports.
       cluster.perform(.start(victim))
       try cluster.check()
     }
@@ -107,7 +107,7 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
   }
 
   /// Sections 3.1 and 5.1: each member sends a ping and an ack per period on average, at any size of the group. This is
-  /// exact, because an idle cluster sends nothing else, and each probe is answered.
+  /// exact, because an idle cluster sends nothing else, and each probe is acknowledged.
   @Test func `a member sends two messages a period, at eight members and at a thousand`() throws {
     let table = Table()
     table.row("hosts", "expected", "measured", "bytes/s")
@@ -122,12 +122,12 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
       let measured = Double(cluster.sent.datagrams - before.datagrams) / shares
       bytes.append(Double(cluster.sent.bytes - before.bytes) / shares / Settings().period.inSeconds)
       table.row("\(hosts)", "2", short(measured), short(bytes[bytes.count - 1]))
-      // Probes in progress at either end, and contacts with the seed while the first ones are unanswered.
+      // Probes in progress at either end, and contacts with the seed while the first ones have no response.
       #expect(abs(measured - 2) < 0.1)
     }
     // The packets do not grow with the group either.
-    let (least, most) = (bytes.min() ?? 0, bytes.max() ?? 0)
-    #expect(most < least * 1.05)
+    let (minimum, maximum) = (bytes.min() ?? 0, bytes.max() ?? 0)
+    #expect(maximum < minimum * 1.05)
   }
 
   /// Section 3.1: a probe of an active member fails with probability (1 - m^2)(1 - m^4)^k, if a packet arrives with

@@ -1,4 +1,4 @@
-// Planted bugs of what is sent and when: sizes, answers to unverified peers, floods, deadlines.
+// Planted bugs of what is sent and when: sizes, responses to unverified peers, floods, deadlines.
 
 import UnumCore
 import UnumSimulation
@@ -22,7 +22,8 @@ enum DatagramBugs {
         }
       }
     },
-    PlantedBug("an unverified peer is answered at full length", .noAmplification, under: [.lies], onlyIt: true) { bug in
+    PlantedBug("an unverified peer gets a full-length response", .noAmplification, under: [.lies], onlyIt: true) {
+      bug in
       bug.plant { event, effects in
         guard let unverifiedPeer = event.unverifiedPeer else { return effects }
         return effects.map { effect in
@@ -45,11 +46,11 @@ enum DatagramBugs {
         {
           newest = message
         }
-        guard host == PlantedBug.place, var told = newest else { return event }
-        told.sender.cookie = cookies.cookie(of: told.sender.address, after: event)
-        guard case .datagramDropped = event, told.sender.cookie != 0 else { return event }
-        (told.body, told.rumours, told.nonce, told.paddedSize) = (.gossip, [], 0, 0)
-        return .received(Wire.encode(told, cluster: Hash.of(Settings().cluster)), from: told.sender.address)
+        guard host == PlantedBug.place, var forged = newest else { return event }
+        forged.sender.cookie = cookies.cookie(of: forged.sender.address, after: event)
+        guard case .datagramDropped = event, forged.sender.cookie != 0 else { return event }
+        (forged.body, forged.rumours, forged.nonce, forged.paddedSize) = (.gossip, [], 0, 0)
+        return .received(Wire.encode(forged, cluster: Hash.of(Settings().cluster)), from: forged.sender.address)
       }
     },
     PlantedBug(
@@ -57,8 +58,8 @@ enum DatagramBugs {
     ) {
       bug in
       bug.plant { event, effects in
-        let told = event.message?.message.rumours.map(\.address).filter { Host.slot(of: $0) == nil } ?? []
-        return effects + told.map { .notify(.member($0, http: $0), .initial, .unknown) }
+        let reported = event.message?.message.rumours.map(\.address).filter { Host.slot(of: $0) == nil } ?? []
+        return effects + reported.map { .notify(.member($0, http: $0), .initial, .unknown) }
       }
     },
     PlantedBug("the address that an unverified peer claims gets a ping each time", .reachedBeforeUsed, under: [.flood])
@@ -135,7 +136,7 @@ enum DatagramBugs {
         }
         return settings
       }
-      bug.plant(hearing: { event in event.retold { $0.sender.isAuthoritative = false } })
+      bug.plant(hearing: { event in event.rewritten { $0.sender.isAuthoritative = false } })
     },
     PlantedBug("a leave never ends", .leaveEnds, onlyIt: true) { bug in
       bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }

@@ -1,4 +1,4 @@
-// Planted bugs in what a node keeps: answering and showing too early, and what programs do wrong with files.
+// Planted bugs in what a node keeps: completing and showing too early, and what programs do wrong with files.
 
 import UnumCore
 import UnumSimulation
@@ -6,18 +6,20 @@ import UnumSimulation
 enum DiskBugs {
   static let all: [PlantedBug] = [
     PlantedBug(
-      "a write is answered before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true
+      "a write completes before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true
     ) {
       bug in
-      var answered: [RequestID] = []
+      var completed: [RequestID] = []
       bug.plant { event, effects in
         let late = effects.filter { effect in
           guard case .complete(let request, _) = effect else { return true }
-          return !answered.contains(request)
+          return !completed.contains(request)
         }
-        guard case .writeRequested(_, let request, _) = event, !effects.contains(where: \.isAnswer) else { return late }
+        guard case .writeRequested(_, let request, _) = event, !effects.contains(where: \.isCompletion) else {
+          return late
+        }
         for case .store(let stamp, _, _) in effects {
-          answered.append(request)
+          completed.append(request)
           return late + [.complete(request, .done(stamp))]
         }
         return late

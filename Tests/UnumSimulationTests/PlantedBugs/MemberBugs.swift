@@ -3,7 +3,7 @@
 import UnumCore
 import UnumSimulation
 
-/// Faults that make members suspect, so that their answers matter.
+/// Faults that make members suspect, so that their responses matter.
 private let suspicious: [FaultKind] = [.pause, .loss, .crash, .writes]
 
 enum MemberBugs {
@@ -20,7 +20,7 @@ enum MemberBugs {
         for case .report(.memberChanged(_, let address, _, let to, _)) in effects {
           if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
         }
-        return effects.retold { message, to in
+        return effects.rewritten { message, to in
           guard suspects.contains(to), message.rumours.isEmpty, let incarnation = incarnations[to] else { return }
           let accuser = message.sender.address
           message.rumours = [
@@ -29,7 +29,7 @@ enum MemberBugs {
         }
       }
     },
-    PlantedBug("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
+    PlantedBug("a newcomer is announced before it has responded", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let unverifiedPeer = event.unverifiedPeer else { return effects }
         let report = Report.memberChanged(name: "", unverifiedPeer.address, from: nil, to: .alive, because: .joined)
@@ -39,7 +39,7 @@ enum MemberBugs {
     PlantedBug("another member's incarnation is raised, once", .incarnationsAreOwn, onlyIt: true) { bug in
       var isDone = false
       bug.plant { _, effects in
-        effects.retold { message, to in
+        effects.rewritten { message, to in
           let index = message.rumours.firstIndex { record in
             record.address != to && record.address != message.sender.address && record.state == .alive
           }
@@ -58,27 +58,27 @@ enum MemberBugs {
         guard let (message, from) = event.message, Host.slot(of: from) != nil else { return event }
         let cookie = seen.cookie(of: message.sender.address, after: event)
         guard from != message.sender.address else { return event }
-        return event.retold(from: message.sender.address) { $0.sender.cookie = cookie }
+        return event.rewritten(from: message.sender.address) { $0.sender.cookie = cookie }
       })
     },
     PlantedBug("an accusation is passed on in the seed's name", .accusationsAreOwn, under: suspicious, onlyIt: true) {
       bug in
       bug.plant { _, effects in
-        effects.retold { message, _ in
+        effects.rewritten { message, _ in
           for index in message.rumours.indices where message.rumours[index].accuser != nil {
             message.rumours[index].accuser = Host.address(inSlot: 0)
           }
         }
       }
     },
-    PlantedBug("a refutation counts only when it comes again", .ownWordCounts, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("a refutation counts only when it comes again", .firstHandClaimCounts, under: suspicious, onlyIt: true) { bug in
       var known: [Address: UInt64] = [:]
       bug.plant(hearing: { event in
         guard let (message, from) = event.message, from == message.sender.address else { return event }
         let incarnation = message.sender.incarnation
         defer { known[from] = max(known[from] ?? 0, incarnation) }
         guard let held = known[from], incarnation > held else { return event }
-        return event.retold { $0.rumours.removeAll { $0.address == from } }
+        return event.rewritten { $0.rumours.removeAll { $0.address == from } }
       })
     },
     PlantedBug("every member that we hear is assumed to hold our stamp", .copiesAreShownTruly, onlyIt: true) { bug in
@@ -87,9 +87,9 @@ enum MemberBugs {
         for case .publish(let stamp) in effects { held = stamp }
         return effects
       }
-      bug.plant(hearing: { event in event.retold { $0.stamp = max($0.stamp, held) } })
+      bug.plant(hearing: { event in event.rewritten { $0.stamp = max($0.stamp, held) } })
     },
-    PlantedBug("one unanswered ping is a death", .deathIsProven, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("one missed ping is a death", .deathIsProven, under: suspicious, onlyIt: true) { bug in
       bug.settings = { _, settings in
         var settings = settings
         settings.pingsBeforeDeath = 1
@@ -123,7 +123,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "what a suspect answers does not count", .deathIsProven, under: [.pause, .busyHost, .lossyLink, .burstLoss],
+      "a response from a suspect does not count", .deathIsProven, under: [.pause, .busyHost, .lossyLink, .burstLoss],
       for: .seconds(60)
     ) { bug in
       var suspects: Set<Address> = []
@@ -132,14 +132,14 @@ enum MemberBugs {
           if status == .suspect { suspects.insert(address) } else { suspects.remove(address) }
         }
         // It does not know that it is suspect, or it would refute.
-        return effects.retold { message, _ in message.rumours.removeAll { $0.state == .suspect } }
+        return effects.rewritten { message, _ in message.rumours.removeAll { $0.state == .suspect } }
       }
       bug.plant(hearing: { event in
         guard let message = event.message?.message, message.body == .ack else { return event }
         return suspects.contains(message.sender.address) ? nil : event
       })
     },
-    PlantedBug("a death is accepted on hearsay", .deathIsProven, under: suspicious) { bug in
+    PlantedBug("a death is accepted second-hand", .deathIsProven, under: suspicious) { bug in
       bug.plant { event, effects in
         guard let (message, from) = event.message, Host.slot(of: from) != nil,
           let record = message.rumours.first(where: {
@@ -157,7 +157,7 @@ enum MemberBugs {
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },
     PlantedBug(
-      "an ack counts only from where it was asked", .ownWordCounts, under: [.portMapping, .writes], for: .seconds(60)
+      "an ack counts only from where it was asked", .firstHandClaimCounts, under: [.portMapping, .writes], for: .seconds(60)
     ) { bug in
       bug.event = { _, event in
         guard let (message, from) = event.message, message.body == .ack, from != message.sender.address else {
@@ -179,7 +179,7 @@ enum MemberBugs {
     },
     PlantedBug("an accused member never refutes", .aliveIsAlive, under: suspicious) { bug in
       bug.plant(hearing: { event in
-        event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: PlantedBug.place) } }
+        event.rewritten { $0.rumours.removeAll { $0.address == Host.address(inSlot: PlantedBug.place) } }
       })
     },
     PlantedBug("what a later version adds is refused", .neverIsolated, under: [.upgrade]) { bug in
@@ -205,7 +205,7 @@ enum MemberBugs {
         return status
       }
     },
-    PlantedBug("no number of unanswered pings is a death", .deadIsDead, under: [.crash, .move], onlyIt: true) { bug in
+    PlantedBug("no number of missed pings is a death", .deadIsDead, under: [.crash, .move], onlyIt: true) { bug in
       bug.settings = { _, settings in
         var settings = settings
         settings.pingsBeforeDeath = .max / 2
@@ -248,11 +248,11 @@ enum MemberBugs {
           greatest = stamp
           return event
         }
-        return event.retold { $0.stamp = .initial }
+        return event.rewritten { $0.stamp = .initial }
       })
     },
     PlantedBug("acks say nothing of alarms", .allAreCurrent, onlyIt: true) { bug in
-      bug.plant(on: 1) { _, effects in effects.retold { message, _ in message.alarms = [] } }
+      bug.plant(on: 1) { _, effects in effects.rewritten { message, _ in message.alarms = [] } }
     },
     PlantedBug("a probe waits for less than a round trip", .quiescent, onlyIt: true) { bug in
       bug.settings = { host, settings in

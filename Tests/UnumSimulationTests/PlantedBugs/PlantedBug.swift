@@ -98,7 +98,7 @@ struct SeenCookies {
 
 extension Effect {
   var isPublish: Bool { if case .publish = self { true } else { false } }
-  var isAnswer: Bool { if case .complete = self { true } else { false } }
+  var isCompletion: Bool { if case .complete = self { true } else { false } }
   var isSend: Bool { if case .send = self { true } else { false } }
 }
 
@@ -116,7 +116,7 @@ extension Event {
   }
 
   /// The same datagram with different content and a correct checksum.
-  func retold(from source: Address? = nil, in cluster: UInt64 = plainCluster, _ change: (inout Message) -> Void)
+  func rewritten(from source: Address? = nil, in cluster: UInt64 = plainCluster, _ change: (inout Message) -> Void)
     -> Event
   {
     guard case .received(let bytes, let from) = self, let original = try? Wire.decode(bytes, cluster: cluster) else {
@@ -131,7 +131,7 @@ extension Event {
 
 extension [Effect] {
   /// The same with other contents in the datagrams, and correct checksums.
-  func retold(in cluster: UInt64 = plainCluster, _ change: (inout Message, _ to: Address) -> Void) -> [Effect] {
+  func rewritten(in cluster: UInt64 = plainCluster, _ change: (inout Message, _ to: Address) -> Void) -> [Effect] {
     map { effect in
       guard case .send(let bytes, let to) = effect, let original = try? Wire.decode(bytes, cluster: cluster) else {
         return effect

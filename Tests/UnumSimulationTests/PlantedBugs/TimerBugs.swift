@@ -6,7 +6,7 @@ import UnumSimulation
 enum TimerBugs {
   static let all: [PlantedBug] = [
     PlantedBug("the time left is rounded down", .timersAreNeverEarly, under: [.timedWrites], onlyIt: true) { bug in
-      bug.event = { _, event in event.retold { $0.timeLeft = $0.timeLeft.map { $0 - .milliseconds(1) } } }
+      bug.event = { _, event in event.rewritten { $0.timeLeft = $0.timeLeft.map { $0 - .milliseconds(1) } } }
     },
     PlantedBug(
       "timers count by the wall clock", .timersAreNeverEarly, under: [.timedWrites, .clockJump], for: .seconds(30)
@@ -32,7 +32,7 @@ enum TimerBugs {
         guard event.unverifiedPeer != nil, message.stamp.timer != nil, message.stamp.generation < 1000 else {
           return event
         }
-        return event.retold(from: message.sender.address) { message in
+        return event.rewritten(from: message.sender.address) { message in
           message.sender.cookie = cookie
           message.sender.incarnation = 1
           message.body = .gossip
@@ -51,13 +51,13 @@ enum TimerBugs {
     },
     PlantedBug("the whole duration is sent as the time left", .timeLeftIsTrue, under: [.timedWrites], onlyIt: true) {
       bug in
-      bug.plant { _, effects in effects.retold { message, _ in message.timeLeft = nil } }
+      bug.plant { _, effects in effects.rewritten { message, _ in message.timeLeft = nil } }
     },
     PlantedBug(
       "a restarted node ignores the time that members have left", .timeLeftIsTrue, under: [.timedWrites, .crash]
     ) {
       bug in
-      bug.event = { _, event in event.retold { $0.timeLeft = nil } }
+      bug.event = { _, event in event.rewritten { $0.timeLeft = nil } }
     },
     PlantedBug("a write on top takes the generation of the end", .endsUndoNoWrite, under: [.timedWrites], onlyIt: true)
     {
@@ -66,13 +66,13 @@ enum TimerBugs {
       bug.plant { _, effects in
         defer { for case .publish(let stamp) in effects { held = stamp } }
         return effects.map { effect in
-          guard case .complete(let request, .done(var stamp, let obstacle)) = effect,
+          guard case .complete(let request, .done(var stamp, let reason)) = effect,
             stamp.generation == held.generation + 2
           else {
             return effect
           }
           stamp.generation -= 1
-          return .complete(request, .done(stamp, notForced: obstacle))
+          return .complete(request, .done(stamp, notForced: reason))
         }
       }
     },
@@ -95,7 +95,7 @@ enum TimerBugs {
         }
       })
     },
-    PlantedBug("0 follows by default", .answersAreTrue, under: [.timedWrites]) { bug in
+    PlantedBug("0 follows by default", .resultsAreTrue, under: [.timedWrites]) { bug in
       bug.plant(hearing: { event in
         guard case .writeRequested(.setTimed(let value, let duration, nil), let request, _) = event else {
           return event

@@ -1,4 +1,4 @@
-// Planted bugs in the value: merging, publishing, answering, accounting.
+// Planted bugs in the value: merging, publishing, completing requests, accounting.
 
 import UnumCore
 import UnumSimulation
@@ -27,7 +27,7 @@ enum ValueBugs {
         guard let claimed = event.message?.message.sender.address else { return event }
         let cookie = seen.cookie(of: claimed, after: event)
         guard event.unverifiedPeer != nil else { return event }
-        return event.retold(from: claimed) { message in
+        return event.rewritten(from: claimed) { message in
           message.sender.cookie = cookie
           message.body = .gossip
           message.rumours = []
@@ -51,14 +51,14 @@ enum ValueBugs {
       bug in
       bug.plant(receipt: { $0.needed += 2 })
     },
-    PlantedBug("an answer is given twice", .answeredOnce, onlyIt: true) { bug in
-      bug.plant { _, effects in effects + effects.filter(\.isAnswer) }
+    PlantedBug("a request completes twice", .completedOnce, onlyIt: true) { bug in
+      bug.plant { _, effects in effects + effects.filter(\.isCompletion) }
     },
-    PlantedBug("a notify is not answered", .answeredOnce, under: [.notifies]) { bug in
-      bug.plant { _, effects in effects.filter { !$0.isAnswer } }
+    PlantedBug("a notify never completes", .completedOnce, under: [.notifies]) { bug in
+      bug.plant { _, effects in effects.filter { !$0.isCompletion } }
     },
-    PlantedBug("a write is answered with the generation before it", .answersAreTrue, onlyIt: true) { bug in
-      bug.plant { event, effects in answers(event, effects) { $0.generation -= 1 } }
+    PlantedBug("a write completes with the generation before it", .resultsAreTrue, onlyIt: true) { bug in
+      bug.plant { event, effects in changeResults(event, effects) { $0.generation -= 1 } }
     },
     PlantedBug("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
       bug.show { ($0.overwrittenWrites, $0.unknownWrites) = (0, $0.overwrittenWrites + $0.unknownWrites) }
@@ -90,18 +90,18 @@ enum ValueBugs {
       "lineages are forgotten on their way", .lossesAreCounted, under: [.partition, .writes], for: .seconds(30)
     ) {
       bug in
-      bug.event = { _, event in event.retold { $0.lineage = .unknown } }
+      bug.event = { _, event in event.rewritten { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
     PlantedBug(
       "a forced write is lost in silence", .lossesAreCounted, under: [.partition, .forcedWrites], for: .seconds(30)
     ) { bug in
-      bug.event = { _, event in event.retold { $0.lineage = .unknown } }
+      bug.event = { _, event in event.rewritten { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
     PlantedBug("a node is authoritative from its first moment", .authorityIsEarned, under: [.writes], onlyIt: true) {
       bug in
-      bug.plant { _, effects in effects.retold { message, _ in message.sender.isAuthoritative = true } }
+      bug.plant { _, effects in effects.rewritten { message, _ in message.sender.isAuthoritative = true } }
     },
     PlantedBug("a restarted node writes at once", .authorityIsEarned, under: [.crash, .writes]) { bug in
       bug.plant(setting: { $0.joinTimeout = .zero })
@@ -153,15 +153,15 @@ enum ValueBugs {
     },
   ]
 
-  /// Changes the stamps in answers to writes.
-  private static func answers(
+  /// Changes the stamps in the results of writes.
+  private static func changeResults(
     _ event: Event, _ effects: [Effect], _ change: (inout Stamp) -> Void
   ) -> [Effect] {
     guard case .writeRequested = event else { return effects }
     return effects.map { effect in
-      guard case .complete(let request, .done(var stamp, let obstacle)) = effect else { return effect }
+      guard case .complete(let request, .done(var stamp, let reason)) = effect else { return effect }
       change(&stamp)
-      return .complete(request, .done(stamp, notForced: obstacle))
+      return .complete(request, .done(stamp, notForced: reason))
     }
   }
 }
@@ -178,7 +178,7 @@ extension Mutation {
       return clock
     }
     plant(hearing: { event in
-      event.retold { message in
+      event.rewritten { message in
         let since = first[message.stamp] ?? now
         first[message.stamp] = since
         if now - since < delay { message.stamp = .initial }
@@ -189,20 +189,21 @@ extension Mutation {
   /// Reports each node's own write as lost when it hears such a stamp, and not again when it really is lost.
   fileprivate mutating func tellLosses(when isLost: @escaping (_ own: Stamp, _ other: Stamp) -> Bool) {
     var own: [Int: Stamp] = [:]
-    var told: [Int: Stamp] = [:]
+    var reported: [Int: Stamp] = [:]
     effects = { host, event, effects in
       var lies: [Effect] = []
-      if let write = own[host], told[host] != write, let heard = event.message, Host.slot(of: heard.from) != nil,
-        isLost(write, heard.message.stamp)
+      if let write = own[host], reported[host] != write, let incoming = event.message,
+        Host.slot(of: incoming.from) != nil,
+        isLost(write, incoming.message.stamp)
       {
-        lies = [.report(.writeOverwritten(write, by: heard.message.stamp))]
-        told[host] = write
+        lies = [.report(.writeOverwritten(write, by: incoming.message.stamp))]
+        reported[host] = write
       }
       let isAccepted = effects.contains { if case .complete(_, .done) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
       return lies
         + effects.filter { effect in
-          if case .report(.writeOverwritten(let write, _)) = effect { told[host] != write } else { true }
+          if case .report(.writeOverwritten(let write, _)) = effect { reported[host] != write } else { true }
         }
     }
   }
@@ -229,7 +230,7 @@ extension Mutation {
       if case .notified(let stamp, let lineage, let notifier, let request) = event {
         return .notified(isHidden(stamp, own) ? .initial : stamp, lineage, by: notifier, request)
       }
-      return event.retold { message in if isHidden(message.stamp, own) { message.stamp = .initial } }
+      return event.rewritten { message in if isHidden(message.stamp, own) { message.stamp = .initial } }
     }
   }
 }

@@ -36,25 +36,27 @@ enum VoterBugs {
         return .received(Wire.encode(message, cluster: cluster), from: source)
       })
     },
-    plant("operations wait too long", .answeredInTime, under: [.operations, .outage]) { bug in
+    plant("operations wait too long", .completedInTime, under: [.operations, .outage]) { bug in
       bug.plant(setting: { $0.consensusTimeout *= 2 })
     },
-    plant("a read is answered with what its node showed", .historyIsLinearizable, under: [.operations, .outage]) {
+    plant("a read completes with what its node showed", .historyIsLinearizable, under: [.operations, .outage]) {
       bug in
       var shown = Stamp.initial
       var reads: [RequestID: Stamp] = [:]
       bug.plant { event, effects in
         if case .operationRequested(ConsensusOperation(.read), let request, _) = event { reads[request] = shown }
         for case .publish(let stamp) in effects { shown = stamp }
-        return effects.answering { reads[$0].map { .done($0) } ?? $1 }
+        return effects.changingResults { reads[$0].map { .done($0) } ?? $1 }
       }
     },
     plant("an unknown outcome is reported as not applied", .notAppliedIsTrue, under: [.turmoil]) { bug in
       bug.effects = { _, _, effects in
-        effects.answering { _, outcome in if case .unknown(let why) = outcome { .notApplied(why) } else { outcome } }
+        effects.changingResults { _, outcome in
+          if case .unknown(let why) = outcome { .notApplied(why) } else { outcome }
+        }
       }
     },
-    plant("a restored voter answers writes with the stamp on its disk", .neverBelowShown, under: [.restoredDisk]) {
+    plant("a restored voter completes writes with the stamp on its disk", .neverBelowShown, under: [.restoredDisk]) {
       bug in
       var stored: [Int: Stamp] = [:]
       var reads: Set<RequestID> = []
@@ -64,7 +66,7 @@ enum VoterBugs {
       }
       bug.effects = { host, event, effects in
         if case .operationRequested(ConsensusOperation(.read), let request, _) = event { reads.insert(request) }
-        return effects.answering { request, outcome in
+        return effects.changingResults { request, outcome in
           guard case .done = outcome, !reads.contains(request), let old = stored[host] else { return outcome }
           return .done(old)
         }
@@ -93,12 +95,12 @@ enum VoterBugs {
       }
     },
     plant("a member's time left is taken for half of it", .timersAreNeverEarly, under: [.timedWrites]) { bug in
-      bug.event = { _, event in event.retold(in: cluster) { $0.timeLeft = $0.timeLeft.map { $0 / 2 } } }
+      bug.event = { _, event in event.rewritten(in: cluster) { $0.timeLeft = $0.timeLeft.map { $0 / 2 } } }
     },
     plant("a new proposer tells of the whole duration again", .timeLeftIsTrue, under: [.timedWrites, .powerCut]) {
       bug in
       bug.effects = { _, _, effects in
-        effects.retold(in: cluster) { message, _ in
+        effects.rewritten(in: cluster) { message, _ in
           if case .consensus(.prepare) = message.body { message.timeLeft = nil }
         }
       }
@@ -120,7 +122,7 @@ enum VoterBugs {
     },
     plant("a running timer is reported as a failed condition", .historyIsLinearizable, under: [.timedWrites]) { bug in
       bug.effects = { _, _, effects in
-        effects.answering { _, outcome in
+        effects.changingResults { _, outcome in
           if case .timerRunning(let stamp) = outcome { .conditionFailed(stamp) } else { outcome }
         }
       }
@@ -180,7 +182,7 @@ extension [Effect] {
   }
 
   /// The same with other outcomes for clients.
-  fileprivate func answering(_ change: (RequestID, RequestResult) -> RequestResult) -> [Effect] {
+  fileprivate func changingResults(_ change: (RequestID, RequestResult) -> RequestResult) -> [Effect] {
     map { effect in
       guard case .complete(let request, let outcome) = effect else { return effect }
       return .complete(request, change(request, outcome))

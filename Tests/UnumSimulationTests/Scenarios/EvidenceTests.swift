@@ -67,7 +67,7 @@ import UnumSimulation
     #expect(cluster.isAcquainted)
   }
 
-  /// Its connections end and its port refuses while it still answers pings, and only then does it say goodbye.
+  /// Its connections end and its port refuses while it still acknowledges pings, and only then does it say goodbye.
   @Test(arguments: [0, 100, 2000], [1, 2, 3] as [UInt64])
   func `a node whose listener closes before it announces its leave has left, and never died`(
     milliseconds: Int, seed: UInt64
@@ -82,7 +82,7 @@ import UnumSimulation
     cluster.perform(.leave(3))
     cluster.run(for: .seconds(5))
     try cluster.check()
-    let told = cluster.membershipLog.changes[known...].filter { $0.address == Host.address(inSlot: 3) }
-    #expect(told.map(\.to) == [.left, .left, .left, .left], "\(told)")
+    let reported = cluster.membershipLog.changes[known...].filter { $0.address == Host.address(inSlot: 3) }
+    #expect(reported.map(\.to) == [.left, .left, .left, .left], "\(reported)")
   }
 }

@@ -1,5 +1,5 @@
 // A member whose datagrams are lost both ways while HTTP passes, as behind a firewall that passes only TCP. Others
-// declare it dead within a bound, though it answers every notify, and take it back when datagrams pass again.
+// declare it dead within a bound, though it responds to every notify, and take it back when datagrams pass again.
 //
 // A notify shows that a process runs, but not that it can be a member, because it neither hears nor is heard. Rejected:
 // a test of the suspicion alone, which would not show whole nodes whose pings are as far apart as their notifies.
@@ -47,7 +47,7 @@ private struct Firewalled: CustomStringConvertible {
   }
 
   @Test(arguments: cases, [1, 2, 3] as [UInt64])
-  private func `a member that answers only notifies is declared dead in the end, and is alive again soon after`(
+  private func `a member that responds only to notifies is declared dead in the end, and is alive again soon after`(
     what: Firewalled, seed: UInt64
   ) throws {
     var conditions = NetworkConditions.lan

@@ -76,9 +76,9 @@ import UnumSimulation
     print("\(flood.content) by \(flood.source) draw \(datagrams) datagrams and \(bytes) bytes a second")
     #expect(cluster.violation == nil)
     switch flood.source {
-    // In a member's name: the node answers, with no more bytes than came.
+    // In a member's name: the node responds, with no more bytes than came.
     case .impostor, .anyHost: #expect(bytes < 3000 * (flood.content == .short ? 95 : Wire.introductionSize))
-    // A hundred with an answer and two pings each, a third more for the first burst, and the challenges: less than
+    // A hundred with a response and two pings each, a third more for the first burst, and the challenges: less than
     // half of what came.
     case .one, .some, .many, .neighbour: #expect(datagrams < 3600 && bytes < 650_000)
     }

@@ -37,16 +37,17 @@ import UnumSimulation
     let cases = (2...7).flatMap { hosts in (1...40 as ClosedRange<UInt64>).map { (hosts, $0) } }
     let found = await Parallel.map(cases) { hosts, seed in
       let cluster = Self.part(hosts, seed: seed, writes: 1...8)
-      let (told, unknown) = cluster.reportedLosses
+      let (reported, unknown) = cluster.reportedLosses
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
       let hasCollision = real.count < hosts
       let lost = real.reduce(0) { $0 + $1 }
-      let isRight = hasCollision || (lost == told && unknown == 0)
+      let isRight = hasCollision || (lost == reported && unknown == 0)
       return (
-        told,
+        reported,
         isRight && cluster.violation == nil
           ? nil
-          : "n = \(hosts), seed \(seed): \(lost) lost, \(told) told, \(unknown) unknown, \(String(describing: cluster.violation))"
+          : "n = \(hosts), seed \(seed): \(lost) lost, \(reported) reported, \(unknown) unknown, "
+            + String(describing: cluster.violation)
       )
     }
     print("\(cases.count) partitions with up to eight writes a side: \(found.reduce(0) { $0 + $1.0 }) lost, all known")

@@ -114,7 +114,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
     #expect(broken == .loadIsBounded)
   }
 
-  @Test func `a node that is behind drops what is old, and answers the newest`() throws {
+  @Test func `a node that is behind drops what is old, and responds to the newest`() throws {
     var cluster = acquainted(50, Experiment(hosts: 50).settings)
     cluster.perform(.pause(4))
     cluster.run(for: .seconds(4))
@@ -136,7 +136,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
       try cluster.check()
       return cluster.membershipLog.trueDeaths
     }
-    // A node whose notify is answered after the kill gives up its evidence, and takes longer.
+    // A node whose notify is delivered after the kill gives up its evidence, and takes longer.
     #expect(deaths.reduce(0, +) >= 43, "\(deaths)")
   }
 }

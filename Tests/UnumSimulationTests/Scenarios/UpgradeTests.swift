@@ -53,7 +53,7 @@ import UnumSimulation
     #expect(FutureWireFormat.rewritten(header) == header)
   }
 
-  /// Above 64 members, most learn of a newcomer only by hearsay. A host comes back before anybody has missed it.
+  /// Above 64 members, most learn of a newcomer only second-hand. A host comes back before anybody has missed it.
   @Test(arguments: [(5, 0.2), (20, 0.1), (80, 0)])
   func `every node shows the version that each member runs now, also after a rollback`(hosts: Int, loss: Double) {
     var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })

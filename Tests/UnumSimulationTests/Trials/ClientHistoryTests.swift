@@ -27,7 +27,7 @@ extension ConsensusOperation {
 }
 
 extension ClientHistory {
-  /// Whether some order explains all answers. Any operations will do, but only a few.
+  /// Whether some order explains all results. Any operations will do, but only a few.
   fileprivate var hasOrder: Bool {
     func extend(_ left: [Entry], from stamp: Stamp) -> Bool {
       guard let firstEnd = left.filter({ !$0.isOpen }).map(\.end).min() else { return true }
@@ -44,7 +44,7 @@ extension ClientHistory {
     return extend(entries.filter { $0.isOpen || $0.stamp != nil }, from: initial)
   }
 
-  /// A correct history, in which some writes are then lost or made twice, and some answers falsified.
+  /// A correct history, in which some writes are then lost or made twice, and some results falsified.
   fileprivate static func random(hasTimers: Bool = false, using generator: inout Generator) -> ClientHistory {
     var history = ClientHistory(initial: Stamp(generation: UInt64(generator.below(3)), value: 42))
     var (stamp, stamps) = (history.initial, [history.initial])

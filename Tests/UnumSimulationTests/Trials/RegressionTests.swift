@@ -46,7 +46,7 @@ import UnumCore
     try cluster.check()
   }
 
-  /// The rules must not take the write's answer for the notify's.
+  /// The rules must not take the write's result for the notify's.
   @Test func `a write that is accepted in the step of a notify counts`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))
     cluster.run(for: Settings().firstStampTimeout - .milliseconds(1))
@@ -100,7 +100,7 @@ import UnumCore
     cluster.drop([.ping, .pingRequest, .join], from: 0)
     cluster.run(until: cluster.time + slowProbes.period) { $0.nodes[0].probeEnd != nil }
     cluster.run(for: .seconds(1))
-    // The node checks its address with a join now and then, and the answer would end the probe.
+    // The node checks its address with a join now and then, and the response would end the probe.
     cluster.drop([.join], from: 0)
     try #require(cluster.membershipLog.falseAlarms.suspicions == 0)
     try awaitLateEffects(&cluster)

@@ -10,7 +10,7 @@ import UnumSimulation
   }
 
   /// The text of an action, with three hosts, the last of which has not started.
-  private func told(_ actions: Action..., isWhole: Bool = false) -> [String] {
+  private func traceLines(_ actions: Action..., isWhole: Bool = false) -> [String] {
     var cluster = Cluster(seed: 1, tracing: Trace.Options(isWhole: isWhole, log: TraceTests.tracing.log))
     for _ in 0..<3 { cluster.addHost() }
     cluster.perform(.start(0))
@@ -55,20 +55,21 @@ import UnumSimulation
       ),
     ] as [(Action, String)])
   func `each action on a cluster is described in words`(action: Action, words: String) {
-    #expect(told(action) == ["-- \(words)"])
+    #expect(traceLines(action) == ["-- \(words)"])
   }
 
   @Test func `a request from a client or an outsider is described with its outcome`() {
     #expect(
-      told(.set(0, 5)) == [
+      traceLines(.set(0, 5)) == [
         "-- a client sets 5 on n0", "n0 holds 5 of generation 1", "n0 answers request 1: it is 5 of generation 1",
       ])
     #expect(
-      told(.notifyNearCeiling(0, below: -3, 9)).first
+      traceLines(.notifyNearCeiling(0, below: -3, 9)).first
         == "-- somebody outside notifies n0 of 9, 3 generations above its ceiling")
     #expect(
-      told(.notifyNearCeiling(0, below: -3, 9)).last?.hasPrefix("n0 answers request 1: above generation ") == true)
-    #expect(told(.notify(1, ahead: 2, 8)) == ["-- somebody outside notifies n1 of 8, 2 generations ahead"])
+      traceLines(.notifyNearCeiling(0, below: -3, 9)).last?.hasPrefix("n0 answers request 1: above generation ") == true
+    )
+    #expect(traceLines(.notify(1, ahead: 2, 8)) == ["-- somebody outside notifies n1 of 8, 2 generations ahead"])
   }
 
   @Test func `every fault of the network is described`() {
@@ -79,14 +80,14 @@ import UnumSimulation
     (conditions.reordering, conditions.reorderDelay) = (0.5, .milliseconds(20))
     (conditions.corruption, conditions.truncation, conditions.replay) = (0.02, 0.01, 0.09)
     #expect(
-      told(.worsen(FaultID(1), conditions)) == [
+      traceLines(.worsen(FaultID(1), conditions)) == [
         "-- loss 1: 10 % is lost, 0.4 % starts an outage of 0.12 s, takes 0.03 s to 0.1 s, "
           + "3 % is held up for 0.012 s or far longer, 100 % comes twice, 50 % waits up to 0.02 s more, "
           + "2 % is corrupted, 1 % is cut short, 9 % is followed by a replay"
       ])
   }
 
-  @Test func `a write that waits is reported when it is answered`() {
+  @Test func `a write that waits is reported when it completes`() {
     var cluster = Cluster(seed: 1, tracing: Trace.Options { _, _ in [] })
     cluster.startHosts(3)
     cluster.perform(.set(1, 5))
@@ -94,21 +95,23 @@ import UnumSimulation
     let lines = cluster.trace.lines
     #expect(lines.count { $0.hasSuffix("-- a client sets 5 on n1") } == 1)
     #expect(lines.count { $0.hasSuffix("n1 answers request 1: it is 5 of generation 1") } == 1, "\(lines)")
-    #expect(!lines.contains { $0.contains("n0 answers") }, "notifies are answered, too")
+    #expect(!lines.contains { $0.contains("n0 answers") }, "notifies have results, too")
   }
 
   @Test func `small shares, whole seconds and empty groups are worded as people would word them`() {
     var conditions = NetworkConditions.none
     (conditions.burst, conditions.burstLength) = (0.0004, .seconds(1))
-    #expect(told(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % starts an outage of 1 s"])
-    #expect(told(.turnClock(0, by: .seconds(-7200))) == ["-- n0's wall clock is turned by -7200 s"])
+    #expect(traceLines(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % starts an outage of 1 s"])
+    #expect(traceLines(.turnClock(0, by: .seconds(-7200))) == ["-- n0's wall clock is turned by -7200 s"])
     #expect(
-      told(.impair(FaultID(1), Impairment.partition([[0], [1], []]))) == ["-- loss 1: nothing passes between n0 | n1"])
+      traceLines(.impair(FaultID(1), Impairment.partition([[0], [1], []]))) == [
+        "-- loss 1: nothing passes between n0 | n1"
+      ])
   }
 
   @Test func `an action that makes no sense is left out`() {
     #expect(
-      told(
+      traceLines(
         .start(0), .crash(2), .move(0), .pause(2), .resume(0), .leave(2), .set(2, 1), .notify(2, ahead: 1, 1),
         .drift(0, 5), .slow(1, .zero), .refuseHTTP(1, false), .refuseHTTP(2, true)) == [])
   }
@@ -122,7 +125,7 @@ import UnumSimulation
   }
 
   @Test func `the whole trace has every event and every datagram`() {
-    let lines = told(.set(0, 5), .leave(0), isWhole: true)
+    let lines = traceLines(.set(0, 5), .leave(0), isWhole: true)
     for words in ["n0 << request 1: set 5", "n0 << it is asked to leave", "n0 has left, "] {
       #expect(lines.contains { $0.hasPrefix(words) }, "\(words) in \(lines)")
     }

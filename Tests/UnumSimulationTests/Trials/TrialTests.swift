@@ -22,19 +22,19 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   let outcome = trial.run()
   guard outcome.violation != nil || replayed != nil else { return }
   let isFull = TestVariable.isOn("UNUM_DETAIL")
-  let told = trial.run(tracing: Trace.Options(isWhole: isFull, log: inWords))
-  let lines = replayed == nil ? told.trace.lines.suffix(40) : told.trace.lines[...]
+  let traced = trial.run(tracing: Trace.Options(isWhole: isFull, log: logLines))
+  let lines = replayed == nil ? traced.trace.lines.suffix(40) : traced.trace.lines[...]
   print(lines.joined(separator: "\n"))
   let what =
     "seed \(trial.seed), \(trial.hosts) hosts, \(trial.faults.inSeconds) s of \(trial.kinds.count) kinds of fault"
-  print("\(what): settled after \(told.settling.map { "\($0.inSeconds) s" } ?? "never")")
+  print("\(what): settled after \(traced.settling.map { "\($0.inSeconds) s" } ?? "never")")
   if let violation = outcome.violation {
     Issue.record("\(what): \(violation)", sourceLocation: sourceLocation)
   }
 }
 
 /// A report in the words of the log.
-@Sendable private func inWords(_ report: Report, seeds: [String]) -> [String] {
+@Sendable private func logLines(_ report: Report, seeds: [String]) -> [String] {
   LogFormatter(seeds: seeds).lines(for: report).map(\.message)
 }
 

@@ -62,11 +62,11 @@ import UnumSimulation
   /// A member that a node only presumed got a ping for each round of a wait for copies, for each ping request, and
   /// for the consensus messages on top of a suspect's pings.
   @Test(arguments: [6060, 7303, 15599, 47584])
-  func `an address that has never answered is spared`(seed: UInt64) {
+  func `an address that has never responded is spared`(seed: UInt64) {
     expectHolds(TrialTotals.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
 
-  /// The rules knew neither that disks have the first stamp, nor that late answers slow probes down.
+  /// The rules knew neither that disks have the first stamp, nor that late acks slow probes down.
   @Test(arguments: [7782, 13802]) func `the rules raise no false alarm`(seed: UInt64) {
     expectHolds(TrialTotals.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
@@ -97,7 +97,7 @@ import UnumSimulation
   }
 
   /// A voter sent each round to a member that it had only been told about.
-  @Test func `an address that has never answered gets no rounds, whatever its name`() {
+  @Test func `an address that has never responded gets no rounds, whatever its name`() {
     expectHolds(TrialTotals.trialWithVoters(86, faults: .seconds(10)).untimed)
   }
 }

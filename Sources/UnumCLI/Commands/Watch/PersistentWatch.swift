@@ -94,7 +94,7 @@ final class PersistentWatch: Sendable {
     for try await event in watch {
       let line = event.print(trust: trust, hasToken: client.hasToken)
       switch event {
-      case .warning(.noAnswer), .warning(.refused): outage.withLockedValue { $0 = line }
+      case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = line }
       case .warning, .value, .recovered:
         outage.withLockedValue { $0 = nil }
         report(nil)
@@ -113,7 +113,7 @@ extension ValueWatch.Event {
     if self == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
     guard case .warning(let warning) = self else { return nil }
     var remedy: String?
-    if case .noAnswer(let failures) = warning { remedy = failures.remedy }
+    if case .noResponse(let failures) = warning { remedy = failures.remedy }
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
       remedy = trust.adviceOnToken(hasToken: hasToken)
     }

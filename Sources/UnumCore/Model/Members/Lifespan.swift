@@ -20,7 +20,7 @@ struct Lifespan: Equatable, Sendable {
   func contains(_ instant: Instant) -> Bool { start <= instant && instant < end }
 
   /// The instant at which most of these lifespans overlap. In a tie, the latest start wins.
-  static func mostSharedInstant(of lifespans: [Lifespan]) -> Instant {
+  static func instantOfMaximumOverlap(of lifespans: [Lifespan]) -> Instant {
     let lastStart = lifespans.lazy.map(\.start).max() ?? .distantFuture
     let allOverlap = lifespans.allSatisfy { $0.end > lastStart }
     if allOverlap { return lastStart }

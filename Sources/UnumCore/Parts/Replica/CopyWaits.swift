@@ -322,7 +322,7 @@ private struct CopyCount {
       safeStamps = [Stamp(generation: .max, value: .max)]
     }
     holders = findHolders(of: oldest, context)
-    countedAt = Lifespan.mostSharedInstant(of: holders.map(\.lifespan))
+    countedAt = Lifespan.instantOfMaximumOverlap(of: holders.map(\.lifespan))
     uncounted = holders.filter { [countedAt] in !$0.lifespan.contains(countedAt) }
     for holder in holders where holder.lifespan.contains(countedAt) {
       safeStamps.append(holder.stamp)

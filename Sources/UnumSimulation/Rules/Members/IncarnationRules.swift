@@ -65,7 +65,7 @@ struct IncarnationRules {
     if let after, after.incarnation > record.incarnation { return }
     if let after, after.incarnation == record.incarnation, after.state == .alive { return }
     let afterDescription = after.map { "\($0)" } ?? "unknown"
-    findings.broken(.ownWordCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")
+    findings.broken(.firstHandClaimCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")
   }
 
   /// Whether the node noticed a stall that was longer than the tombstone lifetime.

@@ -20,7 +20,7 @@ struct ResultRules {
       if case .store(let stamp, _, _) = effect { recordStore(of: stamp, in: step, &history) }
       guard case .complete(let request, let result) = effect else { continue }
       guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
-        findings.broken(.answeredOnce, "an answer to \(request) that nobody waits for")
+        findings.broken(.completedOnce, "an answer to \(request) that nobody waits for")
         continue
       }
       let change = outstanding.remove(at: index).change
@@ -36,11 +36,11 @@ struct ResultRules {
       // With a disk the result comes later than the write, and others may have written more meanwhile.
       let hasValidGeneration = stamp.generation > currentStamp.generation || step.event == .stored
       if !change.canMake(stamp) || !hasValidGeneration {
-        findings.broken(.answersAreTrue, "\(change.description) was accepted as \(stamp)")
+        findings.broken(.resultsAreTrue, "\(change.description) was accepted as \(stamp)")
       }
     }
     if case .notified(_, _, _, let request) = step.event, outstanding.contains(where: { $0.request == request }) {
-      findings.broken(.answeredOnce, "a notify was not answered at once")
+      findings.broken(.completedOnce, "a notify was not answered at once")
     }
   }
 
@@ -64,7 +64,7 @@ struct ResultRules {
       mayBeRefused = step.hasVoters
     }
     if mayBeRefused, stamp.timer != nil { return }
-    findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
+    findings.broken(.resultsAreTrue, "a request was refused because of the timer of \(stamp)")
   }
 
   private mutating func trackRequest(in event: Event, publishedBefore: Stamp, _ history: inout WriteHistory) {

@@ -162,7 +162,7 @@ struct StampRules {
     }
     if case .set = change { return }
     guard stamp != change.expectedStamp(onTopOf: base) else { return }
-    findings.broken(.answersAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
+    findings.broken(.resultsAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
   }
 
   /// Checks a published stamp. `isLatest` is false while a write waits for the disk; such a write is on top of the

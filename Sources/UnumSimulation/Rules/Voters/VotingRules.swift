@@ -169,7 +169,7 @@ struct VotingRules {
     }
     guard let earliestDeadline = waiting[step.host].lazy.map({ $0.deadline }).min() else { return }
     let lateness = step.time - earliestDeadline
-    if lateness > .zero { findings.broken(.answeredInTime, "an answer is \(lateness.formatted) late") }
+    if lateness > .zero { findings.broken(.completedInTime, "an answer is \(lateness.formatted) late") }
   }
 
   private mutating func begin(
@@ -196,7 +196,7 @@ struct VotingRules {
     // These results also promise that the operation was not applied.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
     case .aboveCeiling, .copied, .notStored, .notAgreed:
-      findings.broken(.answersAreTrue, "an operation is answered with \(result)")
+      findings.broken(.resultsAreTrue, "an operation is answered with \(result)")
     }
     guard let stamp = history.entries[entry].stamp else { return }
     if stamp > ledger.stamp {
@@ -211,7 +211,7 @@ struct VotingRules {
     if isTooLow {
       findings.broken(.neverBelowShown, "answers \(stamp), and showed \(pending.shown) before the client asked")
     }
-    if stamp > step.stamp { findings.broken(.answersAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
+    if stamp > step.stamp { findings.broken(.resultsAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
   }
 
   // Factors that allow for the drift of a host's clock.

@@ -10,7 +10,7 @@ struct CopiesTests {
   /// A node that holds a write, and three members. It knows that the first holds it too.
   private static func fixture() -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }
-    fixture.join([Peer(1), Peer(2), Peer(3)], answering: false)
+    fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
     fixture.pass(.milliseconds(1_600))
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     fixture.time += 10
@@ -55,8 +55,8 @@ struct CopiesTests {
     #expect(fixture.member(Peer(2))?.convergence == .unheard)
   }
 
-  /// Behind a port mapping it answers from an address at which it cannot be asked.
-  @Test func `a member that answers from elsewhere gets the newer stamp at the address we pinged`() {
+  /// Behind a port mapping it responds from an address at which it cannot be asked.
+  @Test func `a member that responds from elsewhere gets the newer stamp at the address we pinged`() {
     var fixture = Self.fixture()
     let elsewhere = Address(ipv4: 0xCB00_7101, port: 40_000)
     guard let asked = fixture.pass(.milliseconds(450)).sent(.ping).last,
@@ -73,7 +73,7 @@ struct CopiesTests {
 
   @Test func `a stamp that another process sends in a member's name does not count as its copy`() {
     var fixture = Self.fixture()
-    // Another process now has this address, and answers as if it were this member.
+    // Another process now has this address, and responds as if it were this member.
     fixture.accuse(Peer(3), by: Peer(2))
     let effects = fixture.pass(.seconds(6))
     guard let contact = effects.sent(.join, to: Peer(3).address).last else {

@@ -21,12 +21,12 @@ struct FanoutTests {
 
   @Test func `after a rollout a write goes to four members, and a probe has three helpers`() throws {
     var fixture = NodeFixture.crowded(220) { $0.smallCluster = 0 }
-    let peers = fixture.answering
+    let peers = fixture.responding
     for start in stride(from: 1, to: 220, by: 20) {
       let some = peers[start..<min(start + 20, 220)]
       fixture.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
     }
-    fixture.answering = peers.filter(\.lives)
+    fixture.responding = peers.filter(\.lives)
     #expect(fixture.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
     #expect(fixture.node.context.members.activeCount == 21)
     #expect(fixture.node.context.members.count == 221)
@@ -38,15 +38,15 @@ struct FanoutTests {
       fixture.pass(.milliseconds(500))
     }
     #expect(pushed == Array(repeating: 4, count: 40))
-    // For a while nobody answers but the helpers, and the members that they ping are alive.
+    // For a while nobody responds but the helpers, and the members that they ping are alive.
     for _ in 0..<20 {
       fixture.pass(.seconds(1))
-      let answering = fixture.answering
-      fixture.answering = []
+      let responding = fixture.responding
+      fixture.responding = []
       var asked: [Address] = []
       for _ in 0..<700 where asked.count < 3 { asked += fixture.pass(.milliseconds(1)).sent(.pingRequest).map(\.to) }
       helpers.append(Set(asked).count)
-      fixture.answering = answering
+      fixture.responding = responding
       fixture.pass(.milliseconds(400))
       fixture.node.detector.suspicions.removeAll()
     }
@@ -100,8 +100,8 @@ struct FanoutTests {
         }
       }
       let pairs = qualified.count * (qualified.count - 1) / 2
-      #expect(Self.chiSquare(alone, cells: qualified.count) < Self.most(qualified.count - 1))
-      #expect(Self.chiSquare(together, cells: pairs) < Self.most(pairs - 1))
+      #expect(Self.chiSquare(alone, cells: qualified.count) < Self.maximumChiSquare(qualified.count - 1))
+      #expect(Self.chiSquare(together, cells: pairs) < Self.maximumChiSquare(pairs - 1))
     }
   }
 
@@ -112,7 +112,7 @@ struct FanoutTests {
   }
 
   /// The 99.9 % point of chi-square, by the approximation of Wilson and Hilferty.
-  private static func most(_ degrees: Int) -> Double {
+  private static func maximumChiSquare(_ degrees: Int) -> Double {
     let share = 2 / (9 * Double(degrees))
     let root = 1 - share + 3.09 * share.squareRoot()
     return Double(degrees) * root * root * root

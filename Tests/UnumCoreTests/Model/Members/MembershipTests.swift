@@ -89,13 +89,13 @@ struct MembershipTests {
 
   @Test func `a growing list reserves at most an eighth more room than it needs`() {
     var list = Self.list([])
-    var most = 0.0
+    var maximumRatio = 0.0
     for number in 1...2000 {
       _ = list.insert(MemberEntry(record: Peer(number).record(), since: Instant(microseconds: 0)))
-      if number > 100 { most = max(most, Double(list.capacity) / Double(list.count)) }
+      if number > 100 { maximumRatio = max(maximumRatio, Double(list.capacity) / Double(list.count)) }
     }
     // Plus the rounding of the allocator.
-    #expect(most < 1.2)
+    #expect(maximumRatio < 1.2)
   }
 
   @Test func `members are found whatever order they came in, and other addresses are not`() {
@@ -169,11 +169,11 @@ struct MembershipTests {
   }
 
   @Test(arguments: [(1, 0, true), (4, 1, false), (7, 1, false), (8, 1, true), (8, 2, false), (12, 2, true)])
-  func `a quarter of the others may be listed without having answered us, and one in a small cluster`(
-    others: Int, unreached: Int, mayList: Bool
+  func `a quarter of the others may be listed without having responded to us, and one in a small cluster`(
+    others: Int, indirectOnly: Int, mayList: Bool
   ) {
     var list = Self.list((1...others).map { Peer($0).record() })
-    for number in 1...others where number > unreached {
+    for number in 1...others where number > indirectOnly {
       list.observe(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
     }
     #expect(list.mayListIndirectOnly == mayList)

@@ -24,13 +24,13 @@ struct MergeResultTests {
     }
   }
 
-  private static func merge(_ claim: Record, over held: Record?, isOwnWord: Bool = false, ceiling: UInt64 = 9)
+  private static func merge(_ claim: Record, over held: Record?, isFirstHand: Bool = false, ceiling: UInt64 = 9)
     -> MergeResult
   {
-    MergeResult(claim, over: held, isFirstHand: isOwnWord, ceiling: ceiling, isReachable: true)
+    MergeResult(claim, over: held, isFirstHand: isFirstHand, ceiling: ceiling, isReachable: true)
   }
 
-  @Test func `a claim changes the list exactly when it outranks the record held, and hearsay never kills`() {
+  @Test func `a claim changes the list exactly when it outranks the record held, and a second-hand one never kills`() {
     for (claim, held) in Self.pairs() {
       let merge = Self.merge(claim, over: held)
       let isChange: Bool
@@ -39,7 +39,7 @@ struct MergeResultTests {
       case .known, .outdated, .outdatedButAlive, .implausible, .unreachable, .newcomer, .introduced, .hint, .confirmed:
         isChange = false
       }
-      // If we list a member as gone and others say that it runs, we ping it. Only its own word changes the list.
+      // If we list a member as gone and others say that it runs, we ping it. Only a first-hand record counts.
       let isReturn = held.state >= .dead && claim.state < .dead && (claim.outranks(held) || claim.state == .alive)
       let isAccusation = claim.state == .suspect || claim.state == .dead
       let missedGoodbye = isAccusation && held.state == .left && claim.incarnation == held.incarnation
@@ -69,12 +69,12 @@ struct MergeResultTests {
     #expect(Self.merge(Self.record(.dead, 3), over: held) == .suspect(isConfirmed: true))
   }
 
-  @Test func `a member that is dead or left here returns by its own word, at a higher incarnation`() {
+  @Test func `a member that is dead or left here returns by a first-hand record, at a higher incarnation`() {
     for state in [Record.State.dead, .left] {
       #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2)) == .hint)
       #expect(Self.merge(Self.record(.alive, 3), over: Self.record(state, 2)) == .hint)
-      #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2), isOwnWord: true) == .known)
-      #expect(Self.merge(Self.record(.alive, 3), over: Self.record(state, 2), isOwnWord: true) == .alive)
+      #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2), isFirstHand: true) == .known)
+      #expect(Self.merge(Self.record(.alive, 3), over: Self.record(state, 2), isFirstHand: true) == .alive)
     }
     #expect(Self.merge(Self.record(.alive, 2), over: Self.record(.suspect, 2)) == .known)
   }
@@ -83,20 +83,20 @@ struct MergeResultTests {
     for change: (inout Record) -> Void in [{ $0.name = "new" }, { $0.httpPort += 1 }] {
       var claim = Self.record(.alive, 2)
       change(&claim)
-      #expect(Self.merge(claim, over: Self.record(.alive, 2), isOwnWord: true) == .introduced)
+      #expect(Self.merge(claim, over: Self.record(.alive, 2), isFirstHand: true) == .introduced)
       #expect(Self.merge(claim, over: Self.record(.alive, 2)) == .known)
-      #expect(Self.merge(claim, over: Self.record(.alive, 3), isOwnWord: true) == .outdatedButAlive)
+      #expect(Self.merge(claim, over: Self.record(.alive, 3), isFirstHand: true) == .outdatedButAlive)
     }
   }
 
   @Test func `an active record of an unknown address is a hint from others, and a newcomer from itself`() {
     for state in Record.State.allCases {
       #expect(Self.merge(Self.record(state, 2), over: nil) == (state < .dead ? .hint : .known))
-      #expect(Self.merge(Self.record(state, 2), over: nil, isOwnWord: true) == (state < .dead ? .newcomer : .known))
+      #expect(Self.merge(Self.record(state, 2), over: nil, isFirstHand: true) == (state < .dead ? .newcomer : .known))
     }
-    for (isOwnWord, expected) in [(false, MergeResult.unreachable), (true, .newcomer)] {
+    for (isFirstHand, expected) in [(false, MergeResult.unreachable), (true, .newcomer)] {
       let merge = MergeResult(
-        Self.record(.alive, 2), over: nil, isFirstHand: isOwnWord, ceiling: 9, isReachable: false)
+        Self.record(.alive, 2), over: nil, isFirstHand: isFirstHand, ceiling: 9, isReachable: false)
       #expect(merge == expected)
     }
   }
@@ -105,7 +105,7 @@ struct MergeResultTests {
     let claim = Self.record(.alive, 3)
     #expect(Self.merge(claim, over: nil, ceiling: 2) == .implausible)
     #expect(Self.merge(claim, over: Self.record(.alive, 2), ceiling: 2) == .implausible)
-    #expect(Self.merge(claim, over: Self.record(.alive, 2), isOwnWord: true, ceiling: 2) == .alive)
+    #expect(Self.merge(claim, over: Self.record(.alive, 2), isFirstHand: true, ceiling: 2) == .alive)
     #expect(
       Self.merge(Self.record(.suspect, 3), over: Self.record(.alive, 3), ceiling: 2) == .suspect(isConfirmed: false))
     #expect(Self.merge(claim, over: nil, ceiling: 3) == .hint)

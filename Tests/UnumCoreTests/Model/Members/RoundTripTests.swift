@@ -22,7 +22,7 @@ struct RoundTripTests {
     #expect(trip.bound == 9_000 + 4 * 5_000)
   }
 
-  @Test func `a quicker answer moves the estimate halfway, and does not count as deviation`() {
+  @Test func `a quicker ack moves the estimate halfway, and does not count as deviation`() {
     var trip = RoundTrip()
     trip.measured(.milliseconds(16))
     trip.measured(.milliseconds(8))
@@ -30,7 +30,7 @@ struct RoundTripTests {
     #expect(trip.bound == 12_000 + 4 * 6_000)
   }
 
-  @Test func `one slow answer is nearly forgotten after four quick ones`() {
+  @Test func `one slow ack is nearly forgotten after four quick ones`() {
     var trip = RoundTrip()
     trip.measured(.milliseconds(140))
     #expect(trip.bound == 420_000)
@@ -38,7 +38,7 @@ struct RoundTripTests {
     #expect(trip.bound < 100_000)
   }
 
-  @Test func `the first answer counts, even if it was held up`() {
+  @Test func `the first ack counts, even if it was held up`() {
     var trip = RoundTrip()
     trip.recordInterruption(at: Instant(microseconds: 1_000_000))
     let counted = (0..<2).map { _ in trip.addMeasurement(.seconds(1), at: Instant(microseconds: 1_000_000)) }
@@ -46,8 +46,8 @@ struct RoundTripTests {
     #expect(trip.estimate != nil)
   }
 
-  /// Only answers that waited together count once.
-  @Test func `a slow answer counts, although a quick one came after its request`() {
+  /// Only acks that waited together count once.
+  @Test func `a slow ack counts, although a quick one came after its request`() {
     var trip = RoundTrip()
     trip.addMeasurement(.milliseconds(50), at: Instant(microseconds: 1_000_000))
     let counts = trip.addMeasurement(.milliseconds(100), at: Instant(microseconds: 1_050_000))
@@ -69,7 +69,7 @@ struct RoundTripTests {
     }
   }
 
-  @Test func `an answer after a day counts as one after a minute`() {
+  @Test func `an ack after a day counts as one after a minute`() {
     var trip = RoundTrip()
     for _ in 0..<200 { trip.measured(.seconds(86_400)) }
     #expect(trip.estimate.map { $0 > .seconds(59) && $0 <= .seconds(60) } == true)
@@ -84,7 +84,7 @@ struct RoundTripTests {
     #expect(slow.bound <= 300_000_000)
   }
 
-  @Test func `slow answers stretch the timeouts for unmeasured members, and the wait for a page`() {
+  @Test func `slow acks stretch the timeouts for unmeasured members, and the wait for a page`() {
     var fixture = NodeFixture.settled(2)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
     for second in 1...50 {

@@ -17,7 +17,7 @@ struct SoftwareVersionTests {
     }
   }
 
-  @Test mutating func `a higher incarnation brings its version, even by hearsay, and nobody has to ask`() {
+  @Test mutating func `a higher incarnation brings its version, even second-hand, and nobody has to ask`() {
     #expect(shown == "0.1.0")
     peer.incarnation += 1
     peer.version = SoftwareVersion(0, 2, 0)
@@ -33,7 +33,7 @@ struct SoftwareVersionTests {
     #expect(shown == "0.1.0")
   }
 
-  @Test mutating func `a new incarnation without a version is unknown, until the member has answered`() throws {
+  @Test mutating func `a new incarnation without a version is unknown, until the member has responded`() throws {
     peer.incarnation += 1
     peer.version = .unknown
     let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])

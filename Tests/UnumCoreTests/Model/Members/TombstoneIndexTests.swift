@@ -7,7 +7,7 @@ import Testing
 struct TombstoneIndexTests {
   @Test func `a member that left or died is listed for an hour, and then forgotten`() {
     var fixture = NodeFixture.settled(4)
-    fixture.answering.removeAll { [Peer(1), Peer(2)].contains($0) }
+    fixture.responding.removeAll { [Peer(1), Peer(2)].contains($0) }
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
     fixture.pass(.seconds(3_580))
@@ -23,7 +23,7 @@ struct TombstoneIndexTests {
       var fixture = NodeFixture.settled(1)
       var absurd = Peer(2)
       absurd.incarnation = incarnation
-      fixture.join([absurd], answering: false)
+      fixture.join([absurd], responding: false)
       fixture.receive(from: absurd, rumours: [absurd.record(.left)])
       #expect(fixture.member(absurd)?.status == .left)
       fixture.pass(.seconds(75))

@@ -49,7 +49,7 @@ struct TwinMemberTests {
     fixture.join([sayer, third])
     fixture.pass(.seconds(1))
     guard let state else { return (fixture, TwinMember(held: nil)) }
-    fixture.join([subject], answering: false)
+    fixture.join([subject], responding: false)
     switch state {
     case 1: fixture.accuse(subject, by: sayer)
     case 2: #expect(fixture.pass(atMost: .seconds(10)) { $0.member(subject)?.status == .dead })
@@ -89,7 +89,7 @@ struct TwinMemberTests {
       $0.address == subject.address && Int($0.incarnation) == twin.held?.incarnation
         && $0.state == state(twin.held?.state ?? 0)
     }
-    if reply.tellsWhatIsHeld, !told { return "held \(String(describing: before.held)), \(said): no answer" }
+    if reply.tellsWhatIsHeld, !told { return "held \(String(describing: before.held)), \(said): no response" }
     // An earlier claim may already have made the node ask, or may be a suspicion, whose hearers ask.
     let asked = !effects.sent(.ping, to: subject.address).isEmpty
     if isFirst, reply.asks, !asked { return "held \(String(describing: before.held)), \(said): not asked" }
@@ -138,7 +138,7 @@ struct TwinMemberTests {
       let asked = fixture.receive(
         .join, from: peer, nonce: 1, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
       if twin.held != nil {
-        // A member that has answered us before needs no nonce.
+        // A member that has responded to us before needs no nonce.
         _ = twin.merge(TwinClaim(incarnation: incarnation, state: 0), from: .itself, limit: Self.limit)
       } else {
         #expect(Self.held(peer, by: fixture) == twin.held)

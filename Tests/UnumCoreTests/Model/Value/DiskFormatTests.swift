@@ -206,8 +206,8 @@ struct DiskFormatTests {
   @Test func `a file without a whole record is refused, and so is another cluster's`() {
     #expect(read([UInt8](repeating: 0, count: DiskFormat.size)) == .failure(.unreadable))
     #expect(read([UInt8](repeating: 0xFF, count: DiskFormat.size)) == .failure(.unreadable))
-    let foreign = DiskFormat(cluster: 1, identityLow: 2, identityHigh: 3).image
-    #expect(read(foreign) == .failure(.otherCluster))
+    let otherCluster = DiskFormat(cluster: 1, identityLow: 2, identityHigh: 3).image
+    #expect(read(otherCluster) == .failure(.otherCluster))
   }
 
   /// Any words of the whole slot are new, old or anything else.

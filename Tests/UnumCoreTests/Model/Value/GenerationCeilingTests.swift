@@ -39,14 +39,14 @@ struct GenerationCeilingTests {
     #expect(ceiling(Self.released + 5).effectiveClock == Self.released + 5)
   }
 
-  @Test func `a notify above the ceiling changes nothing and is answered with the ceiling`() {
+  @Test func `a notify above the ceiling changes nothing and its result is the ceiling`() {
     var fixture = NodeFixture.settled(2)
     let ceiling = GenerationCeiling(wall: fixture.now.wall, released: 0).forUnverifiedPeers
     let above = fixture.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
-    #expect(above.answers == [.aboveCeiling(ceiling)])
+    #expect(above.results == [.aboveCeiling(ceiling)])
     #expect(above.published.isEmpty)
     #expect(fixture.status.stamp == .initial)
     let highest = Stamp(generation: ceiling, value: 5)
-    #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.done(highest)])
+    #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).results == [.done(highest)])
   }
 }

@@ -37,7 +37,7 @@ struct AddressClaimsTests {
     #expect(effects.sent.allSatisfy { $0.to != claimed })
     #expect(fixture.status.counters.dropCount(.address) == 1)
     #expect(fixture.status.members.count == 2)
-    // The node answers at once, with the nonce of its join.
+    // The node responds at once, with the nonce of its join.
     let notices = effects.sent(.notice)
     #expect(notices.map(\.to) == [source])
     #expect(notices.first?.message.nonce == 5)
@@ -53,7 +53,7 @@ struct AddressClaimsTests {
     #expect(fixture.member(peer)?.status == .alive)
   }
 
-  @Test func `a remote node that answers our join cannot claim a loopback address either`() {
+  @Test func `a remote node that responds to our join cannot claim a loopback address either`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
     let peer = Self.claiming(Self.loopback)
@@ -75,7 +75,7 @@ struct AddressClaimsTests {
   @Test(arguments: [false, true])
   func `an unverified peer's short claim does not cut short a request of our own`(isDisturbed: Bool) {
     var fixture = NodeFixture()
-    fixture.join([Peer(1), Peer(2)], answering: false)
+    fixture.join([Peer(1), Peer(2)], responding: false)
     let asked = fixture.receive(
       from: Peer(1), rumours: [Peer(2).record(incarnation: NodeFixture.wall + 172_800_000_000)])
     var unverifiedPeer = Peer(2)

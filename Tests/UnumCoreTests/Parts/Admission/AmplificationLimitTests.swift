@@ -40,7 +40,7 @@ struct AmplificationLimitTests {
     }
   }
 
-  @Test func `a short datagram from an unknown address pays only for its answer`() {
+  @Test func `a short datagram from an unknown address pays only for its response`() {
     let budget = Self.budget(Self.ping, size: Self.long - 1)
     #expect(budget.maximumResponseSize == Self.long - 1)
     #expect(budget.expectedRecordSize == nil)

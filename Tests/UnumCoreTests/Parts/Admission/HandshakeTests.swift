@@ -8,8 +8,8 @@ struct HandshakeTests {
   private static let newcomer = Peer(900)
   private static let ping = Message.Body.ping(target: Peer(0).address)
 
-  /// What the node answers when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
-  private static func answer(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
+  /// The node's response when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
+  private static func response(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
     let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + spare
     let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
       .sent
@@ -17,16 +17,16 @@ struct HandshakeTests {
     return sent[0]
   }
 
-  @Test func `an unverified peer that verifies us is listed once it answers the challenge in our ack`() throws {
+  @Test func `an unverified peer that verifies us is listed once it responds to the challenge in our ack`() throws {
     var fixture = NodeFixture.settled(2)
-    let challenge = try #require(try Self.answer(&fixture).message.challenge)
+    let challenge = try #require(try Self.response(&fixture).message.challenge)
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
     #expect(fixture.member(Self.newcomer) == nil)
     let effects = fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
     #expect(effects.changes(of: Self.newcomer) == [.alive])
     #expect(effects.sent(.ping).isEmpty)
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
-    // The second copy of that answer is a race, and no mistake.
+    // The second copy of that response is a race, and no mistake.
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
     #expect(fixture.status.counters.dropCount(.unsolicited) == 1)
   }
@@ -43,21 +43,21 @@ struct HandshakeTests {
 
   @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
     var fixture = NodeFixture.settled(2)
-    #expect(try Self.answer(&fixture, source: Peer(901).address).message.challenge == 0)
-    #expect(try Self.answer(&fixture, spare: 7).message.challenge == nil)
+    #expect(try Self.response(&fixture, source: Peer(901).address).message.challenge == 0)
+    #expect(try Self.response(&fixture, spare: 7).message.challenge == nil)
   }
 
-  @Test func `we pay for a member's challenge, and answer it once, with our record`() throws {
+  @Test func `we pay for a member's challenge, and respond to it once, with our record`() throws {
     var fixture = NodeFixture.settled(2)
     let asked = try #require(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
     var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
     ack.challenge = 77
     let bytes = Wire.encode(ack, cluster: NodeFixture.cluster)
     #expect(bytes.count == asked.size)
-    let answers = (0..<2).flatMap { _ in fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
-    #expect(answers.map(\.message.nonce) == [77])
-    #expect(answers.map(\.message.rumours) == [[fixture.own]])
-    #expect(answers.map(\.to) == [Self.newcomer.address])
+    let responses = (0..<2).flatMap { _ in fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
+    #expect(responses.map(\.message.nonce) == [77])
+    #expect(responses.map(\.message.rumours) == [[fixture.own]])
+    #expect(responses.map(\.to) == [Self.newcomer.address])
   }
 
   @Test func `behind a port mapping we get no challenge, and introduce ourselves with a long ping`() throws {
@@ -165,7 +165,7 @@ struct HandshakeTests {
     var fixture = NodeFixture.crowded(200)
     fixture.node.detector.probe.stop()
     fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
-    let challenge = try #require(try Self.answer(&fixture).message.challenge)
+    let challenge = try #require(try Self.response(&fixture).message.challenge)
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
     #expect(Self.firstPing(&fixture) == nil)
   }

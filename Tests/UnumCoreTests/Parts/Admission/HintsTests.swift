@@ -29,10 +29,10 @@ struct HintsTests {
 
   /// A process that ended 20 ms after its start was known to a single member of twenty, which noticed up to thirty
   /// seconds later.
-  @Test func `a member that does not answer a relayed ping is probed next`() {
+  @Test func `a member that does not acknowledge a relayed ping is probed next`() {
     for isSilent in [false, true] {
       var fixture = NodeFixture.settled(30)
-      if isSilent { fixture.answering.removeAll { $0 == Peer(9) } }
+      if isSilent { fixture.responding.removeAll { $0 == Peer(9) } }
       fixture.receive(.pingRequest(target: Peer(9).address, deadline: 250), from: Peer(1), nonce: 7)
       fixture.pass(.milliseconds(900))
       #expect(fixture.member(Peer(9))?.status == (isSilent ? .suspect : .alive))
@@ -51,8 +51,8 @@ struct HintsTests {
       effects += fixture.pass(.milliseconds(10))
       pings += effects.sent.filter { Self.isGhost($0.to) }.map { _ in fixture.time }
     }
-    let most = pings.indices.map { first in pings[first...].prefix { $0 < pings[first] + 3_000_000 }.count }.max()
-    #expect((100..<277).contains(most ?? 0), "\(most ?? 0)")
+    let peak = pings.indices.map { first in pings[first...].prefix { $0 < pings[first] + 3_000_000 }.count }.max()
+    #expect((100..<277).contains(peak ?? 0), "\(peak ?? 0)")
   }
 
   /// A liar among them could send indirect acks for ghosts.
@@ -73,8 +73,8 @@ struct HintsTests {
     #expect(fixture.member(Peer(20))?.status == .alive)
   }
 
-  /// With the word of a second liar, or of one that lies about its pings, a third party is listed.
-  @Test func `an address that never answered gets a ping or two a second, even if a member reaches it`() {
+  /// With the report of a second liar, or of one that lies about its pings, a third party is listed.
+  @Test func `an address that never responded gets a ping or two a second, even if a member reaches it`() {
     var fixture = NodeFixture.settled(4)
     fixture.elsewhere = [Peer(20)]
     fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
@@ -103,7 +103,7 @@ struct HintsTests {
     var fixture = NodeFixture.settled(4)
     var restarted = Peer(3)
     fixture.receive(from: restarted, rumours: [restarted.record(.left)])
-    fixture.answering.removeAll { $0.address == restarted.address }
+    fixture.responding.removeAll { $0.address == restarted.address }
     restarted.incarnation += 500_000
     fixture.elsewhere = [restarted]
     fixture.receive(from: Peer(1), rumours: [restarted.record()])
@@ -115,13 +115,13 @@ struct HintsTests {
   }
 
   /// A path that loses one packet in five loses both of its first pings now and then.
-  @Test func `a member that only others reached is known by its name soon after it answers`() {
+  @Test func `a member that only others reached is known by its name soon after it responds`() {
     var fixture = NodeFixture.settled(8) { $0.period = .seconds(60) }
     fixture.elsewhere = [Peer(20)]
     fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
     fixture.pass(.seconds(3))
     #expect(fixture.member(Peer(20))?.name == "\(Peer(20).address)")
-    fixture.answering.append(Peer(20))
+    fixture.responding.append(Peer(20))
     fixture.pass(.seconds(4))
     #expect(fixture.member(Peer(20))?.name == "p20")
   }
@@ -132,22 +132,22 @@ struct HintsTests {
       fixture.receive(from: Peer(1), rumours: (0..<40).map { Peer(1000 + 40 * batch + $0).record() })
     }
     for number in 10...29 {
-      fixture.meet([Peer(number)], toldBy: Peer(2))
+      fixture.meet([Peer(number)], reportedBy: Peer(2))
       #expect(fixture.member(Peer(number))?.status == .alive)
     }
   }
 
-  /// Its sender answers our nonce, and so is verified; for each outdated record of ourselves we owe it ours.
-  @Test func `the longest possible datagram draws no answer that is too long`() throws {
+  /// Its sender responds to our nonce, and so is verified; for each outdated record of ourselves we owe it ours.
+  @Test func `the longest possible datagram draws no response that is too long`() throws {
     var fixture = NodeFixture()
     let asked = fixture.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
     let outdated = Record(address: Peer(0).address, incarnation: 1, state: .suspect, name: "", httpPort: 0)
-    let answer = Peer(2).message(
+    let ack = Peer(2).message(
       .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: 47))
-    var bytes = Array(Wire.encode(answer, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
+    var bytes = Array(Wire.encode(ack, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
     bytes += Array(repeating: 0, count: Wire.maximumSize - Wire.checksumSize - bytes.count)
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
     let effects = fixture.handle(.received(bytes, from: Peer(1).address))
@@ -155,9 +155,9 @@ struct HintsTests {
   }
 
   /// Its port mapping has changed, say. This is the only way for it to learn that the others consider it dead.
-  @Test func `a member that we consider dead and that joins from another address is answered there`() {
+  @Test func `a member that we consider dead and that joins from another address gets a response there`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     let source = Peer(77).address
     let effects = fixture.receive(
@@ -170,10 +170,10 @@ struct HintsTests {
   /// It knows nobody, so it treats us as an unverified peer. A long ping pays for its requests.
   @Test func `a member that restarted with its clock set back learns about us from a long ping`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     var restarted = Peer(1)
     restarted.incarnation -= 1_000_000
-    fixture.answering.append(restarted)
+    fixture.responding.append(restarted)
     let pings = fixture.pass(.seconds(10)).sent(.ping, to: restarted.address)
     #expect(pings.contains { $0.size >= Wire.introductionSize })
   }
@@ -190,7 +190,7 @@ struct HintsTests {
 
   @Test func `an honest member can introduce a thousand others in a moment`() {
     var fixture = NodeFixture.settled(3) { $0.smallCluster = 1004 }
-    for batch in 0..<50 { fixture.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
+    for batch in 0..<50 { fixture.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, reportedBy: Peer(1)) }
     #expect(fixture.status.members.count == 1004)
   }
 
@@ -218,7 +218,7 @@ struct HintsTests {
 
   @Test func `a dead member that another one calls alive is pinged at once, so that it can refute`() throws {
     var fixture = NodeFixture.settled(3)
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     let contacts = fixture.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address)
     #expect(contacts.count == 1)
@@ -232,7 +232,7 @@ struct HintsTests {
     #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `helpers get as long as a probe to reach an address that does not answer us`() {
+  @Test func `helpers get as long as a probe to reach an address that does not respond to us`() {
     var fixture = NodeFixture.settled(3)
     fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
     let asked = fixture.pass(.seconds(1)).sent(.pingRequest).map(\.message.body)

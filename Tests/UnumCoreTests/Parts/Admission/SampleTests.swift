@@ -1,4 +1,4 @@
-// In a large cluster one sample answers for the members that a datagram mentions, and each is verified at first use.
+// In a large cluster one sample stands for the members that a datagram mentions, and each is verified at first use.
 
 import Testing
 
@@ -16,7 +16,7 @@ struct SampleTests {
     fixture.node.detector.probe.stop()
     // A new node would compare its list with that of a random member, and so verify the member.
     fixture.pass(.seconds(6))
-    fixture.answering += crowd.prefix(running)
+    fixture.responding += crowd.prefix(running)
     let effects = fixture.receive(from: Peer(1), rumours: records) + fixture.pass(.milliseconds(800))
     return (fixture, effects)
   }
@@ -43,14 +43,14 @@ struct SampleTests {
   func `nobody is presumed in a cluster that stays small, or was far from large`(listed: Int, new: Int, isSo: Bool) {
     var fixture = NodeFixture.crowded(listed)
     let peers = (1000..<1000 + new).map { Peer($0) }
-    fixture.answering += peers
+    fixture.responding += peers
     fixture.receive(from: Peer(1), rumours: peers.map { $0.record() })
     fixture.pass(.milliseconds(10))
     #expect(fixture.status.members.count == 1 + listed + new)
     #expect(peers.contains { fixture.node.context.isPresumed($0.address) } == isSo)
   }
 
-  @Test func `if the sample is silent, each address must answer for itself`() {
+  @Test func `if the sample is silent, each address must respond for itself`() {
     var withGhosts = 0
     for seed in 1...20 as ClosedRange<UInt64> {
       let fixture = Self.told(running: 3, seed: seed).fixture
@@ -61,7 +61,7 @@ struct SampleTests {
     #expect(Self.told(running: 0).fixture.status.members.count == 71)
   }
 
-  @Test func `a sample that answers late does not answer for those that we have pinged in vain`() throws {
+  @Test func `a sample that responds late does not stand for those that we have pinged in vain`() throws {
     var (fixture, effects) = Self.told(running: 0)
     let pinged = Self.toCrowd(effects).map(\.to)
     let sample = try #require(Self.crowd.first { $0.address == pinged.first })
@@ -78,7 +78,7 @@ struct SampleTests {
     var fixture = NodeFixture.crowded(70)
     fixture.node.detector.probe.stop()
     fixture.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
-    fixture.answering = fixture.answering.filter { $0 != Peer(5) } + Self.crowd
+    fixture.responding = fixture.responding.filter { $0 != Peer(5) } + Self.crowd
     let doubtful = [
       Peer(2000).record(.suspect), Peer(2001).record(incarnation: Wire.maximumIncarnation),
       Peer(5).record(incarnation: Peer(5).incarnation + 1),
@@ -97,7 +97,7 @@ struct SampleTests {
     var pings = 0
     for batch in 0..<25 {
       let peers = (0..<40).map { Peer(1000 + 40 * batch + $0) }
-      fixture.answering += peers
+      fixture.responding += peers
       let effects = fixture.receive(from: Peer(1), rumours: peers.map { $0.record() }) + fixture.pass(.milliseconds(5))
       pings += effects.sent(.ping).count(where: \.message.sender.wantsIntroduction)
     }
@@ -116,9 +116,9 @@ struct SampleTests {
     #expect(presumed.allSatisfy { effects.told(of: $0).isEmpty })
   }
 
-  @Test func `the first probe verifies a member, and its own word replaces what we were told`() throws {
+  @Test func `the first probe verifies a member, and its first-hand record replaces the reported one`() throws {
     var fixture = NodeFixture.crowded(70)
-    fixture.answering += Self.crowd
+    fixture.responding += Self.crowd
     var lies = Self.crowd.map { $0.record() }
     for index in lies.indices { lies[index].httpPort = 6379 }
     fixture.receive(from: Peer(1), rumours: lies)
@@ -144,7 +144,7 @@ struct SampleTests {
   @Test func `a presumed member is pinged for others four times a second, however often they ask`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
-    fixture.answering.removeAll { $0 == peer }
+    fixture.responding.removeAll { $0 == peer }
     var pings = 0
     for nonce in 1...20 as ClosedRange<UInt64> {
       let effects = fixture.receive(.pingRequest(target: peer.address, deadline: 40), from: Peer(1), nonce: nonce)
@@ -154,10 +154,10 @@ struct SampleTests {
     #expect(pings == 4)
   }
 
-  @Test func `we answer the challenge in the ack of a probe`() throws {
+  @Test func `we respond to the challenge in the ack of a probe`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
-    fixture.answering.removeAll { $0 == peer }
+    fixture.responding.removeAll { $0 == peer }
     let relayed = fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
     var ack = peer.message(.ack, nonce: try #require(relayed.sent(.ping).first).message.nonce, rumours: [peer.record()])
     ack.challenge = 77
@@ -166,16 +166,16 @@ struct SampleTests {
     #expect(effects.sent(.indirectAck).count == 1)
   }
 
-  @Test func `a presumed member whose answer has no room for its record is asked again, with a long ping`() throws {
+  @Test func `a presumed member whose ack has no room for its record is asked again, with a long ping`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
-    fixture.answering.removeAll { $0 == peer }
+    fixture.responding.removeAll { $0 == peer }
     let relayed = fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
     let effects = fixture.receive(.ack, from: peer, nonce: try #require(relayed.sent(.ping).first).message.nonce)
     #expect(effects.sent(.ping, to: peer.address).map(\.size) == [Wire.introductionSize])
   }
 
-  @Test func `a port that the member's answer does not confirm is dropped`() throws {
+  @Test func `a port that the member's ack does not confirm is dropped`() throws {
     var lies = Self.crowd.map { $0.record(incarnation: $0.incarnation + 1000) }
     for index in lies.indices { lies[index].httpPort = 6379 }
     var fixture = Self.told(lies).fixture
@@ -188,11 +188,11 @@ struct SampleTests {
 
   @Test func `a presumed member that only helpers reach is presumed no longer`() throws {
     var fixture = NodeFixture.crowded(70)
-    fixture.answering += Self.crowd
+    fixture.responding += Self.crowd
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
     #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let peer = try #require(Self.presumed(fixture).first)
-    fixture.answering = fixture.answering.filter { $0 != peer }
+    fixture.responding = fixture.responding.filter { $0 != peer }
     fixture.elsewhere = [peer]
     fixture.pass(.seconds(100))
     #expect(fixture.node.context.isIndirectOnly(peer.address))
@@ -201,7 +201,7 @@ struct SampleTests {
   @Test func `a presumed suspect that only helpers reach is not declared dead`() throws {
     var fixture = Self.told { $0.witnesses = 200 }.fixture
     let peer = try #require(Self.presumed(fixture).first)
-    fixture.answering.removeAll { $0 == peer }
+    fixture.responding.removeAll { $0 == peer }
     fixture.elsewhere = [peer]
     fixture.elsewhere[0].incarnation += 1
     fixture.receive(from: Peer(1), rumours: [peer.record(.dead, accuser: Peer(1).address)])
@@ -221,14 +221,14 @@ struct SampleTests {
     var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
     var effects =
       fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.pass(.milliseconds(100))
-    fixture.answering += Self.crowd
+    fixture.responding += Self.crowd
     effects += fixture.pass(.milliseconds(150))
     #expect(
       Self.toCrowd(effects).count(where: \.message.sender.wantsIntroduction) <= 3 && Self.presumed(fixture).count >= 28)
   }
 
   /// All bystanders check a suspect, and it may presume most of them.
-  @Test func `five hundred pings a second from presumed members are answered`() {
+  @Test func `five hundred pings a second from presumed members are acknowledged`() {
     var fixture = Self.told().fixture
     let peers = Self.presumed(fixture)
     let acks = (0..<500).flatMap { number in
@@ -243,7 +243,7 @@ struct SampleTests {
     let others = (1000..<1400).map { Peer($0) }
     var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
     fixture.node.detector.probe.stop()
-    fixture.answering += others
+    fixture.responding += others
     var effects: [Effect] = []
     for first in stride(from: 0, to: 400, by: 40) {
       effects += fixture.receive(from: Peer(1), rumours: others[first..<first + 40].map { $0.record() })
@@ -253,7 +253,7 @@ struct SampleTests {
     #expect(fixture.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
     #expect(context.ringNeighbour(1) == others.last?.address && !context.isPresumed(others[399].address))
     #expect(others.count { context.isPresumed($0.address) } > 360)
-    // Nothing was posted to a member before its answer.
+    // Nothing was posted to a member before its ack.
     for case .notify(.member(let member, _), _, _) in effects { #expect(!context.isPresumed(member)) }
   }
 
@@ -262,17 +262,17 @@ struct SampleTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
     effects += fixture.pass(.milliseconds(200))
-    #expect(effects.answers.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
+    #expect(effects.results.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
   }
 
   @Test func `a ghost that is presumed gets a few short pings until it is declared dead`() throws {
     var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
-    fixture.answering += Self.crowd
+    fixture.responding += Self.crowd
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
     #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let ghost = try #require(
       Self.presumed(fixture).first { !ConnectionMonitor.choose(fixture.node.context).contains($0.address) })
-    fixture.answering.removeAll { $0 == ghost }
+    fixture.responding.removeAll { $0 == ghost }
     var effects: [Effect] = []
     while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 {
       effects += fixture.pass(.milliseconds(100))

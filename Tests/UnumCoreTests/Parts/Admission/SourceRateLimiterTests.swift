@@ -26,7 +26,7 @@ struct SourceRateLimiterTests {
     )
   }
 
-  @Test func `a newcomer that finds no room is challenged, and admitted when it answers`() throws {
+  @Test func `a newcomer that finds no room is challenged, and admitted when it responds`() throws {
     var fixture = flooded()
     let asked = sendJoin(&fixture, from: Peer(1)).sent
     #expect(asked.map(\.message.body) == [.ping(target: Peer(1).address)])
@@ -111,7 +111,7 @@ struct SourceRateLimiterTests {
     #expect(sendJoin(&fixture, from: impostor, source: Peer(77).address).sent.isEmpty)
   }
 
-  @Test func `unsolicited answers use up nobody's share`() {
+  @Test func `unsolicited responses use up nobody's share`() {
     var fixture = NodeFixture()
     for number in 0..<1000 {
       for body in [Message.Body.ack, .nack, .misdirected, .page(more: true), .notice(.taken)] {
@@ -138,7 +138,7 @@ struct SourceRateLimiterTests {
   @Test func `dead members and seeds get through during a flood from elsewhere`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.join([Peer(1), Peer(2)])
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     _ = fixture.handle(.resolved(seed: 0, [Peer(3).address], failure: nil))
     flood(&fixture)
@@ -164,7 +164,7 @@ struct SourceRateLimiterTests {
     fixture.join([Peer(1), Peer(2)])
     fixture.receive(.gossip, from: Peer(1), nonce: 0, rumours: [Peer(1).record(.left)])
     #expect(fixture.member(Peer(1))?.status == .left)
-    fixture.answering = []
+    fixture.responding = []
     flood(&fixture)
     let effects = sendJoin(&fixture, from: Peer(1))
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)

@@ -15,10 +15,10 @@ struct UnverifiedPeersTests {
   ]
 
   @Test(arguments: requests.indices)
-  func `an answer to an unverified peer is no larger than its request, or we would be a reflector`(index: Int) {
+  func `a response to an unverified peer is no larger than its request, or we would be a reflector`(index: Int) {
     let (body, padded) = Self.requests[index]
     var fixture = NodeFixture()
-    fixture.join((2...40).map { Peer($0) }, answering: false)
+    fixture.join((2...40).map { Peer($0) }, responding: false)
     fixture.accuse(Peer(3), by: Peer(2))
     fixture.pass(.milliseconds(50))
     for wantsIntroduction in [false, true] {
@@ -28,9 +28,9 @@ struct UnverifiedPeersTests {
       message.paddedSize = padded
       let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       let source = Peer(90).address
-      let answered = fixture.handle(.received(bytes, from: source)).sent.filter { $0.to == source }
-      #expect(answered.reduce(0) { $0 + $1.size } <= bytes.count)
-      #expect(answered.count <= 1)
+      let responses = fixture.handle(.received(bytes, from: source)).sent.filter { $0.to == source }
+      #expect(responses.reduce(0) { $0 + $1.size } <= bytes.count)
+      #expect(responses.count <= 1)
     }
   }
 
@@ -53,7 +53,7 @@ struct UnverifiedPeersTests {
     }
   }
 
-  /// All that a `join` causes: its answer, the pings to the address that it claims, and the notice when nobody answers.
+  /// All that a `join` causes: its response, the pings to the address that it claims, and the notice if nobody acks.
   /// The lengths of the names decide how close that comes to the limit. Peer 1 has left, so datagrams to it would
   /// carry its tombstone.
   @Test(arguments: [(source: 90, claimed: 99), (1, 99), (90, 1), (1, 1)])
@@ -63,7 +63,7 @@ struct UnverifiedPeersTests {
     var worst = 0
     for ownName in stride(from: 1, through: Wire.maximumNameLength, by: 9) {
       var settled = NodeFixture(name: String(repeating: "o", count: ownName))
-      settled.join([gone], answering: false)
+      settled.join([gone], responding: false)
       settled.receive(from: gone, rumours: [gone.record(.left)])
       settled.pass(.seconds(2))
       for name in 1...Wire.maximumNameLength {
@@ -90,16 +90,16 @@ struct UnverifiedPeersTests {
     var claimed = Peer(1)
     claimed.cookie = 1
     for body in [Message.Body.join, .pull(after: nil, buckets: .init(repeating: 1, count: 16))] {
-      let answers = fixture.receive(body, from: claimed, source: liar, nonce: 5, padded: 1000).sent
-      #expect(!answers.isEmpty)
-      for answer in answers { #expect(answer.message.sender.cookie == fixture.node.cookie(for: answer.to)) }
+      let responses = fixture.receive(body, from: claimed, source: liar, nonce: 5, padded: 1000).sent
+      #expect(!responses.isEmpty)
+      for response in responses { #expect(response.message.sender.cookie == fixture.node.cookie(for: response.to)) }
     }
     #expect(fixture.node.cookie(for: liar) != fixture.node.cookie(for: Peer(1).address))
   }
 
   /// A long ping may make us ping the address that it claims, as a join does.
   @Test(arguments: [(.join, 0), (.ping(target: Peer(0).address), Wire.introductionSize)] as [(Message.Body, Int)])
-  func `unverified peers are answered a hundred times a second, and the rest is dropped and counted`(
+  func `unverified peers get a hundred responses a second, and the rest is dropped and counted`(
     body: Message.Body, padded: Int
   ) {
     var fixture = NodeFixture()
@@ -153,19 +153,19 @@ struct UnverifiedPeersTests {
     let (address, own, reach, isTaken) = Self.told[index]
     var fixture = NodeFixture(address: own) { $0.reach = reach }
     // The speaker is of our socket's address family.
-    var teller = Peer(1)
-    if reach == .ipv6 { teller.address = Address(high: 0xFD00 << 48, low: 1, port: 7946) }
-    fixture.join([teller])
+    var reporter = Peer(1)
+    if reach == .ipv6 { reporter.address = Address(high: 0xFD00 << 48, low: 1, port: 7946) }
+    fixture.join([reporter])
     var peer = Peer(2)
     peer.address = address
     let effects = fixture.receive(
-      from: teller, rumours: [peer.record(state, accuser: state == .alive ? nil : teller.address)])
+      from: reporter, rumours: [peer.record(state, accuser: state == .alive ? nil : reporter.address)])
     #expect(effects.sent(.ping, to: address).isEmpty == !isTaken)
     #expect(fixture.node.outbox.counters.dropCount(.address) == (isTaken ? 0 : 1))
     // Nor does the node ask it because of an incarnation that no clock can have reached.
     fixture.pass(.seconds(5))
     let absurd = peer.record(incarnation: 1 << 60)
-    #expect(fixture.receive(from: teller, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
+    #expect(fixture.receive(from: reporter, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
   }
 
   @Test func `a node that joins from its own loopback address becomes a member`() {
@@ -182,7 +182,7 @@ struct UnverifiedPeersTests {
 
   @Test func `pings are relayed only between members, or we would ping anyone for anyone`() {
     var fixture = NodeFixture()
-    fixture.join([Peer(1)], answering: false)
+    fixture.join([Peer(1)], responding: false)
     let victim = Peer(50).address
     let refused = fixture.node.outbox.counters.dropCount(.notMember)
     let byUnverifiedPeer = fixture.receive(
@@ -195,9 +195,9 @@ struct UnverifiedPeersTests {
     #expect(fixture.node.outbox.counters.dropCount(.notMember) == refused + 1)
   }
 
-  @Test func `a ping meant for another process is answered as misdirected`() {
+  @Test func `a ping meant for another process gets a misdirected response`() {
     var fixture = NodeFixture()
-    fixture.join([Peer(1)], answering: false)
+    fixture.join([Peer(1)], responding: false)
     for peer in [Peer(1), Peer(9)] {
       let other = fixture.receive(.ping(target: Peer(7).address), from: peer, nonce: 4).sent
       #expect(other.filter { $0.message.nonce == 4 }.map(\.message.body) == [.misdirected])
@@ -206,7 +206,7 @@ struct UnverifiedPeersTests {
     }
   }
 
-  @Test func `our own datagrams change nothing when they come back, and are not answered`() {
+  @Test func `our own datagrams change nothing when they come back, and get no response`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
     fixture.pass(.seconds(2))
@@ -220,9 +220,9 @@ struct UnverifiedPeersTests {
     #expect(fixture.status.members.count == 2)
   }
 
-  /// An answer with our nonce may come from another address than the one we asked. That does not prove that anybody at
+  /// A response with our nonce may come from another address than the one we asked. That does not prove that anybody at
   /// that address wants what we send there.
-  @Test func `an answer to our join from an address that we did not ask draws no more bytes than it brought`() {
+  @Test func `a response to our join from an address that we did not ask draws no more bytes than it brought`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     let peers = (1...6).map { number in
       var peer = Peer(number)
@@ -241,8 +241,8 @@ struct UnverifiedPeersTests {
     // Without its cookie it may be anybody.
     var impostor = peers[0]
     impostor.cookie = 1
-    let answer = impostor.message(.ack, nonce: contact.message.nonce, rumours: claims)
-    let size = Wire.encode(answer, cluster: NodeFixture.cluster).count
+    let response = impostor.message(.ack, nonce: contact.message.nonce, rumours: claims)
+    let size = Wire.encode(response, cluster: NodeFixture.cluster).count
     let effects = fixture.receive(
       .ack, from: impostor, source: elsewhere, nonce: contact.message.nonce, rumours: claims)
     let told = effects.sent.filter { $0.to == elsewhere }

@@ -1,4 +1,4 @@
-// What it takes to become a member: a newcomer must answer our nonce at the address that it claims.
+// What it takes to become a member: a newcomer must respond to our nonce at the address that it claims.
 
 import Testing
 
@@ -24,7 +24,7 @@ struct VerificationTests {
       effects.reports.contains(.memberChanged(name: "p1", Peer(1).address, from: nil, to: .alive, because: .joined)))
   }
 
-  /// Our answers reach it, so that it lists us, and may ping us while we still ask at the address that it claims.
+  /// Our acks reach it, so that it lists us, and may ping us while we still ask at the address that it claims.
   @Test(arguments: [[], [6, 7, 8]] as [[UInt64]])
   func `a newcomer that advertises a dead address gets a notice and is not listed, even if it pings us`(
     pings: [UInt64]
@@ -62,7 +62,7 @@ struct VerificationTests {
     #expect(verifications.deadline == start + .milliseconds(after + wait))
   }
 
-  @Test func `a question about a member ends with the answer to our ping, and not with an earlier one`() {
+  @Test func `a question about a member ends with the ack for our ping, and not with an earlier one`() {
     var verifications = AddressVerifier()
     var outbox = Outbox()
     let context = Context.withPeers(2)
@@ -103,8 +103,8 @@ struct VerificationTests {
     #expect(fixture.member(Peer(1)) == nil)
   }
 
-  /// Behind a port mapping its datagrams come from another address than the one at which it answers.
-  @Test func `a newcomer that answers at its address itself is not told that it is taken`() throws {
+  /// Behind a port mapping its datagrams come from another address than the one at which it responds.
+  @Test func `a newcomer that responds at its address itself is not told that it is taken`() throws {
     var fixture = NodeFixture()
     let contact = fixture.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
@@ -133,11 +133,11 @@ struct VerificationTests {
     let contact = fixture.handle(.resolved(seed: 0, [Peer(5).address], failure: nil)).sent(.join)[0]
     var owner = Peer(0)
     owner.incarnation = fixture.own.incarnation - 5
-    // A notice that answers no join of ours is ignored.
+    // A notice that responds to no join of ours is ignored.
     fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99)
     #expect(fixture.node.health.addressComplaint == nil)
     fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .taken, by: Peer(5).address))
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .taken, reporter: Peer(5).address))
   }
 
   @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
@@ -154,14 +154,14 @@ struct VerificationTests {
     }
   }
 
-  @Test func `a ping to an address that never answered is as long as the answer that we want`() throws {
+  @Test func `a ping to an address that never responded is as long as the ack that we want`() throws {
     var fixture = NodeFixture()
     let asked = fixture.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
-    let answer = Peer(1).message(.ack, nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(ping.size == Wire.encode(answer, cluster: NodeFixture.cluster).count)
+    let ack = Peer(1).message(.ack, nonce: ping.message.nonce, rumours: [Peer(1).record()])
+    #expect(ping.size == Wire.encode(ack, cluster: NodeFixture.cluster).count)
     // If the record does not fit all the same, the address has earned a longer one.
     let long = fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).sent(.ping, to: Peer(1).address)
     #expect(long.map(\.size) == [Wire.introductionSize])
@@ -177,14 +177,14 @@ struct VerificationTests {
     var owner = Peer(0)
     owner.incarnation = fixture.own.incarnation + 5
     fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .taken, by: owner.address))
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .taken, reporter: owner.address))
     #expect(fixture.status.readiness == nil)
   }
 
   @Test func `a member that restarted is recognised after its first ping`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering[0].cookie = 0xABCD
-    let restarted = fixture.answering[0]
+    fixture.responding[0].cookie = 0xABCD
+    let restarted = fixture.responding[0]
     let first = fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 5)
     #expect(first.sent.map(\.message.body) == [.ping(target: restarted.address)])
     fixture.pass(.milliseconds(10))
@@ -196,7 +196,7 @@ struct VerificationTests {
     var fixture = NodeFixture(name: String(repeating: "s", count: Wire.maximumNameLength))
     var peer = Peer(1)
     peer.name = String(repeating: "p", count: Wire.maximumNameLength)
-    fixture.join([peer], answering: false)
+    fixture.join([peer], responding: false)
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
     peer.incarnation = peer.incarnation + 1
     peer.cookie = 1
@@ -223,12 +223,12 @@ struct VerificationTests {
       .join, from: newer, nonce: 7, rumours: [newer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: newer.address).first)
     newer.incarnation += 1
-    let answered = fixture.receive(.ack, from: newer, nonce: ping.message.nonce, rumours: [newer.record()])
-    #expect(answered.sent(.notice).isEmpty)
+    let afterAck = fixture.receive(.ack, from: newer, nonce: ping.message.nonce, rumours: [newer.record()])
+    #expect(afterAck.sent(.notice).isEmpty)
     #expect(fixture.member(newer)?.incarnation == newer.incarnation)
   }
 
-  @Test func `a misdirected answer counts only from the address that was pinged`() throws {
+  @Test func `a misdirected response counts only from the address that was pinged`() throws {
     var fixture = NodeFixture()
     let contact = fixture.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
@@ -259,7 +259,7 @@ struct VerificationTests {
 
   // MARK: Without a node
 
-  /// Verifies an address that two senders claim, and returns the notices that go out if nobody answers there.
+  /// Verifies an address that two senders claim, and returns the notices that go out if nobody responds there.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
     var context = NodeFixture.settled(1).node.context
     var verifications = AddressVerifier()
@@ -287,7 +287,7 @@ struct VerificationTests {
     #expect(unmoved.map(\.nonce) == [1])
   }
 
-  @Test(arguments: [5, 300, 900]) func `a second ping waits for as long as members' answers take`(roundTrip: Int) {
+  @Test(arguments: [5, 300, 900]) func `a second ping waits for as long as members' acks take`(roundTrip: Int) {
     var context = Context.withPeers(3)
     let index = context.members.index(of: Peer(1).address)!
     for second in 1...50 {

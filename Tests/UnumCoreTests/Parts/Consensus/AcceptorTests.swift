@@ -92,7 +92,7 @@ struct AcceptorTests {
     #expect(later.votes.isEmpty)
     #expect(later.storedVotes.isEmpty)
     #expect(voting.states?.first == .diskFailed)
-    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring("no room", serving: .synchronised))])
+    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring("no room", serving: .synchronised))])
   }
 
   @Test func `a disk that hangs has failed until its sync ends`() {
@@ -100,14 +100,14 @@ struct AcceptorTests {
     voting.fixture.syncsAtOnce = false
     voting.hear(.prepare(higher), from: 2)
     voting.pass(7999)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.working])
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.working])
     voting.pass(1)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.hung])
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.hung])
     let reason = "no answer for 30 s"
     voting.pass(27_000)
     #expect(voting.fixture.node.health.diskFailure == reason)
     #expect(voting.states?.first == .diskHung)
-    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring(reason, serving: .synchronised))])
+    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring(reason, serving: .synchronised))])
     let late = voting.fixture.handle(.stored)
     #expect(late.votes.map(\.promised) == [higher])
     #expect(voting.fixture.node.health.diskFailure == nil)
@@ -122,7 +122,7 @@ struct AcceptorTests {
     [
       .prepare(higher), .accept(higher, next), .vote(VoterFixture.record(102, promised: higher)), .commit(next),
       .submit(identity: 7, Batch(id: 1, after: 0, operations: [])), .poll(nonce: 1),
-      .pollResponse(VoterFixture.answer(2, next)),
+      .pollResponse(VoterFixture.pollResponse(2, next)),
     ]
   }
 
@@ -170,11 +170,11 @@ struct AcceptorTests {
     wrong += states.flatMap {
       [.accept(higher, $0), .commit($0), .vote(VoterFixture.record(102, promised: higher, $0))]
     }
-    var answer = VoterFixture.answer(2)
-    answer.highestBallot = tooHigh
+    var response = VoterFixture.pollResponse(2)
+    response.highestBallot = tooHigh
     let view = VoterView(states: [.voting], proposer: nil)
     wrong += [
-      .pollResponse(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
+      .pollResponse(response), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
       .token(ForwardingToken(process: 1, expires: .distantFuture), view),
     ]
     let before = voting.fixture.node.consensus?.voter

@@ -7,7 +7,7 @@ import Testing
 struct BatchSubmitterTests {
   private let state = VoterFixture.state()
 
-  @Test func `operations that wait share the next batch, and each gets its own answer`() throws {
+  @Test func `operations that wait share the next batch, and each gets its own result`() throws {
     var voting = VoterFixture.seated()
     let asked = voting.ask(.add(1))
     #expect(asked.messages.map(\.to) == [Peer(1).address])
@@ -18,13 +18,13 @@ struct BatchSubmitterTests {
     ]
     #expect(waiting.flatMap { $0 }.messages.isEmpty)
     let committed = voting.hear(.commit(first), from: 1)
-    #expect(committed.answers == [.done(first.stamp)])
+    #expect(committed.results == [.done(first.stamp)])
     #expect(committed.batches.map(\.after) == [first.round])
     let (second, full) = (
       first.next(applying: try #require(committed.batches.first)), Stamp(generation: 5, value: .max)
     )
     #expect(
-      voting.hear(.commit(second), from: 1).answers == [
+      voting.hear(.commit(second), from: 1).results == [
         .done(full), .overflow(full), .conditionFailed(full), .done(Stamp(generation: 6, value: 7)),
       ])
     let counts = try #require(voting.status?.outcomes)
@@ -53,7 +53,7 @@ struct BatchSubmitterTests {
     var voting = VoterFixture.seated()
     let batch = try #require(voting.ask(.add(1)).batches.first)
     let effects = [7, 4].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) } + voting.pass(10)
-    #expect(effects.answers.isEmpty)
+    #expect(effects.results.isEmpty)
     #expect(effects.batches == [batch])
     #expect(voting.status?.round == 7)
   }
@@ -63,7 +63,7 @@ struct BatchSubmitterTests {
     let batch = try #require(voting.ask(.add(1)).batches.first)
     let effects = voting.hear(.commit(state.next(batch: batch.id &+ 2)), from: 1)
     let again = try #require(effects.batches.first)
-    #expect(effects.answers.isEmpty)
+    #expect(effects.results.isEmpty)
     #expect(again.operations == batch.operations)
     #expect(again.id != batch.id)
     #expect(again.after == 6)
@@ -74,7 +74,7 @@ struct BatchSubmitterTests {
     let applied = state.next(applying: try #require(voting.ask(.add(1)).batches.first))
     let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
     let effects = voting.hear(.commit(reconfigured), from: 1)
-    #expect(effects.answers == [.unknown(.noSeat)])
+    #expect(effects.results == [.unknown(.noSeat)])
     #expect((effects + voting.pass(100)).batches.isEmpty)
   }
 
@@ -84,9 +84,9 @@ struct BatchSubmitterTests {
     var voting = VoterFixture.seated()
     voting.ask(.add(1))
     voting.ask(.add(2))
-    #expect(voting.pass(1999).answers.isEmpty)
+    #expect(voting.pass(1999).results.isEmpty)
     let effects = voting.pass(1) + voting.pass(1000)
-    #expect(effects.answers == [.unknown(.timeout), .notApplied(.timeout)])
+    #expect(effects.results == [.unknown(.timeout), .notApplied(.timeout)])
     #expect(effects.batches.allSatisfy { !$0.operations.contains(ConsensusOperation(.add(2))) })
   }
 
@@ -96,35 +96,35 @@ struct BatchSubmitterTests {
     voting.ask(.add(1), within: .seconds(30))
     voting.ask(.add(10), within: .milliseconds(15))
     voting.ask(.add(100), within: .milliseconds(5))
-    #expect(voting.pass(5).answers == [.notApplied(.timeout)])
+    #expect(voting.pass(5).results == [.notApplied(.timeout)])
     let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
-    #expect(voting.pass(10).answers == [.unknown(.timeout)])
-    #expect(voting.pass(20_000).answers.isEmpty)
-    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 4, value: 46))])
+    #expect(voting.pass(10).results == [.unknown(.timeout)])
+    #expect(voting.pass(20_000).results.isEmpty)
+    #expect(voting.hear(.commit(second), from: 1).results == [.done(Stamp(generation: 4, value: 46))])
   }
 
   @Test func `no client waits longer than two minutes`() {
     var voting = VoterFixture.seated()
     voting.ask(.add(1), within: .seconds(1000))
-    #expect(voting.pass(119_999).answers.isEmpty)
-    #expect(voting.pass(1).answers == [.unknown(.timeout)])
+    #expect(voting.pass(119_999).results.isEmpty)
+    #expect(voting.pass(1).results == [.unknown(.timeout)])
   }
 
   @Test func `a read that fails is never unknown`() {
     var voting = VoterFixture.seated()
     voting.ask(.read)
-    #expect(voting.pass(2000).answers == [.notApplied(.timeout)])
+    #expect(voting.pass(2000).results == [.notApplied(.timeout)])
   }
 
-  @Test func `a write that is applied after its deadline is not answered twice, and later ones count it`() throws {
+  @Test func `a write that is applied after its deadline is not completed twice, and later ones count it`() throws {
     var voting = VoterFixture.seated()
     let first = state.next(applying: try #require(voting.askForRound().batches.first))
     voting.ask(.add(1))
     voting.pass(5)
     voting.ask(.add(10))
     let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
-    #expect(voting.pass(1996).answers == [.unknown(.timeout)])
-    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 5, value: 56))])
+    #expect(voting.pass(1996).results == [.unknown(.timeout)])
+    #expect(voting.hear(.commit(second), from: 1).results == [.done(Stamp(generation: 5, value: 56))])
   }
 
   @Test func `a voter without a seat applies nothing, and says why`() {
@@ -132,7 +132,7 @@ struct BatchSubmitterTests {
     let vacated = voting.hear(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
     #expect(vacated.batches.map(\.after) == [0])
     let effects = voting.ask(.add(1)) + voting.pass(2000)
-    #expect(effects.answers == [.notApplied(.noSeat)])
+    #expect(effects.results == [.notApplied(.noSeat)])
     #expect(effects.batches.allSatisfy { $0.after == 0 })
   }
 
@@ -142,14 +142,14 @@ struct BatchSubmitterTests {
     ) {
       $0.voters = VoterSet(["p0", "p1", "p2"])
     }
-    #expect(fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1))).answers.isEmpty)
-    #expect(fixture.pass(.seconds(2)).answers == [.notApplied(.noMajority)])
+    #expect(fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1))).results.isEmpty)
+    #expect(fixture.pass(.seconds(2)).results == [.notApplied(.noMajority)])
   }
 
   @Test func `without a majority an operation is refused at once`() {
     var voting = VoterFixture.seated()
     voting.bury(Peer(1), Peer(2))
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)])
+    #expect(voting.ask(.add(1)).results == [.notApplied(.noMajority)])
     #expect(voting.states == [.voting, .away, .away])
     guard case .ready = voting.fixture.node.readinessState else {
       Issue.record("local reads have gone with the majority")
@@ -159,18 +159,18 @@ struct BatchSubmitterTests {
 
   @Test func `a voter refuses more operations than may wait, and any while it leaves`() {
     var voting = VoterFixture.seated { $0.maximumWaitingWrites = 2 }
-    #expect((0..<3).flatMap { _ in voting.ask(.add(1)) }.answers == [.overloaded])
+    #expect((0..<3).flatMap { _ in voting.ask(.add(1)) }.results == [.overloaded])
     _ = voting.fixture.handle(.leaveRequested)
-    #expect(voting.ask(.add(1)).answers == [.notReady(.leaving)])
+    #expect(voting.ask(.add(1)).results == [.notReady(.leaving)])
   }
 
   @Test func `a notify is never merged`() {
     var voting = VoterFixture.seated()
     let ahead = voting.fixture.handle(.notified(Stamp(generation: 4, value: 1), by: "", RequestID(1)))
     #expect(
-      ahead.answers == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
+      ahead.results == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
     #expect(
-      voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).answers == [
+      voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).results == [
         .done(VoterFixture.stamp)
       ])
   }
@@ -220,8 +220,8 @@ struct BatchSubmitterTests {
 
   @Test func `the timeout doubles with each ballot that decides nothing, far beyond a slow round`() throws {
     var voting = VoterFixture()
-    for least: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
-      #expect((least...least * 3 / 2).contains(try patience(of: &voting)))
+    for minimumWait: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
+      #expect((minimumWait...minimumWait * 3 / 2).contains(try patience(of: &voting)))
       try depose(&voting)
     }
   }
@@ -230,9 +230,9 @@ struct BatchSubmitterTests {
   func `a long timeout is cut short when it is known that nobody proposes`(proposer: String) throws {
     var voting = VoterFixture()
     let ballot = try (0..<12).map { _ in try depose(&voting) }[11]
-    var (first, second) = (VoterFixture.answer(1), VoterFixture.answer(2))
+    var (first, second) = (VoterFixture.pollResponse(1), VoterFixture.pollResponse(2))
     (first.highestBallot, first.isProposing, second.responsiveSeats) = (ballot, false, SeatSet(bits: 0b101))
-    voting.fixture.pollAnswers[Peer(1).address] = nil
+    voting.fixture.pollResponses[Peer(1).address] = nil
     // Another voter still hears it.
     #expect(voting.pass(10_000).prepares.isEmpty)
     let effects =
@@ -244,7 +244,7 @@ struct BatchSubmitterTests {
     #expect(effects.prepares.count == 1)
   }
 
-  @Test func `a voter begins no ballot and answers no read before it has heard what the cluster holds`() {
+  @Test func `a voter begins no ballot and serves no read before it has heard what the cluster holds`() {
     var fixture = NodeFixture(
       seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
     ) {
@@ -252,17 +252,17 @@ struct BatchSubmitterTests {
     }
     var peer = Peer(1)
     peer.isAuthoritative = false
-    fixture.pollAnswers[peer.address] = VoterFixture.answer(1, VoterFixture.state())
+    fixture.pollResponses[peer.address] = VoterFixture.pollResponse(1, VoterFixture.state())
     fixture.join([peer])
     var effects = [ConsensusOperation(.read), ConsensusOperation(.add(1))].enumerated().flatMap {
       fixture.handle(.operationRequested($1, RequestID(UInt64($0))))
     }
     effects += fixture.pass(.milliseconds(1400))
     #expect(effects.prepares.isEmpty)
-    #expect(effects.answers.isEmpty)
+    #expect(effects.results.isEmpty)
     effects = fixture.pass(.milliseconds(110))
     #expect(effects.prepares.count == 1)
-    #expect(effects.answers == [.done(VoterFixture.stamp)])
+    #expect(effects.results == [.done(VoterFixture.stamp)])
   }
 
   @Test func `an impasse does not count as the time of a round`() throws {
@@ -310,7 +310,7 @@ struct BatchSubmitterTests {
 
   // MARK: Reports
 
-  @Test func `a lost majority is a fault until a second voter answers again`() {
+  @Test func `a lost majority is a fault until a second voter responds again`() {
     var voting = VoterFixture.seated()
     voting.bury(Peer(1), Peer(2))
     voting.pass(10_000)
@@ -318,7 +318,7 @@ struct BatchSubmitterTests {
     #expect(voting.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
     voting.fixture.join([Peer(21, named: "p1")])
     #expect(voting.fixture.node.health.consensus?.problem == .noMajority)
-    voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1"))
+    voting.report(VoterFixture.pollResponse(1), from: Peer(21, named: "p1"))
     #expect(voting.fixture.node.health.consensus?.problem == nil)
   }
 

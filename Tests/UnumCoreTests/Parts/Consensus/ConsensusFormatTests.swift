@@ -13,7 +13,7 @@ struct ConsensusFormatTests {
   /// Five voters, and no word that is zero or like another.
   private static let fullest = VoterRecord(identity: 0xFEED, words: [9, 8, 7, 6, 99] + (10..<37).map { $0 })
 
-  private static let answer = PollResponse(
+  private static let response = PollResponse(
     nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highestBallot: ballot, disk: .hung,
     holdsSeat: true,
     isProposing: false, responsiveSeats: SeatSet(bits: 6), impasse: .belowKnown)
@@ -28,8 +28,8 @@ struct ConsensusFormatTests {
   private static let golden: [(message: ConsensusMessage, parts: [[UInt8]])] = {
     let (ballotBytes, stateBytes) = (words(7, 1 << 56 | 9), [1] + words(6, 3, 45, 100, 6, 11, 3, 45))
     let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 16, 14, 21, 1], words(3, 45)])
-    let answerBytes = [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]
-    var measured = answer
+    let responseBytes = [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]
+    var measured = response
     measured.pollSentAt = Instant(microseconds: 13)
     measured.quorumDistance = .milliseconds(2)
     return [
@@ -61,8 +61,8 @@ struct ConsensusFormatTests {
         [[9], words(6, 1), [2, 5], words(0, 0), forwardingTokenBytes]
       ),
       (.poll(nonce: 12, sentAt: Instant(microseconds: 13)), [[10], words(12, 13)]),
-      (.pollResponse(answer), answerBytes + [words(.max / 2), [255, 255, 255, 255]]),
-      (.pollResponse(measured), answerBytes + [words(13), [0, 0, 7, 208]]),
+      (.pollResponse(response), responseBytes + [words(.max / 2), [255, 255, 255, 255]]),
+      (.pollResponse(measured), responseBytes + [words(13), [0, 0, 7, 208]]),
     ]
   }()
 

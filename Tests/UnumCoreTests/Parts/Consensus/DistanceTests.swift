@@ -8,18 +8,18 @@ struct DistanceTests {
   /// A voter whose proposer, p1, says that its quorum is this far away.
   private func voter(proposersQuorum: Duration) -> VoterFixture {
     var voting = VoterFixture.seated()
-    var answer = VoterFixture.answer(1)
-    answer.quorumDistance = proposersQuorum
-    voting.report(answer, from: Peer(1))
+    var response = VoterFixture.pollResponse(1)
+    response.quorumDistance = proposersQuorum
+    voting.report(response, from: Peer(1))
     voting.pass(3000)
     return voting
   }
 
-  /// A voter answers a poll that was sent 80 ms ago.
-  private func answerLate(from seat: Int, to voting: inout VoterFixture) {
-    var answer = VoterFixture.answer(seat)
-    answer.pollSentAt = Instant(microseconds: voting.fixture.time) - .milliseconds(80)
-    voting.hear(.pollResponse(answer), from: seat)
+  /// A voter responds to a poll that was sent 80 ms ago.
+  private func respondLate(from seat: Int, to voting: inout VoterFixture) {
+    var response = VoterFixture.pollResponse(seat)
+    response.pollSentAt = Instant(microseconds: voting.fixture.time) - .milliseconds(80)
+    voting.hear(.pollResponse(response), from: seat)
   }
 
   private let roundTrip = Duration.microseconds(2 * NodeFixture.delay)
@@ -41,18 +41,18 @@ struct DistanceTests {
     #expect(distance.value == nil)
   }
 
-  @Test func `an answer to a poll repeats its time, and tells the distance to the nearest voters that can vote`() {
+  @Test func `a response to a poll repeats its time, and tells the distance to the nearest voters that can vote`() {
     var voting = voter(proposersQuorum: .zero)
     let sentAt = Instant(microseconds: 77)
-    let answer = voting.hear(.poll(nonce: 1, sentAt: sentAt), from: 1).pollAnswers.first
-    #expect(answer?.pollSentAt == sentAt)
-    #expect(answer?.quorumDistance == roundTrip)
+    let response = voting.hear(.poll(nonce: 1, sentAt: sentAt), from: 1).pollResponses.first
+    #expect(response?.pollSentAt == sentAt)
+    #expect(response?.quorumDistance == roundTrip)
     for seat in [1, 2] {
-      var failed = VoterFixture.answer(seat)
+      var failed = VoterFixture.pollResponse(seat)
       failed.disk = .failed
       voting.report(failed, from: Peer(seat))
     }
-    #expect(voting.hear(.poll(nonce: 2), from: 1).pollAnswers.map(\.quorumDistance) == [nil])
+    #expect(voting.hear(.poll(nonce: 2), from: 1).pollResponses.map(\.quorumDistance) == [nil])
   }
 
   @Test(arguments: [0, 1])
@@ -72,9 +72,9 @@ struct DistanceTests {
     var voting = voter(proposersQuorum: .seconds(10))
     let ballot = try #require(voting.ask(.add(1), within: .seconds(60)).prepares.first)
     voting.hear(.prepare(Ballot(counter: ballot.counter + 1, seat: 1, random: 0)), from: 1)
-    var answer = try #require(voting.fixture.pollAnswers[Peer(1).address])
-    answer.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
-    voting.report(answer, from: Peer(1))
+    var response = try #require(voting.fixture.pollResponses[Peer(1).address])
+    response.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
+    voting.report(response, from: Peer(1))
     #expect(voting.pass(9999).prepares.isEmpty)
     #expect(voting.pass(1).prepares.count == 1)
   }
@@ -82,24 +82,24 @@ struct DistanceTests {
   @Test func `a takeover after a timeout does not delay one from a far proposer`() throws {
     var voting = voter(proposersQuorum: .zero)
     voting.ask(.add(1), within: .seconds(60))
-    var answer = VoterFixture.answer(1)
-    answer.highestBallot = Ballot(counter: try voting.takeOver().counter + 1, seat: 1, random: 0)
-    answer.quorumDistance = .milliseconds(80)
-    #expect(voting.report(answer, from: Peer(1)).prepares.count == 1)
+    var response = VoterFixture.pollResponse(1)
+    response.highestBallot = Ballot(counter: try voting.takeOver().counter + 1, seat: 1, random: 0)
+    response.quorumDistance = .milliseconds(80)
+    #expect(voting.report(response, from: Peer(1)).prepares.count == 1)
   }
 
-  @Test func `one late answer changes no distance`() {
+  @Test func `one late response changes no distance`() {
     var voting = voter(proposersQuorum: .zero)
-    for seat in [1, 2] { answerLate(from: seat, to: &voting) }
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.quorumDistance) == [roundTrip])
+    for seat in [1, 2] { respondLate(from: seat, to: &voting) }
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.quorumDistance) == [roundTrip])
   }
 
   @Test func `a voter waits for a proposer that is far from it, but near a quorum`() {
     var voting = voter(proposersQuorum: .zero)
-    voting.fixture.pollAnswers[Peer(1).address] = nil
+    voting.fixture.pollResponses[Peer(1).address] = nil
     for _ in 0..<10 {
       voting.pass(1000)
-      answerLate(from: 1, to: &voting)
+      respondLate(from: 1, to: &voting)
     }
     #expect((voting.ask(.add(1)) + voting.pass(159)).prepares.isEmpty)
     #expect(voting.pass(82).prepares.count == 1)
@@ -113,9 +113,9 @@ struct DistanceTests {
 
   @Test func `no takeover timeout is shorter than twice the way to the proposer and its quorum`() {
     var voting = voter(proposersQuorum: .milliseconds(80))
-    let least = Int(((roundTrip + .milliseconds(80)) * 2).microseconds / 1000)
+    let minimumWait = Int(((roundTrip + .milliseconds(80)) * 2).microseconds / 1000)
     voting.gossip(Stamp(generation: 9, value: 1))
-    #expect(voting.pass(least - 1).prepares.isEmpty)
-    #expect(voting.pass(least / 2 + 2).prepares.count == 1)
+    #expect(voting.pass(minimumWait - 1).prepares.isEmpty)
+    #expect(voting.pass(minimumWait / 2 + 2).prepares.count == 1)
   }
 }

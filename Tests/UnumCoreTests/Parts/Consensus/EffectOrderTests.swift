@@ -1,4 +1,4 @@
-// The order of a voter's answers, reports and datagrams, which its owner keeps.
+// The order of a voter's results, reports and datagrams, which its owner keeps.
 
 import Testing
 
@@ -16,7 +16,7 @@ struct EffectOrderTests {
       case .publish: "publish"
       case .storeVotes: "store"
       case .send: "send"
-      case .complete: "answer"
+      case .complete: "result"
       case .report(.valueChanged): "report"
       default: nil as String?
       }
@@ -24,11 +24,11 @@ struct EffectOrderTests {
     return words.reduce(into: []) { if $0.last != $1 { $0.append($1) } }
   }
 
-  @Test func `a client is answered before the value is reported, and before the commit is sent`() throws {
-    #expect(try committing(whileAnotherWaits: false) == ["publish", "answer", "report", "send"])
+  @Test func `a client gets its result before the value is reported, and before the commit is sent`() throws {
+    #expect(try committing(whileAnotherWaits: false) == ["publish", "result", "report", "send"])
   }
 
-  @Test func `the next round is stored and sent before the last one is answered`() throws {
-    #expect(try committing(whileAnotherWaits: true) == ["publish", "store", "send", "answer", "report"])
+  @Test func `the next round is stored and sent before the last one is completed`() throws {
+    #expect(try committing(whileAnotherWaits: true) == ["publish", "store", "send", "result", "report"])
   }
 }

@@ -37,7 +37,7 @@ struct ForwardDeduplicatorTests {
     let committed = try commit(taken, on: &state, &voting)
     #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
     #expect(committed.batches.isEmpty)
-    // The follower shows the stamp before it answers its client.
+    // The follower shows the stamp before it responds to its client.
     #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
     voting.pass(3999)
     let again = forward(1, forwardingToken, to: &voting)
@@ -155,17 +155,17 @@ struct ForwarderTests {
     return (voting, forward)
   }
 
-  @Test func `a verdict answers the clients, and brings the forwarding token for those that wait`() throws {
+  @Test func `a verdict gives clients their results, and brings the forwarding token for those that wait`() throws {
     var (voting, forward) = try forwarding()
     #expect((voting.ask(.add(2)) + voting.ask(.read)).messages.isEmpty)
     let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    #expect(effects.answers == [.done(Stamp(generation: 4, value: 46))])
+    #expect(effects.results == [.done(Stamp(generation: 4, value: 46))])
     let next = try #require(effects.forwards.first)
     #expect(
       next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1)
         && next.forwardingToken == forwardingToken(2))
     let refused = voting.hear(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
-    #expect(refused.answers == [.notApplied(.noSeat), .notApplied(.noSeat)])
+    #expect(refused.results == [.notApplied(.noSeat), .notApplied(.noSeat)])
   }
 
   @Test func `a batch keeps its first forwarding token and its voter, and is unknown at the deadline`() throws {
@@ -178,8 +178,8 @@ struct ForwarderTests {
     effects += voting.pass(49)
     #expect(effects.messages.count > 5)
     #expect(effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
-    #expect(effects.answers.isEmpty)
-    #expect(voting.pass(1).answers == [.unknown(.timeout)])
+    #expect(effects.results.isEmpty)
+    #expect(voting.pass(1).results == [.unknown(.timeout)])
     #expect(voting.pass(1000).forwards.isEmpty)
   }
 
@@ -208,11 +208,11 @@ struct ForwarderTests {
     var voting = VoterFixture(name: "follower")
     voting.ask(.add(1), within: .seconds(60))
     voting.hear(.token(forwardingToken(1), .healthy), from: 1)
-    #expect((voting.pass(4999) + voting.hear(.token(forwardingToken(2), .healthy), from: 2)).answers.isEmpty)
+    #expect((voting.pass(4999) + voting.hear(.token(forwardingToken(2), .healthy), from: 2)).results.isEmpty)
     let effects =
       isSilent
       ? voting.pass(1) : voting.hear(.token(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
-    #expect(effects.answers == [.unknown(.timeout)])
+    #expect(effects.results == [.unknown(.timeout)])
   }
 
   @Test(arguments: [[1, 2], [2, 1]])
@@ -236,12 +236,12 @@ struct ForwarderTests {
     #expect(voting.status?.problem == nil)
     #expect(voting.pass(1999).messages.isEmpty)
     #expect(voting.pass(1).messages.count == 3)
-    // Nobody answers any more.
+    // Nobody responds any more.
     #expect(voting.pass(500).messages.count == 3)
     voting.pass(2500)
     #expect(voting.states == [.cutOff, .cutOff, .cutOff])
     #expect(voting.status?.proposer == nil)
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)])
+    #expect(voting.ask(.add(1)).results == [.notApplied(.noMajority)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
@@ -255,7 +255,7 @@ struct ForwarderTests {
   @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
     var (voting, _) = try forwarding()
     voting.ask(.add(2))
-    #expect(voting.bury(Peer(1)).answers == [.unknown(.timeout)])
+    #expect(voting.bury(Peer(1)).results == [.unknown(.timeout)])
     #expect(
       voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.add(2))]
@@ -264,7 +264,7 @@ struct ForwarderTests {
 
   @Test func `reads go to another voter when theirs is gone`() throws {
     var (voting, _) = try forwarding(.read)
-    #expect(voting.bury(Peer(1)).answers.isEmpty)
+    #expect(voting.bury(Peer(1)).results.isEmpty)
     #expect(
       voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.read)]
@@ -278,8 +278,8 @@ struct ForwarderTests {
     let verdict = { (id: ForwardID) in ConsensusMessage.verdict(id, .notApplied(.timeout), forwardingToken(2)) }
     let ids = [earlier.id, ForwardID(process: forward.id.process, number: forward.id.number - 1)]
     #expect(
-      (ids.flatMap { voting.hear(verdict($0), from: 1) } + voting.hear(verdict(forward.id), from: 2)).answers.isEmpty)
-    #expect(voting.hear(verdict(forward.id), from: 1).answers.count == 1)
+      (ids.flatMap { voting.hear(verdict($0), from: 1) } + voting.hear(verdict(forward.id), from: 2)).results.isEmpty)
+    #expect(voting.hear(verdict(forward.id), from: 1).results.count == 1)
   }
 
   @Test func `an operation that never got a forwarding token is not applied`() {
@@ -291,7 +291,7 @@ struct ForwarderTests {
       asked + voting.hear(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
       + voting.pass(2500)
     #expect(effects.forwards.isEmpty)
-    #expect(effects.answers == [.notApplied(.notBootstrapped)])
+    #expect(effects.results == [.notApplied(.notBootstrapped)])
   }
 
   @Test func `an old forwarding token is not used, because its voter may have died since`() throws {
@@ -313,23 +313,23 @@ struct ForwarderTests {
     #expect(effects.tokenQuestions.count == (choosesAnew ? 3 : 0))
   }
 
-  @Test func `a late answer to an earlier question does not choose the voter`() throws {
+  @Test func `a late response to an earlier question does not choose the voter`() throws {
     var voting = VoterFixture(name: "follower")
     let first = try #require(voting.ask(.add(1)).tokenQuestions.first)
-    let answer = { (time: Instant) in
+    let response = { (time: Instant) in
       ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, requestSentAt: time)
     }
-    let forward = try #require(voting.hear(answer(first), from: 1).forwards.first)
+    let forward = try #require(voting.hear(response(first), from: 1).forwards.first)
     voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
     voting.pass(80)
-    voting.hear(answer(first), from: 2)
+    voting.hear(response(first), from: 2)
     let second = try #require(voting.ask(.add(1)).tokenQuestions.first)
-    #expect(voting.hear(answer(first), from: 2).forwards.isEmpty)
-    #expect(voting.hear(answer(second), from: 1).messages.map(\.to) == [Peer(1).address])
+    #expect(voting.hear(response(first), from: 2).forwards.isEmpty)
+    #expect(voting.hear(response(second), from: 1).messages.map(\.to) == [Peer(1).address])
   }
 
   @Test(arguments: [true, false])
-  func `an answer counts although its question was repeated, unless that operation has ended`(hasEnded: Bool) throws {
+  func `a response counts although its question was repeated, unless that operation has ended`(hasEnded: Bool) throws {
     var voting = VoterFixture(name: "follower")
     let first = try #require(voting.ask(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenQuestions.first)
     try #require(!voting.pass(80).tokenQuestions.isEmpty)
@@ -344,11 +344,11 @@ struct ForwarderTests {
     voting.pass(2000)
     voting.ask(.add(1))
     #expect(
-      voting.hear(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).answers == [
+      voting.hear(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).results == [
         .notApplied(.disksLost)
       ])
     #expect(
-      voting.ask(.add(1)).answers.isEmpty
+      voting.ask(.add(1)).results.isEmpty
         && voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
   }
 }

@@ -78,7 +78,7 @@ private enum Decision: Equatable {
   var kind: String { Mirror(reflecting: self).children.first?.label ?? "\(self)" }
 }
 
-/// The core's roles for one process of the model. The model says when to resend or take over, so those times are unused.
+/// The core's roles for one process of the model. The model says when to resend or take over, so the times are unused.
 private final class ReplayedVoter {
   private let seats: Range<Int>
   private let activeVoters: ActiveVoters
@@ -117,7 +117,7 @@ private final class ReplayedVoter {
       submitter.expire(at: words.instant(), because: .timeout, into: &output)
       submitter.dropUnwantedBatch(canBeginRound: false)
     case "poll": beginPoll(&words)
-    case "answer": return receiveAnswer(&words)
+    case "answer": return receivePollResponse(&words)
     default: Issue.record("record.py has printed the unknown input \(input)")
     }
     return output.messages.flatMap(decisions) + output.verdicts.map(decision) + others
@@ -146,7 +146,7 @@ private final class ReplayedVoter {
   private func accept(_ input: String, _ words: inout Words, into output: inout ConsensusOutput) -> [Decision] {
     if input == "synced" {
       acceptor.storeCompleted(at: Self.start, into: &output)
-      // The model answers in the order of the seats, which means nothing on a network.
+      // The model responds in the order of the seats, which means nothing on a network.
       output.messages.sort {
         if case (.seat(let one), .seat(let other)) = ($0.to, $1.to) { one < other } else { false }
       }
@@ -210,14 +210,14 @@ private final class ReplayedVoter {
     if case .poll(let nonce, _) = output.messages.first?.message { nonces[number] = nonce }
   }
 
-  private func receiveAnswer(_ words: inout Words) -> [Decision] {
+  private func receivePollResponse(_ words: inout Words) -> [Decision] {
     var output = ConsensusOutput()
     let nonce = nonces[words.number()] ?? .max
     let sender: Int = words.number()
-    let answer = PollResponse(
+    let response = PollResponse(
       nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highestBallot: .zero,
       disk: .working, holdsSeat: true, isProposing: false, responsiveSeats: SeatSet())
-    _ = poller.receive(answer, from: sender, of: seats.count, at: pollTime, into: &output)
+    _ = poller.receive(response, from: sender, of: seats.count, at: pollTime, into: &output)
     return output.verdicts.compactMap { if case .applied(let stamp) = $0.verdict { .read(stamp) } else { nil } }
   }
 }

@@ -22,7 +22,7 @@ struct NewDiskTests {
     voting.hear(.accept(Self.ballot, VoterFixture.state()), from: 1)
     #expect(voting.fixture.node.readinessState == .withoutSeat(.synchronised))
     #expect(voting.states?.first == .noSeat)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.holdsSeat) == [false])
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
     _ = voting.fixture.handle(.stored)
     #expect(voting.fixture.node.readinessState == .ready(.synchronised))
     #expect(voting.states?.first == .voting)

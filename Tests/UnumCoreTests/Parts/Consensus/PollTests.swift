@@ -1,4 +1,4 @@
-// Polls, message by message: the reads that they answer, and what they say about who can vote.
+// Polls, message by message: the reads that they serve, and what they say about who can vote.
 
 import Testing
 
@@ -7,37 +7,39 @@ import Testing
 struct PollTests {
   private let state = VoterFixture.state()
 
-  /// A voter with a read, and the nonce of the poll that carries it. Only the test answers polls.
+  /// A voter with a read, and the nonce of the poll that carries it. Only the test responds to polls.
   private func reading(size: Int = 3) throws -> (VoterFixture, UInt64) {
     var voting = VoterFixture.seated(size: size)
-    voting.fixture.pollAnswers = [:]
+    voting.fixture.pollResponses = [:]
     let nonce = try #require(voting.ask(.read).polls.first)
     return (voting, nonce)
   }
 
   // MARK: Reads
 
-  @Test func `a read is answered once a majority holds our state, without a round or a sync`() throws {
+  @Test func `a read is served once a majority holds our state, without a round or a sync`() throws {
     var (voting, nonce) = try reading(size: 5)
     let state = VoterFixture.state(size: 5)
-    let first = [1, 1].flatMap { voting.hear(.pollResponse(VoterFixture.answer($0, nonce: nonce, state)), from: $0) }
-    #expect(first.answers.isEmpty)
-    let second = voting.hear(.pollResponse(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
-    #expect(second.answers == [.done(VoterFixture.stamp)])
+    let first = [1, 1].flatMap {
+      voting.hear(.pollResponse(VoterFixture.pollResponse($0, nonce: nonce, state)), from: $0)
+    }
+    #expect(first.results.isEmpty)
+    let second = voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2)
+    #expect(second.results == [.done(VoterFixture.stamp)])
     let all = first + second + voting.pass(3000)
     #expect(all.messages.isEmpty)
     #expect(all.storedVotes.isEmpty)
   }
 
-  @Test func `a read does not join a poll that began before it, and an old answer does not count`() throws {
+  @Test func `a read does not join a poll that began before it, and an old response does not count`() throws {
     var (voting, nonce) = try reading()
     #expect(voting.ask(.read).polls.isEmpty)
-    let first = voting.hear(.pollResponse(VoterFixture.answer(1, nonce: nonce, state)), from: 1)
+    let first = voting.hear(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, state)), from: 1)
     let next = try #require(first.polls.first)
-    #expect(first.answers.count == 1)
+    #expect(first.results.count == 1)
     #expect(next != nonce)
-    #expect(voting.hear(.pollResponse(VoterFixture.answer(2, nonce: nonce, state)), from: 2).answers.isEmpty)
-    #expect(voting.hear(.pollResponse(VoterFixture.answer(2, nonce: next, state)), from: 2).answers.count == 1)
+    #expect(voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2).results.isEmpty)
+    #expect(voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: next, state)), from: 2).results.count == 1)
   }
 
   @Test func `two processes use different nonces`() {
@@ -51,15 +53,15 @@ struct PollTests {
     var effects: [Effect] = []
     for seat in [1, 2] {
       #expect(effects.batches.isEmpty)
-      var answer = VoterFixture.answer(seat, nonce: nonce, state)
+      var response = VoterFixture.pollResponse(seat, nonce: nonce, state)
       switch (difference, seat) {
-      case ("ballot", _): answer.accepted.counter -= 1
-      case ("disk", 1): answer.identity = 777
-      default: answer.round -= 1
+      case ("ballot", _): response.accepted.counter -= 1
+      case ("disk", 1): response.identity = 777
+      default: response.round -= 1
       }
-      effects = voting.hear(.pollResponse(answer), from: seat)
+      effects = voting.hear(.pollResponse(response), from: seat)
     }
-    #expect(effects.answers.isEmpty)
+    #expect(effects.results.isEmpty)
     #expect(effects.batches.map(\.operations) == [[.init(.read)]])
   }
 
@@ -68,31 +70,31 @@ struct PollTests {
     var (voting, nonce) = try reading()
     if isGone { voting.bury(Peer(2)) }
     let differing = voting.hear(
-      .pollResponse(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
+      .pollResponse(VoterFixture.pollResponse(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
     #expect((isGone ? differing : voting.pass(10)).batches.map(\.operations) == [[.init(.read)]])
   }
 
-  @Test func `a poll is sent again to those that have not answered`() throws {
+  @Test func `a poll is sent again to those that have not responded`() throws {
     var (voting, nonce) = try reading(size: 5)
-    voting.hear(.pollResponse(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
+    voting.hear(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
     let again = voting.pass(10)
     #expect(again.polls == [nonce])
     #expect(again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
   }
 
-  @Test func `the bootstrap answers no read, because it may be unfinished`() throws {
+  @Test func `the bootstrap serves no read, because it may be unfinished`() throws {
     let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
     var voting = VoterFixture(bootstrap)
-    for seat in [1, 2] { voting.report(VoterFixture.answer(seat, bootstrap), from: Peer(seat)) }
-    #expect((voting.ask(.read) + voting.pass(1500)).answers.isEmpty)
+    for seat in [1, 2] { voting.report(VoterFixture.pollResponse(seat, bootstrap), from: Peer(seat)) }
+    #expect((voting.ask(.read) + voting.pass(1500)).results.isEmpty)
   }
 
-  @Test func `a majority with an older stamp than the node shows answers no read, and is reported while idle`() {
+  @Test func `a majority with an older stamp than the node shows serves no read, and is reported while idle`() {
     var voting = VoterFixture.seated()
-    for seat in [1, 2] { voting.report(VoterFixture.answer(seat, state), from: Peer(seat)) }
+    for seat in [1, 2] { voting.report(VoterFixture.pollResponse(seat, state), from: Peer(seat)) }
     voting.gossip(Stamp(generation: 13, value: 55))
     var idle = voting
-    #expect((voting.ask(.read) + voting.pass(2000)).answers == [.notApplied(.belowKnown)])
+    #expect((voting.ask(.read) + voting.pass(2000)).results == [.notApplied(.belowKnown)])
     idle.pass(1100)
     #expect(idle.status?.problem == .belowKnown)
   }
@@ -101,9 +103,9 @@ struct PollTests {
     var taken = state
     taken.seats[0].holder = 777
     var voting = VoterFixture(taken)
-    voting.fixture.pollAnswers = [:]
-    #expect(voting.ask(.read, within: .milliseconds(1)).answers.isEmpty)
-    #expect(voting.pass(1).answers == [.notApplied(.noSeat)])
+    voting.fixture.pollResponses = [:]
+    #expect(voting.ask(.read, within: .milliseconds(1)).results.isEmpty)
+    #expect(voting.pass(1).results == [.notApplied(.noSeat)])
   }
 
   @Test func `the member list shows who proposes, who votes and who follows`() {
@@ -111,7 +113,7 @@ struct PollTests {
     #expect([0, 1, 2, 9].map { fixture.member(Peer($0))?.role } == [.voter, .proposer, .voter, .follower])
   }
 
-  @Test func `a voter answers a poll at once, with what its disk has synced`() {
+  @Test func `a voter responds to a poll at once, with what its disk has synced`() {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
     voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
@@ -120,14 +122,14 @@ struct PollTests {
       highestBallot: VoterFixture.ballot,
       disk: .working,
       holdsSeat: true, isProposing: false, responsiveSeats: SeatSet(bits: 0b111))
-    #expect(voting.hear(.poll(nonce: 7), from: 2).pollAnswers == [expected])
+    #expect(voting.hear(.poll(nonce: 7), from: 2).pollResponses == [expected])
   }
 
   @Test func `a confirmed poll shows a stamp whose commit was lost`() {
     var voting = VoterFixture.seated()
     let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 46))
     voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    voting.report(VoterFixture.answer(2, next), from: Peer(2))
+    voting.report(VoterFixture.pollResponse(2, next), from: Peer(2))
     let effects = voting.pass(1100)
     #expect(effects.published == [next.stamp])
     #expect(effects.batches.isEmpty)
@@ -140,9 +142,9 @@ struct PollTests {
 
   @Test func `a read that is waiting for its poll is refused when the quorum is lost`() {
     var voting = VoterFixture.seated()
-    voting.fixture.pollAnswers = [:]
+    voting.fixture.pollResponses = [:]
     voting.ask(.read, within: .seconds(60))
-    #expect(voting.pass(4500).answers == [.notApplied(.noMajority)])
+    #expect(voting.pass(4500).results == [.notApplied(.noMajority)])
   }
 
   // MARK: Who can vote
@@ -153,9 +155,10 @@ struct PollTests {
     #expect(voting.pass(10_000).allLetters.count == 20)
   }
 
-  @Test func `members that stop answering polls are cut off after four seconds, and operations are refused at once`() {
+  @Test
+  func `members that stop responding to polls are cut off after four seconds, and operations are refused at once`() {
     var voting = VoterFixture.seated()
-    voting.fixture.pollAnswers = [:]
+    voting.fixture.pollResponses = [:]
     voting.pass(3999)
     #expect(voting.states == [.voting, .voting, .voting])
     #expect(voting.status?.proposer == "p1")
@@ -163,16 +166,16 @@ struct PollTests {
     #expect(voting.states == [.cutOff, .cutOff, .cutOff])
     #expect(voting.status?.proposer == nil)
     let refused = voting.ask(.add(1)) + voting.ask(.read)
-    #expect(refused.answers == [.notApplied(.noMajority), .notApplied(.noMajority)])
-    voting.fixture.pollAnswers[Peer(2).address] = VoterFixture.answer(2)
+    #expect(refused.results == [.notApplied(.noMajority), .notApplied(.noMajority)])
+    voting.fixture.pollResponses[Peer(2).address] = VoterFixture.pollResponse(2)
     voting.pass(252)
     #expect(voting.states == [.voting, .cutOff, .voting])
     #expect(voting.status?.problem == nil)
   }
 
-  @Test func `a vote counts as an answer`() {
+  @Test func `a vote counts as a response`() {
     var voting = VoterFixture.seated()
-    voting.fixture.pollAnswers = [:]
+    voting.fixture.pollResponses = [:]
     voting.pass(3000)
     voting.promise(VoterFixture.ballot, from: 1)
     voting.promise(VoterFixture.ballot, from: 2, disk: 777)
@@ -182,14 +185,14 @@ struct PollTests {
 
   @Test func `a voter counts only with a working disk that holds its seat`() {
     var voting = VoterFixture.seated(size: 5)
-    var answers = (0..<5).map { VoterFixture.answer($0) }
-    (answers[1].disk, answers[2].disk, answers[3].identity) = (.hung, .failed, 777)
-    for seat in 1...3 { voting.report(answers[seat], from: Peer(seat)) }
+    var responses = (0..<5).map { VoterFixture.pollResponse($0) }
+    (responses[1].disk, responses[2].disk, responses[3].identity) = (.hung, .failed, 777)
+    for seat in 1...3 { voting.report(responses[seat], from: Peer(seat)) }
     #expect(
       voting.states == [.voting, .diskHung, .diskFailed, .noSeat, .voting] && voting.status?.problem == .noMajority)
     // It knows a later round than we do, in which it has got the seat.
-    answers[3].round = 6
-    voting.report(answers[3], from: Peer(3))
+    responses[3].round = 6
+    voting.report(responses[3], from: Peer(3))
     #expect(voting.states?[3] == .voting)
     #expect(voting.status?.problem == nil)
   }
@@ -198,24 +201,24 @@ struct PollTests {
   func `a voter begins no ballot until a majority has working disks`(disk: DiskHealth) {
     var voting = VoterFixture()
     for seat in [1, 2] {
-      var answer = VoterFixture.answer(seat)
-      answer.disk = disk
-      voting.report(answer, from: Peer(seat))
+      var response = VoterFixture.pollResponse(seat)
+      response.disk = disk
+      voting.report(response, from: Peer(seat))
     }
     #expect(voting.pass(5500).prepares.isEmpty)
-    #expect((voting.report(VoterFixture.answer(2), from: Peer(2)) + voting.pass(30)).prepares.count == 1)
+    #expect((voting.report(VoterFixture.pollResponse(2), from: Peer(2)) + voting.pass(30)).prepares.count == 1)
   }
 
   @Test func `a voter that kept its disk says that disks are lost when two of three come back empty`() {
     var voting = VoterFixture.seated()
     for (seat, problem) in [(1, nil), (2, ConsensusProblem.disksLost)] {
-      var answer = VoterFixture.answer(seat)
-      answer.identity = 777 + UInt64(seat)
-      answer.holdsSeat = false
-      voting.report(answer, from: Peer(seat))
+      var response = VoterFixture.pollResponse(seat)
+      response.identity = 777 + UInt64(seat)
+      response.holdsSeat = false
+      voting.report(response, from: Peer(seat))
       #expect(voting.status?.problem == problem)
     }
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
+    #expect(voting.ask(.add(1)).results == [.notApplied(.disksLost)])
     // A voter that is away may come back with its disk.
     voting.bury(Peer(2))
     #expect(voting.status?.problem == .noMajority)
@@ -224,32 +227,32 @@ struct PollTests {
   @Test func `a namesake without the seat does not speak for the voter that has it`() {
     var voting = VoterFixture.seated()
     let namesake = Peer(20, named: "p2")
-    var answer = VoterFixture.answer(2)
-    (answer.identity, answer.holdsSeat) = (777, false)
+    var response = VoterFixture.pollResponse(2)
+    (response.identity, response.holdsSeat) = (777, false)
     voting.fixture.join([namesake])
-    voting.report(answer, from: namesake)
+    voting.report(response, from: namesake)
     #expect(voting.states?[2] == .voting)
   }
 
   @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
     var voting = VoterFixture.seated()
-    var answers = [VoterFixture.answer(1), VoterFixture.answer(2)]
-    for index in answers.indices {
-      (answers[index].highestBallot, answers[index].impasse) = (VoterFixture.ballot, .belowKnown)
+    var responses = [VoterFixture.pollResponse(1), VoterFixture.pollResponse(2)]
+    for index in responses.indices {
+      (responses[index].highestBallot, responses[index].impasse) = (VoterFixture.ballot, .belowKnown)
     }
-    voting.report(answers[1], from: Peer(2))
+    voting.report(responses[1], from: Peer(2))
     #expect(voting.status?.problem == nil)
-    voting.report(answers[0], from: Peer(1))
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.belowKnown)])
+    voting.report(responses[0], from: Peer(1))
+    #expect(voting.ask(.add(1)).results == [.notApplied(.belowKnown)])
     voting.hear(.commit(VoterFixture.state(round: 6)), from: 1)
     #expect(voting.status?.problem == nil)
   }
 
   @Test func `a proposer learns from a poll that it has been replaced`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
-    var answer = VoterFixture.answer(1)
-    answer.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
-    voting.report(answer, from: Peer(1))
+    var response = VoterFixture.pollResponse(1)
+    response.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
+    voting.report(response, from: Peer(1))
     #expect(voting.status?.proposer == "p1")
     #expect(voting.ask(.add(1)).proposals.isEmpty)
   }

@@ -18,14 +18,14 @@ struct ProposerTests {
 
   // MARK: Rounds
 
-  @Test func `a write is shown and then answered, once a majority has stored it`() throws {
+  @Test func `a write is shown and then completed, once a majority has stored it`() throws {
     var (voting, ballot) = try preparing()
     let promised = voting.promise(ballot, from: 1)
     let state = try #require(promised.proposals.first)
     #expect(state.round == 6)
     #expect(state.stamp == Stamp(generation: 4, value: 46))
     #expect(promised.storedVotes.map(\.state) == [state])
-    #expect(promised.answers.isEmpty)
+    #expect(promised.results.isEmpty)
     #expect(promised.published.isEmpty)
     let stored = voting.store(state, in: ballot, from: 2)
     let shown = try #require(stored.firstIndex(of: .publish(state.stamp)))
@@ -46,7 +46,7 @@ struct ProposerTests {
     voting.fixture.syncsAtOnce = false
     let state = try #require(voting.ask(.add(1)).proposals.first)
     #expect(voting.store(state, in: ballot, from: 1).commits.isEmpty)
-    #expect(voting.fixture.handle(.stored).answers == [.done(state.stamp)])
+    #expect(voting.fixture.handle(.stored).results == [.done(state.stamp)])
   }
 
   @Test func `the newest state is that of the highest ballot, even if another has a higher round`() throws {
@@ -80,7 +80,7 @@ struct ProposerTests {
     #expect(voting.store(state, in: ballot, from: 2).commits == [state])
   }
 
-  @Test func `answers to an earlier ballot or round do not count`() throws {
+  @Test func `responses to an earlier ballot or round do not count`() throws {
     var (voting, ballot) = try preparing()
     #expect(voting.promise(VoterFixture.ballot, from: 1).proposals.isEmpty)
     let first = try #require(voting.promise(ballot, from: 1).proposals.first)
@@ -90,16 +90,16 @@ struct ProposerTests {
     #expect(voting.store(first, in: ballot, from: 2).commits.isEmpty)
   }
 
-  @Test func `a read is not answered from the promises, nor from the proposer's memory`() throws {
+  @Test func `a read is not served from the promises, nor from the proposer's memory`() throws {
     var (voting, ballot) = try preparing(for: .read)
     let uncommitted = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 7))
     let promised = voting.promise(ballot, from: 1, uncommitted)
-    #expect(promised.answers.isEmpty)
+    #expect(promised.results.isEmpty)
     #expect(promised.published.isEmpty)
     #expect(
-      voting.store(try #require(promised.proposals.first), in: ballot, from: 1).answers == [.done(uncommitted.stamp)])
+      voting.store(try #require(promised.proposals.first), in: ballot, from: 1).results == [.done(uncommitted.stamp)])
     let again = voting.ask(.read) + voting.ask(.set(1), if: .initial)
-    #expect(again.answers.isEmpty)
+    #expect(again.results.isEmpty)
     #expect(again.proposals.count == 1)
   }
 
@@ -158,7 +158,7 @@ struct ProposerTests {
     #expect(stuck.proposals.isEmpty)
     #expect(stuck.prepares == [ballot])
     #expect(voting.status?.problem == .belowKnown)
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.belowKnown)])
+    #expect(voting.ask(.add(1)).results == [.notApplied(.belowKnown)])
     let state = try #require(voting.promise(ballot, from: 2, later).proposals.first)
     voting.store(state, in: ballot, from: 2)
     #expect(state.stamp == later.stamp)
@@ -222,7 +222,7 @@ struct ProposerTests {
     let ballot = try voting.takeOver()
     let effects = [1, 2].flatMap { voting.promise(ballot, from: $0, .blank) } + voting.pass(2000)
     #expect(effects.proposals.isEmpty)
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
+    #expect(voting.ask(.add(1)).results == [.notApplied(.disksLost)])
   }
 
   @Test func `one disk under two names bootstraps nothing, nor do two members with one name`() throws {
@@ -265,9 +265,9 @@ struct ProposerTests {
   @Test func `a seat is not vacated if those that did without it have gone since`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing(size: 5)
     voting.bury(Peer(2))
-    var answer = VoterFixture.answer(1)
-    answer.identity = newDisk
-    voting.report(answer, from: Peer(1))
+    var response = VoterFixture.pollResponse(1)
+    response.identity = newDisk
+    voting.report(response, from: Peer(1))
     let trial = try #require(voting.claim(by: Peer(1), disk: newDisk).proposals.first)
     voting.store(trial, in: ballot, from: 3)
     voting.bury(Peer(3))

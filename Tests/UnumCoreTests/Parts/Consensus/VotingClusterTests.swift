@@ -14,14 +14,14 @@ struct VotingClusterTests {
     return harness
   }
 
-  /// Adds 1 at each of these nodes at the same moment, and returns all that happens until they have answered.
+  /// Adds 1 at each of these nodes at the same moment, and returns all that happens until all have completed.
   private func add(at names: String..., in harness: inout Harness) -> [Effect] {
     let start = harness.log.count
     let effects = { (harness: Harness) in harness.log[start...].map(\.effect) }
     for (number, name) in names.enumerated() {
       harness.handle(name, .operationRequested(ConsensusOperation(.add(1)), RequestID(UInt64(start + number))))
     }
-    #expect(harness.run(atMost: .seconds(3)) { effects($0).answers.count == names.count })
+    #expect(harness.run(atMost: .seconds(3)) { effects($0).results.count == names.count })
     return effects(harness)
   }
 
@@ -32,7 +32,7 @@ struct VotingClusterTests {
   @Test(arguments: [["a"], ["a", "b", "c"], ["a", "b", "c", "d", "e"]])
   func `additions at the same moment each get a number of their own, and all nodes show the last`(voters: [String]) {
     var harness = cluster(voters)
-    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).answers
+    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).results
     #expect((1...5).allSatisfy { outcomes.contains(done($0)) })
     harness.run(.milliseconds(50))
     #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 47 && $0.node.consensusStatus?.problem == nil })
@@ -40,7 +40,7 @@ struct VotingClusterTests {
 
   @Test func `the voters begin with the stamp that they were given`() {
     var harness = cluster(initial: Stamp(generation: 1000, value: -5))
-    #expect(add(at: "f", in: &harness).answers == [.done(Stamp(generation: 1001, value: -4))])
+    #expect(add(at: "f", in: &harness).results == [.done(Stamp(generation: 1001, value: -4))])
   }
 
   @Test func `a write costs each voter one sync, and the last stamp reaches every disk`() {
@@ -61,13 +61,13 @@ struct VotingClusterTests {
     let proposer = try #require(harness["a"].consensusStatus?.proposer)
     harness.crash(proposer)
     let start = harness.time
-    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).answers == [done(1)])
+    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).results == [done(1)])
     #expect(harness.time - start < 50_000)
   }
 
   @Test func `a write survives a power cut of all nodes, and is shown without another`() {
     var harness = cluster()
-    #expect(add(at: "b", in: &harness).answers == [done(1)])
+    #expect(add(at: "b", in: &harness).results == [done(1)])
     for host in harness.hosts { harness.crash(host.name) }
     #expect(harness.hosts.allSatisfy { $0.disk?.stamp ?? .initial == .initial })
     for host in harness.hosts { harness.start(host.name, seeds: host.seeds) }
@@ -81,7 +81,7 @@ struct VotingClusterTests {
       harness.wipe(name)
       harness.start(name, seeds: ["f"])
       harness.run(.seconds(2))
-      #expect(add(at: name, in: &harness).answers == [done(UInt64(number) + 1)])
+      #expect(add(at: name, in: &harness).results == [done(UInt64(number) + 1)])
     }
   }
 
@@ -94,12 +94,12 @@ struct VotingClusterTests {
       harness.start(name, seeds: ["f"])
     }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", in: &harness).answers == [.notApplied(.disksLost), .notApplied(.disksLost)])
+    #expect(add(at: "b", "c", in: &harness).results == [.notApplied(.disksLost), .notApplied(.disksLost)])
     harness.mount(disk, on: "b")
     harness.start("b", seeds: ["f"])
     harness.run(.seconds(5))
-    #expect(add(at: "c", in: &harness).answers == [done(2)])
-    #expect(add(at: "f", in: &harness).answers == [done(3)])
+    #expect(add(at: "c", in: &harness).results == [done(2)])
+    #expect(add(at: "f", in: &harness).results == [done(3)])
   }
 
   @Test func `reads at any node cause no sync, nor does a voter's restart`() {
@@ -114,7 +114,7 @@ struct VotingClusterTests {
     }
     harness.run(.seconds(5))
     let effects = harness.log[start...].map(\.effect)
-    #expect(effects.answers == Array(repeating: done(1), count: 4))
+    #expect(effects.results == Array(repeating: done(1), count: 4))
     #expect(effects.storedVotes.isEmpty)
   }
 
@@ -125,8 +125,8 @@ struct VotingClusterTests {
     for name in ["b", "c", "f"] {
       #expect(harness[name].consensusStatus?.voters.map(\.state) == [.cutOff, .voting, .voting])
     }
-    #expect(add(at: "a", in: &harness).answers == [.notApplied(.noMajority)])
-    #expect(add(at: "f", in: &harness).answers == [done(1)])
+    #expect(add(at: "a", in: &harness).results == [.notApplied(.noMajority)])
+    #expect(add(at: "f", in: &harness).results == [done(1)])
     harness.link(["b"], ["c"], isCut: true)
     harness.run(.seconds(10))
     for host in harness.hosts {
@@ -149,7 +149,7 @@ struct VotingClusterTests {
       harness.start("b", seeds: ["f"])
       harness.run(.seconds(5))
     }
-    #expect(add(at: "b", in: &harness).answers == [done(2)])
+    #expect(add(at: "b", in: &harness).results == [done(2)])
   }
 
   @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
@@ -162,10 +162,10 @@ struct VotingClusterTests {
     harness.mount(copy, on: "b")
     for name in ["b", "c"] { harness.start(name, seeds: ["f"]) }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", "f", in: &harness).answers == Array(repeating: .notApplied(.belowKnown), count: 3))
+    #expect(add(at: "b", "c", "f", in: &harness).results == Array(repeating: .notApplied(.belowKnown), count: 3))
     harness.start("a", seeds: ["f"])
     harness.run(.seconds(3))
-    #expect(add(at: "b", in: &harness).answers == [done(4)])
+    #expect(add(at: "b", in: &harness).results == [done(4)])
   }
 
   @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {

@@ -1,4 +1,4 @@
-// What `ConnectionMonitor` decides after a connection ends, without a node. `ConnectionMonitorTests` has the same part in a
+// What `ConnectionMonitor` decides after a connection ends, without a node. `ConnectionMonitorTests` tests it in a
 // node.
 
 import Testing
@@ -6,7 +6,7 @@ import Testing
 @testable import UnumCore
 
 struct ConnectionInquiryTests {
-  /// How often the monitor pings a member before it decides, if its port gives this answer.
+  /// How often the monitor pings a member before it decides, if its dial has this result.
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
     var monitoredMembers = ConnectionMonitor.monitoring()
     let member = try #require(monitoredMembers.monitored.first)
@@ -46,7 +46,7 @@ struct ConnectionInquiryTests {
     var outbox = Outbox()
     let member = try #require(monitoredMembers.monitored.first)
     let index = try #require(context.members.index(of: member))
-    context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
+    context.members.observe(at: index) { for _ in 1...4 { $0.ackReceived(after: .milliseconds(80)) } }
     monitoredMembers.connectionEnded(to: member, context)
     monitoredMembers.dialCompleted(to: member, isOpen: false)
     while monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
@@ -56,7 +56,7 @@ struct ConnectionInquiryTests {
     #expect(context.time == start + .milliseconds(1120))
   }
 
-  @Test func `a member that answers is not asked again`() throws {
+  @Test func `a member that responds is not asked again`() throws {
     var monitoredMembers = ConnectionMonitor.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))
     let member = try #require(monitoredMembers.monitored.last)

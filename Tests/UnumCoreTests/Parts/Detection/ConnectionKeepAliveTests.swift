@@ -63,7 +63,7 @@ struct ConnectionKeepAliveTests {
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     var restarted = Peer(1)
     restarted.incarnation += 1
-    fixture.answering = [restarted]
+    fixture.responding = [restarted]
     fixture.receive(from: restarted, rumours: [restarted.record()])
     #expect(fixture.pass(.milliseconds(200)).notifiedMembers == [member])
   }

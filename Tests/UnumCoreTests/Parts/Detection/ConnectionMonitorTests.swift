@@ -99,7 +99,7 @@ struct ConnectionMonitorTests {
 
   // MARK: When our connection ends
 
-  @Test func `a member that answers after its connection ended is pinged once, and stays alive`() throws {
+  @Test func `a member that responds after its connection ended is pinged once, and stays alive`() throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
     let effects = fixture.handle(.connectionEnded(victim.address))
@@ -114,7 +114,7 @@ struct ConnectionMonitorTests {
   @Test func `a member that is silent and whose port refuses is accused with evidence, and soon dead`() throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
-    fixture.answering.removeAll { $0 == victim }
+    fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     fixture.pass(.milliseconds(1))
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
@@ -126,7 +126,7 @@ struct ConnectionMonitorTests {
     let told = line.filter { $0.at == 29 }.map(\.effect).told(of: victim.address)
     #expect(told.count >= 3)
     #expect(told.allSatisfy { $0.hasEvidence && $0.accuser == Peer(0).address })
-    // Without an answer from any of four pings.
+    // Without an ack for any of four pings.
     #expect(
       changes.last?.effect
         == .report(
@@ -138,7 +138,7 @@ struct ConnectionMonitorTests {
   func `a silent member whose port does not refuse is left to the usual probe`(isOpen: Bool?) throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
-    fixture.answering.removeAll { $0 == victim }
+    fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     if let isOpen { _ = fixture.handle(.dialCompleted(victim.address, isOpen: isOpen)) }
     let start = fixture.time
@@ -149,7 +149,7 @@ struct ConnectionMonitorTests {
   @Test func `a port that is still open when the connection ends is tried again, twice`() throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
-    fixture.answering.removeAll { $0 == victim }
+    fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     for dials in [1, 1, 0] {
       _ = fixture.handle(.dialCompleted(victim.address, isOpen: true))
@@ -180,7 +180,7 @@ struct ConnectionMonitorTests {
 
   @Test func `a node that hears of evidence tries the port once, and declares a death only after its own pings`() {
     var fixture = Self.fixture()
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     let effects = fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
     #expect(Self.dials(effects) == [Peer(1).address])
     #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
@@ -190,12 +190,12 @@ struct ConnectionMonitorTests {
     #expect(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }?.at == 40)
   }
 
-  @Test func `a suspect that answers once is judged in the usual time, whatever its port does`() {
+  @Test func `a suspect that responds once is judged in the usual time, whatever its port does`() {
     var fixture = Self.fixture()
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
     _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
     fixture.pass(.milliseconds(5))
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     let effects = fixture.pass(.milliseconds(400))
     #expect(effects.changes(of: Peer(1)) == [])
     #expect(effects.sent(.ping, to: Peer(1).address).count <= 10)
@@ -204,7 +204,7 @@ struct ConnectionMonitorTests {
   @Test func `a new process is not accused for the port of the one before`() throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
-    fixture.answering.removeAll { $0 == victim }
+    fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
     fixture.pass(.milliseconds(25))
@@ -213,7 +213,7 @@ struct ConnectionMonitorTests {
     #expect(fixture.pass(.milliseconds(300)).changes(of: victim) == [])
   }
 
-  @Test func `a far member has the time of its own round trip to answer`() throws {
+  @Test func `a far member has the time of its own round trip to respond`() throws {
     var context = Context.withPeers(5)
     let index = try #require(context.members.index(of: Peer(1).address))
     for second in 1...4 {
@@ -223,15 +223,15 @@ struct ConnectionMonitorTests {
       context.members.ackReceived(fromMemberAt: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
     }
     #expect(context.evidenceTimeout(for: context.members[index]) == .milliseconds(100))
-    // One slow answer may have come in a busy moment.
-    context.members.observe(at: index + 2) { $0.answered(after: .milliseconds(80)) }
+    // One slow ack may have come in a busy moment.
+    context.members.observe(at: index + 2) { $0.ackReceived(after: .milliseconds(80)) }
     #expect(context.evidenceTimeout(for: context.members[index + 2]) == .milliseconds(10))
     #expect(context.evidenceTimeout(for: context.members[index + 1]) == .milliseconds(10))
   }
 
   @Test func `a death with evidence makes the nodes that hear of it check for themselves`() {
     var fixture = Self.fixture()
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     var record = Peer(1).record(.dead, accuser: Peer(2).address)
     record.hasEvidence = true
     #expect(Self.dials(fixture.receive(from: Peer(2), rumours: [record])) == [Peer(1).address])
@@ -242,15 +242,15 @@ struct ConnectionMonitorTests {
   @Test func `a member that is silent without a refusal is probed next`() throws {
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
-    fixture.answering.removeAll { $0 == victim }
+    fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     #expect(fixture.pass(atMost: .milliseconds(450)) { $0.node.detector.probe.attempt?.target == victim.address })
   }
 
-  @Test func `evidence does not count against a member that answers, or whose port is open`() {
+  @Test func `evidence does not count against a member that responds, or whose port is open`() {
     for isOpen in [false, true] {
       var fixture = Self.fixture()
-      if isOpen { fixture.answering.removeAll { $0 == Peer(1) } }
+      if isOpen { fixture.responding.removeAll { $0 == Peer(1) } }
       fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
       _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: isOpen))
       #expect(fixture.pass(.milliseconds(450)).changes(of: Peer(1)) == [])
@@ -259,9 +259,9 @@ struct ConnectionMonitorTests {
 
   @Test func `a refusal that comes late is judged soon`() {
     var fixture = Self.fixture()
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
-    // No answer from the port: the pings soon become as rare as usual.
+    // No response from the port: the pings soon become as rare as usual.
     let pings = fixture.pass(.milliseconds(400)).sent(.ping, to: Peer(1).address).count
     #expect((16...21).contains(pings), "\(pings)")
     _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
@@ -270,13 +270,13 @@ struct ConnectionMonitorTests {
 
   @Test func `a member that is already suspect is checked again when evidence arrives`() {
     var fixture = Self.fixture()
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     fixture.accuse(Peer(1), by: Peer(3))
     #expect(Self.dials(fixture.pass(.milliseconds(5))).isEmpty)
     #expect(Self.dials(fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])) == [Peer(1).address])
   }
 
-  @Test func `evidence against an earlier process, or an address that never answered, causes no dial`() {
+  @Test func `evidence against an earlier process, or an address that never responded, causes no dial`() {
     var fixture = Self.fixture()
     fixture.accuse(Peer(1), by: Peer(3))
     let old = Self.accusation(of: Peer(1), incarnation: Peer(1).incarnation - 1)
@@ -292,7 +292,7 @@ struct ConnectionMonitorTests {
     let peers = (1...100).map { Peer($0) }
     fixture.join(peers)
     fixture.pass(.seconds(2))
-    fixture.answering = []
+    fixture.responding = []
     var dials = 0
     for peer in peers.dropFirst(2) {
       dials += Self.dials(fixture.receive(from: Peer(2), rumours: [Self.accusation(of: peer)])).count
@@ -302,11 +302,11 @@ struct ConnectionMonitorTests {
     #expect((5...10).contains(later), "\(later)")
   }
 
-  @Test func `a suspect that answered earlier is dialled when evidence arrives`() {
+  @Test func `a suspect that responded earlier is dialled when evidence arrives`() {
     var fixture = NodeFixture.settled(5)
     fixture.accuse(Peer(1), by: Peer(3))
     fixture.pass(.milliseconds(300))
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     var record = Peer(1).record(.suspect, accuser: Peer(2).address)
     record.hasEvidence = true
     let effects = fixture.receive(from: Peer(2), rumours: [record])
@@ -320,12 +320,12 @@ struct ConnectionMonitorTests {
     #expect(Probe(at: Instant(microseconds: 0)).pingsNeeded(Settings()) == 7)
     var fixture = Self.fixture()
     #expect(fixture.node.detector.probe.pingsNeeded(Settings()) == 4)
-    // Of three pings, two are answered; and then one of two.
-    let answering = fixture.answering
+    // Of three pings, two are acknowledged; and then one of two.
+    let responding = fixture.responding
     for (cycle, needed) in [(3, 8...14), (2, Int.max...Int.max)] {
       var pings = 0
       for _ in 0..<60_000 {
-        fixture.answering = pings % cycle == 0 ? [] : answering
+        fixture.responding = pings % cycle == 0 ? [] : responding
         pings += fixture.pass(.milliseconds(1)).sent(.ping).count
       }
       #expect(

@@ -8,7 +8,7 @@ struct IndirectPingsTests {
   @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
     var fixture = NodeFixture.settled(3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    fixture.answering = []
+    fixture.responding = []
     let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
     let acks = fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce).sent(.indirectAck)
     #expect(acks.map(\.to) == [Peer(1).address])
@@ -18,7 +18,7 @@ struct IndirectPingsTests {
 
   @Test func `a helper that considers the target dead sends a nack at once, and no ping`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering.removeAll { $0 == Peer(2) }
+    fixture.responding.removeAll { $0 == Peer(2) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     let sent = fixture.receive(request, from: Peer(1), nonce: 77).sent
@@ -28,7 +28,7 @@ struct IndirectPingsTests {
 
   @Test func `a helper sends a nack at 80 % of the asker's deadline, and still relays a late ack`() throws {
     var fixture = NodeFixture.settled(3)
-    fixture.answering = []
+    fixture.responding = []
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
     let nacks = fixture.timeline(.milliseconds(400)).filter { ![$0.effect].sent(.nack).isEmpty }
@@ -38,9 +38,9 @@ struct IndirectPingsTests {
     #expect(late.sent(.indirectAck, to: Peer(1).address).count == 1)
   }
 
-  @Test func `unanswered relays expire, and make room for later ones`() {
+  @Test func `unacknowledged relays expire, and make room for later ones`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering.removeAll { $0 == Peer(2) }
+    fixture.responding.removeAll { $0 == Peer(2) }
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
     func isServed(_ asker: Peer = Peer(1)) -> Bool {
       let before = fixture.status.counters.dropCount(.flood)
@@ -54,7 +54,7 @@ struct IndirectPingsTests {
     #expect(!isServed())
     #expect(isServed(Peer(3)))
     // The node still pings it, or it would have died of its silence by then.
-    fixture.answering.append(Peer(2))
+    fixture.responding.append(Peer(2))
     fixture.pass(.seconds(6))
     #expect(isServed())
   }
@@ -93,7 +93,7 @@ struct IndirectPingsTests {
   @Test(arguments: [(60, true), (80, false)])
   func `only in a small cluster does a helper go on to probe a silent target`(members: Int, isProbed: Bool) {
     var fixture = NodeFixture.crowded(members)
-    let target = fixture.answering.remove(at: 30)
+    let target = fixture.responding.remove(at: 30)
     fixture.receive(.pingRequest(target: target.address, deadline: 100), from: Peer(1), nonce: 7)
     #expect(fixture.pass(.milliseconds(250)).sent(.pingRequest).isEmpty != isProbed)
   }

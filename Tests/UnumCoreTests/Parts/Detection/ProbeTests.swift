@@ -5,7 +5,7 @@ import Testing
 struct ProbeTests {
   /// Lets one peer fall silent, and lets time pass until it is probed.
   private static func untilProbed(_ fixture: inout NodeFixture, _ peer: Peer) {
-    fixture.answering.removeAll { $0.address == peer.address }
+    fixture.responding.removeAll { $0.address == peer.address }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
     // The first ping went out in this millisecond.
     fixture.time = (fixture.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
@@ -23,18 +23,18 @@ struct ProbeTests {
     #expect(fixture.node.outbox.counters.failedProbes == 1)
   }
 
-  @Test func `an answer to any of the pings ends the probe`() throws {
-    for answered in 0..<4 {
+  @Test func `an ack for any of the pings ends the probe`() throws {
+    for acknowledged in 0..<4 {
       var fixture = NodeFixture.settled(6)
-      fixture.answering.removeAll { $0 == Peer(1) }
+      fixture.responding.removeAll { $0 == Peer(1) }
       let line = fixture.timeline(.seconds(8))
       let pings = line.filter { !([$0.effect].sent(.ping, to: Peer(1).address).isEmpty) }
       try #require(pings.count > 4)
       // Once more, up to just after that ping.
       fixture = NodeFixture.settled(6)
-      fixture.answering.removeAll { $0 == Peer(1) }
-      fixture.pass(.milliseconds(pings[answered].at))
-      fixture.receive(.ack, from: Peer(1), nonce: [pings[answered].effect].sent[0].message.nonce)
+      fixture.responding.removeAll { $0 == Peer(1) }
+      fixture.pass(.milliseconds(pings[acknowledged].at))
+      fixture.receive(.ack, from: Peer(1), nonce: [pings[acknowledged].effect].sent[0].message.nonce)
       #expect(fixture.node.detector.probe.attempt?.target != Peer(1).address)
       #expect(fixture.node.outbox.counters.failedProbes == 0)
     }
@@ -45,7 +45,7 @@ struct ProbeTests {
     Self.untilProbed(&fixture, Peer(1))
     fixture.pass(.milliseconds(99))
     let request = try #require(fixture.pass(.milliseconds(1)).sent(.pingRequest).first)
-    let helper = try #require(fixture.answering.first { $0.address == request.to })
+    let helper = try #require(fixture.responding.first { $0.address == request.to })
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     // An ack about another member, or from a member that we did not ask, does not count.
     fixture.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
@@ -90,7 +90,7 @@ struct ProbeTests {
     var probes: [(target: Address, walk: Address?)] = []
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
-      // Each answer would restore a point.
+      // Each ack would restore a point.
       fixture.node.detector.probe.worsenHealth(
         by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
       // Up to the next deadline, so that a ping goes out at the end.
@@ -114,7 +114,7 @@ struct ProbeTests {
     #expect(even || odd)
   }
 
-  @Test func `a failed probe leaves local health alone if the helpers answered`() {
+  @Test func `a failed probe leaves local health alone if the helpers responded`() {
     var fixture = NodeFixture.settled(6)
     Self.untilProbed(&fixture, Peer(1))
     fixture.pass(.milliseconds(351))
@@ -125,8 +125,8 @@ struct ProbeTests {
   @Test func `silence from helpers that we just heard worsens local health, and slows probes down`() throws {
     var fixture = NodeFixture.settled(3)
     Self.untilProbed(&fixture, Peer(1))
-    let helpers = fixture.answering
-    fixture.answering = []
+    let helpers = fixture.responding
+    fixture.responding = []
     for helper in helpers { fixture.receive(from: helper) }
     fixture.pass(.milliseconds(351))
     #expect(fixture.status.localHealth == 2)
@@ -139,13 +139,13 @@ struct ProbeTests {
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
     var fixture = NodeFixture.settled(3) { $0.indirectPings = [.milliseconds(300)] }
-    fixture.answering = []
+    fixture.responding = []
     // At the third failure no helper would be left, which rightly worsens local health.
     #expect(fixture.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
     #expect(fixture.status.localHealth == 0)
   }
 
-  @Test func `an answered probe restores health, one point at a time`() {
+  @Test func `an acknowledged probe restores health, one point at a time`() {
     var fixture = NodeFixture.settled(3)
     fixture.node.detector.probe.worsenHealth(by: 3, fixture.node.settings)
     #expect(fixture.status.localHealth == 3)
@@ -158,18 +158,18 @@ struct ProbeTests {
   @Test func `the times of a probe follow the measured round trip`() {
     var fixture = NodeFixture.settled(3)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
-    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(210)) } }
+    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) } }
     let stretch = fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index])
     #expect((3.3...3.4).contains(stretch), "\(stretch)")
-    // Its first answers alone say little if all others are quick.
+    // Its first acks alone say little if all others are quick.
     for number in 1...4 {
       var newcomer = MemberEntry(record: Peer(2).record(), since: fixture.node.context.time)
-      for _ in 0..<number { newcomer.answered(after: .milliseconds(140)) }
+      for _ in 0..<number { newcomer.ackReceived(after: .milliseconds(140)) }
       let multiplier = fixture.node.context.timeoutMultiplier(for: newcomer)
-      #expect((multiplier > 1.5) == (number == 4), "\(multiplier) after \(number) answers")
+      #expect((multiplier > 1.5) == (number == 4), "\(multiplier) after \(number) acks")
     }
     // The node waits for a member on another continent, but not for ever.
-    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .seconds(20)) } }
+    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .seconds(20)) } }
     #expect(fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index]) == 10)
   }
 
@@ -185,30 +185,30 @@ struct ProbeTests {
     #expect(fixture.node.outbox.counters.failedProbes == 0)
   }
 
-  @Test func `one answer that waited in a stopped process's socket stretches no probe for long`() {
+  @Test func `one ack that waited in a stopped process's socket stretches no probe for long`() {
     var roundTrip = RoundTrip()
     for _ in 0..<20 { roundTrip.measured(.milliseconds(1)) }
     roundTrip.measured(.seconds(30))
     #expect(roundTrip.bound < 200_000)
     for _ in 0..<20 { roundTrip.measured(.milliseconds(1)) }
     #expect(roundTrip.bound < 70_000)
-    // After a few answers the node accepts that a network is slow.
+    // After a few acks the node accepts that a network is slow.
     for _ in 0..<20 { roundTrip.measured(.milliseconds(400)) }
     #expect(roundTrip.bound > 400_000)
   }
 
-  @Test func `an answered probe of a slow member does not hold up the next one`() {
+  @Test func `an acknowledged probe of a slow member does not hold up the next one`() {
     var fixture = NodeFixture.settled(3)
     for peer in 1...3 {
       let index = fixture.node.context.members.index(of: Peer(peer).address)!
-      fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(700)) } }
+      fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .milliseconds(700)) } }
     }
     let probes = fixture.pass(.seconds(4)).sent(.ping).count
     // One in each period, although each had ten times as long.
     #expect((9...12).contains(probes), "\(probes) in 4 s")
   }
 
-  @Test func `a dozen answers that waited in the socket of a stopped process count as one`() {
+  @Test func `a dozen acks that waited in the socket of a stopped process count as one`() {
     var roundTrip = RoundTrip()
     for second in 0..<20 {
       roundTrip.addMeasurement(.milliseconds(1), at: Instant(microseconds: Int64(second) * 1_000_000))
@@ -222,7 +222,7 @@ struct ProbeTests {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)])
     fixture.pass(.seconds(2))
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     var request: Sent?
     for _ in 0..<8_000 where request == nil { request = fixture.pass(.milliseconds(1)).sent(.pingRequest).first }
     let nonce = try #require(request).message.nonce
@@ -245,7 +245,7 @@ struct ProbeTests {
   @Test func `cancelling ends a probe if it names the target or nobody, but not another member`() {
     for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
       var fixture = NodeFixture.settled(1)
-      fixture.answering = []
+      fixture.responding = []
       #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
       fixture.node.detector.probe.cancel(address)
       #expect((fixture.node.detector.probe.attempt == nil) == isVoided)
@@ -260,7 +260,7 @@ struct ProbeTests {
       $0.confirmations = 0
       $0.suspicionMinimum = .seconds(60)
     }
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     if isSuspect { fixture.accuse(Peer(1), by: Peer(2)) }
     #expect(fixture.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
     #expect(fixture.pass(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
@@ -268,9 +268,9 @@ struct ProbeTests {
     #expect(fixture.status.localHealth == (isSuspect ? 0 : 1))
   }
 
-  @Test func `a probe fails at once on a misdirected answer, but only from the target's address`() throws {
+  @Test func `a probe fails at once on a misdirected response, but only from the target's address`() throws {
     var fixture = NodeFixture.settled(5)
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     var probing: Sent?
     for _ in 0..<8_000 where probing == nil {
       probing = fixture.pass(.milliseconds(1)).sent(.ping, to: Peer(1).address).first
@@ -307,7 +307,7 @@ struct ProbeTests {
     return nil
   }
 
-  @Test func `a misdirected answer fails the probe of that member at once, or has it probed next`() throws {
+  @Test func `a misdirected response fails the probe of that member at once, or has it probed next`() throws {
     let context = Context.withPeers(5) { $0.probesInOrder = false }
     var probe = Probe(at: Instant(microseconds: 0))
     _ = Self.course(of: &probe, 0..<1)

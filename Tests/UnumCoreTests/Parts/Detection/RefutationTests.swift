@@ -3,7 +3,7 @@ import Testing
 @testable import UnumCore
 
 struct RefutationTests {
-  @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first answer`() throws {
+  @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first response`() throws {
     var fixture = NodeFixture.settled(4)
     fixture.accuse(Peer(2), by: Peer(3))
     var restarted = Peer(2)
@@ -11,9 +11,9 @@ struct RefutationTests {
     let effects = fixture.receive(
       .join, from: restarted, source: Peer(9).address, nonce: 7, rumours: [restarted.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
-    let answer = try #require(effects.sent(.ack, to: Peer(9).address).first)
-    #expect(answer.message.rumours.first?.address == Peer(2).address)
-    #expect(answer.message.rumours.first?.state == .suspect)
+    let ack = try #require(effects.sent(.ack, to: Peer(9).address).first)
+    #expect(ack.message.rumours.first?.address == Peer(2).address)
+    #expect(ack.message.rumours.first?.state == .suspect)
   }
 
   private static let settings = Settings()
@@ -40,8 +40,8 @@ struct RefutationTests {
     #expect(times == Array(stride(from: 0, to: 4_000, by: 400)))
   }
 
-  /// When the node answers in a fight, with one claim every so many milliseconds.
-  private func answers(toClaimsEvery interval: Int64, until end: Int64) -> [Int64] {
+  /// When the node responds in a fight, with one claim every so many milliseconds.
+  private func responseTimes(toClaimsEvery interval: Int64, until end: Int64) -> [Int64] {
     var refutation = Refutation(at: at(0))
     return stride(from: Int64(0), to: end, by: Int.Stride(interval)).filter { millisecond in
       refutation.enqueue(Self.record(UInt64(10 + millisecond)), own: 5)
@@ -50,7 +50,7 @@ struct RefutationTests {
   }
 
   @Test func `claims that follow each other are outbid more and more rarely, down to once a minute`() {
-    let times = answers(toClaimsEvery: 10, until: 400_000)
+    let times = responseTimes(toClaimsEvery: 10, until: 400_000)
     let waits = zip(times, times.dropFirst()).map { $1 - $0 }
     #expect(waits.prefix(8) == [400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200])
     #expect(waits.dropFirst(8).allSatisfy { $0 == 60_000 })
@@ -58,7 +58,7 @@ struct RefutationTests {
   }
 
   @Test func `a twin that outbids us once a second costs no more than one that does so at once`() {
-    #expect(answers(toClaimsEvery: 1_000, until: 3_600_000).count < 70)
+    #expect(responseTimes(toClaimsEvery: 1_000, until: 3_600_000).count < 70)
   }
 
   @Test func `a minute of quiet ends a fight`() {
@@ -75,7 +75,7 @@ struct RefutationTests {
     #expect(refutation.deadline == at(time + 400))
   }
 
-  @Test func `a fight delays no answer to an accusation`() {
+  @Test func `a fight delays no response to an accusation`() {
     var refutation = Refutation(at: at(0))
     for time in [0, 400, 1_200] as [Int64] {
       refutation.enqueue(Self.record(9), own: 5)
@@ -122,7 +122,7 @@ struct RefutationTests {
     #expect(fixture.status.localHealth == (state == .left ? 0 : 1))
   }
 
-  @Test func `an outdated accusation costs no new incarnation, and is answered with our current record`() {
+  @Test func `an outdated accusation costs no new incarnation, and gets our current record in response`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
     fixture.pass(.seconds(1))
@@ -183,7 +183,7 @@ struct RefutationTests {
     #expect(effects.told(of: Peer(0).address).isEmpty, "their record outranks it, so it helps nobody")
   }
 
-  @Test func `an answer to a suspect carries the accusation to its advertised address, whatever the source`() {
+  @Test func `a response to a suspect carries the accusation to its advertised address, whatever the source`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)])
     fixture.accuse(Peer(1), by: Peer(2))

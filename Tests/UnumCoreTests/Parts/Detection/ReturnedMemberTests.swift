@@ -8,11 +8,11 @@ struct ReturnedMemberTests {
   /// A node that has declared the first of its members dead, and has just heard it refute that.
   private static func afterReturn(members: Int) -> (fixture: NodeFixture, returned: Peer) {
     var fixture = NodeFixture.crowded(members)
-    var peer = fixture.answering.removeFirst()
+    var peer = fixture.responding.removeFirst()
     fixture.receive(from: Peer(2), rumours: [peer.record(.dead, accuser: Peer(2).address)])
     #expect(fixture.pass(atMost: .seconds(10)) { $0.node.claim(about: peer.address)?.state == .dead })
     peer.incarnation += 1
-    fixture.answering.append(peer)
+    fixture.responding.append(peer)
     #expect(fixture.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
     return (fixture, peer)
   }
@@ -53,7 +53,7 @@ struct ReturnedMemberTests {
 
   @Test func `a member that we still list as dead is not believed either`() {
     var fixture = NodeFixture.crowded(80)
-    let peer = fixture.answering.removeFirst()
+    let peer = fixture.responding.removeFirst()
     fixture.receive(from: Peer(2), rumours: [peer.record(.dead, accuser: Peer(2).address)])
     fixture.pass(.seconds(10))
     #expect(fixture.accuse(Peer(3), by: peer).changes(of: Peer(3)) == [])

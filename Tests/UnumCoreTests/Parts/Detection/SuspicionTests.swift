@@ -29,27 +29,27 @@ struct SuspicionTests {
     #expect(Self.milliseconds(Self.suspicion(accusers: 1), wanted: 0) == 500)
   }
 
-  /// Kernels hold datagrams back until they know the way to a machine. Nodes that took this for its distance once took
+  /// Kernels queue datagrams until they know the way to a machine. Nodes that took this for its distance once took
   /// four seconds longer than others to declare its death.
-  @Test func `answers that were held up do not delay a death`() throws {
+  @Test func `acks that were held up do not delay a death`() throws {
     var context = Context.withPeers(9)
-    func answer(_ number: Int, after wait: Duration, at second: Double) throws -> Double {
+    func acknowledge(_ number: Int, after wait: Duration, at second: Double) throws -> Double {
       let index = try #require(context.members.index(of: Peer(number).address))
       context.members.ackReceived(
         fromMemberAt: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
       return context.timeoutMultiplier(for: context.members[index])
     }
-    for number in 1...8 { #expect(try answer(number, after: .microseconds(300), at: 0.1) == 1) }
-    // We asked it once every 0.1 s, and all answers came together.
+    for number in 1...8 { #expect(try acknowledge(number, after: .microseconds(300), at: 0.1) == 1) }
+    // We asked it once every 0.1 s, and all acks came together.
     let ages = stride(from: 500, to: 0, by: -100)
-    for age in ages { #expect(try answer(9, after: .milliseconds(age), at: 0.5) < 2.5) }
-    for second in 1...10 { _ = try answer(9, after: .microseconds(300), at: Double(second)) }
+    for age in ages { #expect(try acknowledge(9, after: .milliseconds(age), at: 0.5) < 2.5) }
+    for second in 1...10 { _ = try acknowledge(9, after: .microseconds(300), at: Double(second)) }
     // It is gone for ten seconds, in which we went on asking.
     let index = try #require(context.members.index(of: Peer(9).address))
     let returned = Peer(9).record(incarnation: Peer(9).incarnation + 1)
     context.members.update(at: index, to: Peer(9).record(.dead), since: context.time + .seconds(30))
     context.members.update(at: index, to: returned, since: context.time + .seconds(40))
-    for age in ages { #expect(try answer(9, after: .milliseconds(6 * age), at: 40.1) == 1) }
+    for age in ages { #expect(try acknowledge(9, after: .milliseconds(6 * age), at: 40.1) == 1) }
   }
 
   /// As one behind a satellite, among others in one room.
@@ -57,12 +57,12 @@ struct SuspicionTests {
     var context = Context.withPeers(9)
     let index = try #require(context.members.index(of: Peer(9).address))
     var second = 0.0
-    func answer(after wait: Duration) {
+    func acknowledge(after wait: Duration) {
       context.members.ackReceived(
         fromMemberAt: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
     }
-    for _ in 0..<10 { answer(after: .microseconds(300)) }
-    // It moves. We wrongly declare it dead, its answers tell us better, and then we probe it again.
+    for _ in 0..<10 { acknowledge(after: .microseconds(300)) }
+    // It moves. We wrongly declare it dead, its acks tell us better, and then we probe it again.
     for state in [Record.State.dead, .alive] {
       let record = Peer(9).record(state, incarnation: Peer(9).incarnation + 1)
       context.members.update(
@@ -71,10 +71,10 @@ struct SuspicionTests {
     for probe in 0..<5 {
       second = 20.1 + Double(probe) * 4
       for _ in 0..<4 {
-        answer(after: .milliseconds(600))
+        acknowledge(after: .milliseconds(600))
         second += 0.07
       }
-      // It was not gone for long, so the answer that brought it back tells how far away it is.
+      // It was not gone for long, so the ack that brought it back tells how far away it is.
       #expect(context.timeoutMultiplier(for: context.members[index]) > 1.5)
     }
     #expect(context.timeoutMultiplier(for: context.members[index]) > 7)
@@ -95,7 +95,7 @@ struct SuspicionTests {
     #expect(suspicion.accusers == [2, 3, 4].map { Peer($0).address })
   }
 
-  @Test func `a ping counts as unanswered when its time is over, and any answer forgives all`() {
+  @Test func `a ping counts as unacknowledged when its time is over, and any ack forgives all`() {
     var suspicion = Self.suspicion(accusers: 1)
     suspicion.ackDeadlinePassed()
     #expect(suspicion.missedPings == 0)
@@ -110,12 +110,12 @@ struct SuspicionTests {
     #expect(suspicion.missedPings == 0)
   }
 
-  /// Five peers that answer. Then the first falls silent.
+  /// Five peers that respond. Then the first falls silent.
   private static func silent() -> NodeFixture {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
     fixture.pass(.seconds(2))
-    fixture.answering.removeFirst()
+    fixture.responding.removeFirst()
     return fixture
   }
 
@@ -138,8 +138,8 @@ struct SuspicionTests {
     var fixture = Self.silent()
     fixture.accuse(Peer(1), by: Peer(2))
     var effects: [Effect] = []
-    for teller in 3...5 {
-      effects += fixture.receive(from: Peer(teller), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
+    for reporter in 3...5 {
+      effects += fixture.receive(from: Peer(reporter), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
     }
     #expect(fixture.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
     #expect(effects.told(of: Peer(1).address).allSatisfy { $0.accuser == Peer(2).address })
@@ -150,7 +150,7 @@ struct SuspicionTests {
 
   @Test func `a member that accused an earlier incarnation is named as accuser of that one only`() {
     var fixture = NodeFixture { $0.pushes = [] }
-    fixture.join((1...5).map { Peer($0) }, answering: false)
+    fixture.join((1...5).map { Peer($0) }, responding: false)
     var effects = fixture.accuse(Peer(1), by: Peer(2))
     #expect(fixture.member(Peer(1))?.status == .suspect)
     var refuted = Peer(1)
@@ -169,7 +169,7 @@ struct SuspicionTests {
     #expect(accusations.allSatisfy { $0.accuser == Peer(3).address })
   }
 
-  @Test func `a suspect that answers our pings is never declared dead, whoever accuses it`() {
+  @Test func `a suspect that acknowledges our pings is never declared dead, whoever accuses it`() {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
     for number in 2...4 { fixture.accuse(Peer(1), by: Peer(number)) }
@@ -191,7 +191,7 @@ struct SuspicionTests {
     #expect(pings.count >= Settings().pingsBeforeDeath)
   }
 
-  @Test func `a node that hears an accusation confirms it after four unanswered pings of its own`() throws {
+  @Test func `a node that hears an accusation confirms it after four unacknowledged pings of its own`() throws {
     var fixture = Self.silent()
     let target = Peer(1).address
     fixture.accuse(Peer(1), by: Peer(2))
@@ -207,7 +207,7 @@ struct SuspicionTests {
     #expect(died < 1_100, "\(died) ms")
   }
 
-  @Test func `a node that hears an accusation does not confirm it while the suspect answers`() {
+  @Test func `a node that hears an accusation does not confirm it while the suspect responds`() {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
     var effects = fixture.accuse(Peer(1), by: Peer(2))
@@ -229,7 +229,7 @@ struct SuspicionTests {
   func `the name and port of a new incarnation are taken only from the member itself`(state: Record.State) throws {
     for accusedBefore in [false, true] {
       var fixture = NodeFixture()
-      fixture.join((1...5).map { Peer($0) }, answering: false)
+      fixture.join((1...5).map { Peer($0) }, responding: false)
       if accusedBefore { fixture.accuse(Peer(1), by: Peer(2)) }
       var peer = Peer(1)
       peer.name = "next"

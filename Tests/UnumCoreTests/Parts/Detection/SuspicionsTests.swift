@@ -11,21 +11,21 @@ struct SuspicionsTests {
       $0.suspectPingInterval = .seconds(30)
       $0.suspicionMaximum = .seconds(60)
     }
-    fixture.answering = []
+    fixture.responding = []
     #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
     guard let target = fixture.node.detector.probe.attempt?.target else { return }
-    let teller = (1...3).map { Peer($0) }.first { $0.address != target }!
+    let reporter = (1...3).map { Peer($0) }.first { $0.address != target }!
     let accused = (1...3).map { Peer($0) }.first { $0.address == target }!
-    fixture.accuse(accused, by: teller)
+    fixture.accuse(accused, by: reporter)
     #expect(fixture.status.counters.suspicions == 1)
     fixture.pass(.milliseconds(400))
-    #expect(fixture.node.detector.suspicions[target]?.accusers == [teller.address, Peer(0).address])
+    #expect(fixture.node.detector.suspicions[target]?.accusers == [reporter.address, Peer(0).address])
     #expect(fixture.status.counters.suspicions == 1)
   }
 
   @Test func `a rumour of death shortens a suspicion as much as full confirmation does`() throws {
     var fixture = NodeFixture.settled(5)
-    fixture.answering.removeFirst()
+    fixture.responding.removeFirst()
     fixture.accuse(Peer(1), by: Peer(2))
     let said = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
     #expect(said.changes(of: Peer(1)) == [])
@@ -35,14 +35,14 @@ struct SuspicionsTests {
   }
 
   @Test func `a rumour of death is attributed to its accuser, or to its sender if it names none`() {
-    for (accuser, teller) in [(Peer(3).address, Peer(3).address), (nil, Peer(1).address)] as [(Address?, Address)] {
+    for (accuser, reporter) in [(Peer(3).address, Peer(3).address), (nil, Peer(1).address)] as [(Address?, Address)] {
       var fixture = NodeFixture()
       fixture.join([Peer(1), Peer(2), Peer(3)])
       let told = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.dead, accuser: accuser)])
       let reasons = told.reports.compactMap {
         if case .memberChanged(_, Peer(2).address, _, .suspect, let reason) = $0 { reason } else { nil }
       }
-      #expect(reasons == [.reported(by: teller)])
+      #expect(reasons == [.reported(by: reporter)])
     }
   }
 }

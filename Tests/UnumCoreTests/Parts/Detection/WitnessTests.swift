@@ -7,14 +7,14 @@ import Testing
 struct WitnessTests {
   private static let suspect = Peer(7)
 
-  /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not answer it.
+  /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not respond to it.
   private static func bystander(seed: UInt64 = 1) -> NodeFixture {
     var fixture = NodeFixture.crowded(200, seed: seed) {
       $0.witnesses = 0
       $0.notifyInterval = .seconds(1000)
     }
     fixture.node.detector.probe.stop()
-    fixture.answering.removeAll { $0 == suspect }
+    fixture.responding.removeAll { $0 == suspect }
     return fixture
   }
 
@@ -40,7 +40,7 @@ struct WitnessTests {
   @Test func `a witness presses at once, and needs four pings`() {
     var fixture = NodeFixture.crowded(200) { $0.witnesses = 201 }
     fixture.node.detector.probe.stop()
-    fixture.answering.removeAll { $0 == Self.suspect }
+    fixture.responding.removeAll { $0 == Self.suspect }
     #expect(
       fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
     let (pings, death) = Self.watch(&fixture, for: .milliseconds(550))
@@ -60,21 +60,21 @@ struct WitnessTests {
     #expect(turns.min()! < 100 && (300...402).contains(turns.max()!), "\(turns)")
   }
 
-  @Test func `no verdict kills a member that answers the check`() {
+  @Test func `no verdict kills a member that responds to the check`() {
     var fixture = Self.bystander()
-    fixture.answering.append(Self.suspect)
+    fixture.responding.append(Self.suspect)
     fixture.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
     let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(death == nil)
     #expect(zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
   }
 
-  @Test func `once a suspect has answered, no later verdict makes one lost ping a death`() {
+  @Test func `once a suspect has responded, no later verdict makes one lost ping a death`() {
     var fixture = Self.bystander()
-    fixture.answering.append(Self.suspect)
+    fixture.responding.append(Self.suspect)
     fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
     fixture.pass(.milliseconds(500))
-    fixture.answering.removeLast()
+    fixture.responding.removeLast()
     fixture.receive(from: Peer(1), rumours: [Self.suspect.record(.dead, incarnation: Self.suspect.incarnation + 9)])
     let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(pings.count == 4 && death != nil, "\(pings)")
@@ -109,7 +109,7 @@ struct WitnessTests {
   }
 
   @Test(arguments: [(60, 400), (200, 800)])
-  func `if all answers are slow, a large cluster probes less often`(members: Int, period: Int) {
+  func `if all acks are slow, a large cluster probes less often`(members: Int, period: Int) {
     var fixture = NodeFixture.crowded(members)
     for second in 1...200 {
       fixture.node.context.members.ackReceived(
@@ -120,7 +120,7 @@ struct WitnessTests {
   }
 
   @Test(arguments: [(1000, 300), (124_445, 600)])
-  func `if all answers are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
+  func `if all acks are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
     var fixture = Self.bystander()
     for second in 1...200 {
       fixture.node.context.members.ackReceived(
@@ -134,16 +134,16 @@ struct WitnessTests {
 
   @Test func `a bystander whose pings often get lost checks three times`() {
     var fixture = NodeFixture.crowded(200) { $0.witnesses = 0 }
-    // Each probe is answered at its second ping.
-    let peers = fixture.answering
+    // Each probe is acknowledged at its second ping.
+    let peers = fixture.responding
     for _ in 0..<10 {
-      fixture.answering = []
+      fixture.responding = []
       while fixture.pass(.milliseconds(1)).sent(.ping).isEmpty {}
-      fixture.answering = peers
+      fixture.responding = peers
       fixture.pass(.milliseconds(100))
     }
     fixture.node.detector.probe.stop()
-    fixture.answering.removeAll { $0 == Self.suspect }
+    fixture.responding.removeAll { $0 == Self.suspect }
     fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
     let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(pings.count == 3 && death != nil, "\(pings)")

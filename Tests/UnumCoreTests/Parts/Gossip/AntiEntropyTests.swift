@@ -3,10 +3,10 @@ import Testing
 @testable import UnumCore
 
 struct AntiEntropyTests {
-  /// A node with some members, none of which answers by itself. It has sent all its rumours.
+  /// A node with some members, none of which responds by itself. It has sent all its rumours.
   private static func fixture(_ peers: ClosedRange<Int>) -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }
-    fixture.join(peers.map { Peer($0) }, answering: true)
+    fixture.join(peers.map { Peer($0) }, responding: true)
     fixture.pass(.seconds(10))
     return fixture
   }
@@ -76,7 +76,7 @@ struct AntiEntropyTests {
     var fixture = NodeFixture()
     fixture.join((1...3).map { Peer($0) })
     // The lists differed while they joined, and a node follows one difference at a time.
-    for peer in fixture.answering { fixture.receive(from: peer) }
+    for peer in fixture.responding { fixture.receive(from: peer) }
     fixture.digests[Peer(2).address] = 1
     fixture.receive(from: Peer(2))
     let pull = try #require(fixture.timeline(.seconds(3)).first { ![$0.effect].sent(.pull).isEmpty })
@@ -88,7 +88,7 @@ struct AntiEntropyTests {
     var fixture = NodeFixture.crowded(200, seed: seed) { $0.turnSpacing = .milliseconds(20) }
     fixture.node.detector.probe.stop()
     fixture.pass(.seconds(age))
-    for peer in fixture.answering { fixture.digests[peer.address] = 1 }
+    for peer in fixture.responding { fixture.digests[peer.address] = 1 }
     fixture.receive(from: Peer(2))
     fixture.join([Peer(900)])
     return fixture.timeline(.seconds(6)).lazy.compactMap { at, effect in [effect].sent(.pull).first.map { (at, $0.to) }
@@ -97,7 +97,7 @@ struct AntiEntropyTests {
 
   @Test
   func
-    `in a large cluster a new node pulls soon from any member, and an old one after a window from the one that differed`()
+    `in a large cluster a new node pulls soon from any member, an old one after a window from the one that differed`()
   {
     let new = (1...5).compactMap { Self.firstPull(age: 0, seed: $0) }
     #expect(new.map { $0.milliseconds / 100 } == [3, 3, 3, 3, 3])
@@ -185,7 +185,7 @@ struct AntiEntropyTests {
     #expect(try Self.wait(after: [], stamp: .initial) == .seconds(2))
     #expect(try Self.wait(after: [], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [Peer(3).record()], stamp: newer) == .seconds(2))
-    // A hint does not count yet: the wait gets short again once that address answers.
+    // A hint does not count yet: the wait gets short again once that address responds.
     #expect(try Self.wait(after: [Peer(50).record()], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [Peer(3).record(.left)], stamp: newer) == .seconds(1))
     // Nor does an accusation against us, though we refute it at once. Other news on the same page still counts.
@@ -239,7 +239,7 @@ struct AntiEntropyTests {
   @Test func `dead members are forgotten in time, and their tombstones elsewhere do not bring them back`() {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
     fixture.join((1...4).map { Peer($0) })
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     let effects = fixture.pass(.seconds(70))
     #expect(effects.reports.contains(.memberForgotten(name: "p1", Peer(1).address)))
@@ -250,13 +250,13 @@ struct AntiEntropyTests {
   @Test func `a full list evicts its oldest tombstone for a newcomer, but never an active member`() {
     var fixture = NodeFixture { $0.maximumMembers = 4 }
     fixture.join([Peer(1), Peer(2), Peer(3)])
-    fixture.meet([Peer(9)], toldBy: Peer(1))
+    fixture.meet([Peer(9)], reportedBy: Peer(1))
     #expect(fixture.member(Peer(9)) == nil)
     #expect(fixture.node.outbox.counters.dropCount(.full) == 1)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.milliseconds(10))
     fixture.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
-    fixture.meet([Peer(8)], toldBy: Peer(1))
+    fixture.meet([Peer(8)], reportedBy: Peer(1))
     #expect(fixture.member(Peer(2)) == nil)
     #expect(fixture.member(Peer(8))?.status == .alive)
     #expect(fixture.member(Peer(3))?.status == .left)
@@ -280,7 +280,7 @@ struct AntiEntropyTests {
     #expect(pulls <= 12)
   }
 
-  @Test func `a mismatch with a member that stopped answering gives way to one with another member`() {
+  @Test func `a mismatch with a member that stopped responding gives way to one with another member`() {
     let settings = Settings()
     var antiEntropy = AntiEntropy(at: start, settings)
     func differs(from peer: Peer, at now: Instant) {
@@ -333,7 +333,7 @@ struct AntiEntropyTests {
     #expect(antiEntropy.notBefore > start + .seconds(10))
   }
 
-  @Test func `an unverified peer's pull is answered where it came from, and not at the address that it claims`() {
+  @Test func `an unverified peer's pull gets a response where it came from, and not at the address that it claims`() {
     var fixture = NodeFixture()
     let buckets = [UInt64](repeating: 1, count: Wire.buckets)
     let effects = fixture.receive(
@@ -342,7 +342,7 @@ struct AntiEntropyTests {
   }
 
   /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for encryption.
-  @Test func `a pull of the maximum size is answered with a page that leaves room for encryption`() {
+  @Test func `a pull of the maximum size gets a page that leaves room for encryption`() {
     var fixture = NodeFixture.settled(60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.

@@ -8,7 +8,7 @@ struct DeadMemberNotifierTests {
   /// A node whose first peer has died.
   private static func withDeadPeer(peers: Int) -> NodeFixture {
     var fixture = NodeFixture.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
-    fixture.answering.removeFirst()
+    fixture.responding.removeFirst()
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     return fixture
   }
@@ -33,16 +33,16 @@ struct DeadMemberNotifierTests {
     #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
   }
 
-  @Test func `a dead member is blocked, and stays listed, while it goes on answering notifies`() {
+  @Test func `a dead member is blocked, and stays listed, while it goes on responding to notifies`() {
     var fixture = Self.withDeadPeer(peers: 2)
     let dead = Peer(1).address
     // Whoever asks for a token there may be anybody.
     for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
-    for answers in 1...9 {
+    for responses in 1...9 {
       _ = fixture.handle(.notifyDelivered(Peer(2).address))
       _ = fixture.handle(.notifyDelivered(dead))
       fixture.pass(.seconds(20))
-      #expect(fixture.node.health.blockedMember?.address == (answers > 1 ? dead : nil))
+      #expect(fixture.node.health.blockedMember?.address == (responses > 1 ? dead : nil))
     }
     fixture.join([Peer(3)])
     #expect(fixture.node.health.blockedMember?.address == dead)
@@ -59,7 +59,7 @@ struct DeadMemberNotifierTests {
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
     fixture.pass(.seconds(31))
-    // A stranger's datagram says nothing about the members.
+    // An unverified peer's datagram says nothing about the members.
     _ = fixture.handle(.datagramDropped(.encrypted, from: Peer(9).address))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     let blocked = try #require(fixture.node.health.blockedMember)
@@ -68,7 +68,7 @@ struct DeadMemberNotifierTests {
 
   @Test func `a blocked member stays so among many that are really dead`() {
     var fixture = NodeFixture.settled(10)
-    fixture.answering.removeFirst(7)
+    fixture.responding.removeFirst(7)
     #expect(fixture.pass(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
     for _ in 0..<100 {

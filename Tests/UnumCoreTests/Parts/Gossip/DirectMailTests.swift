@@ -93,15 +93,15 @@ struct DirectMailTests {
   }
 
   /// Otherwise a busy cluster would switch to fan-out, and get even busier.
-  @Test func `a late answer is no loss`() {
+  @Test func `a late ack is no loss`() {
     var fixture = Self.fixture()
-    fixture.answering = []
+    fixture.responding = []
     var pings: [Sent] = []
     while pings.isEmpty { pings = fixture.pass(.milliseconds(1)).sent(.ping) }
     fixture.pass(.milliseconds(100))
     let peer = Self.others.first { $0.address == pings[0].to }
     if let peer { fixture.receive(.ack, from: peer, nonce: pings[0].message.nonce) }
-    fixture.answering = Self.others
+    fixture.responding = Self.others
     fixture.pass(.seconds(1))
     #expect(Self.write(7, to: &fixture).count == 8)
   }
@@ -123,10 +123,10 @@ struct DirectMailTests {
 
   @Test func `where datagrams get lost, and in a large cluster, a write goes to four members`() {
     var lossy = Self.fixture()
-    // One ping gets lost, and the next one of the same probe is answered.
-    lossy.answering = []
+    // One ping gets lost, and the next one of the same probe is acknowledged.
+    lossy.responding = []
     while lossy.pass(.milliseconds(1)).sent(.ping).isEmpty {}
-    lossy.answering = Self.others
+    lossy.responding = Self.others
     lossy.pass(.seconds(1))
     var large = Self.fixture { $0.smallCluster = 7 }
     for sent in [Self.write(7, to: &lossy), Self.write(7, to: &large)] {

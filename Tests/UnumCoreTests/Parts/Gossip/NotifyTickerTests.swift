@@ -29,14 +29,14 @@ struct NotifyTickerTests {
     var fixture = NodeFixture.settled(2)
     var peer = Peer(1)
     peer.stamp = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
-    func answers(to stamp: Stamp) -> [RequestResult] {
-      fixture.handle(.notified(stamp, by: "it", RequestID(1))).answers
+    func results(to stamp: Stamp) -> [RequestResult] {
+      fixture.handle(.notified(stamp, by: "it", RequestID(1))).results
     }
-    #expect(answers(to: peer.stamp) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
+    #expect(results(to: peer.stamp) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
     #expect(fixture.receive(from: peer).published == [peer.stamp])
-    #expect(answers(to: peer.stamp) == [.done(peer.stamp)])
+    #expect(results(to: peer.stamp) == [.done(peer.stamp)])
     let greater = Stamp(generation: peer.stamp.generation, value: 2)
-    #expect(answers(to: greater) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
+    #expect(results(to: greater) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
     #expect(Self.notifies(fixture.pass(.seconds(2))) == 2)
   }
 

@@ -1,4 +1,4 @@
-// Datagrams on paths that drop large ones: which may be large, and what a node does if large ones stay unanswered.
+// Datagrams on paths that drop large ones: which may be large, and what a node does if large ones get no response.
 
 import Testing
 
@@ -26,12 +26,12 @@ struct PathMTUTests {
   private static func page(_ fixture: inout NodeFixture, for pull: Sent, more: Bool, _ rumours: [Record] = [])
     -> [Effect]
   {
-    let peer = fixture.answering.first { $0.address == pull.to } ?? Peer(1)
+    let peer = fixture.responding.first { $0.address == pull.to } ?? Peer(1)
     let effects = fixture.receive(.page(more: more), from: peer, nonce: pull.message.nonce, digest: 1, rumours: rumours)
     return fixture.introduce(rumours.map { Peer(Int($0.address.low & 0xFFFF)) }, after: effects)
   }
 
-  @Test func `an unanswered pull is repeated in 500 bytes, with a quarter of the digests`() throws {
+  @Test func `a pull without a response is repeated in 500 bytes, with a quarter of the digests`() throws {
     var (fixture, pull) = try Self.pulling()
     #expect(pull.size == 1184)
     guard case .pull(_, let all) = pull.message.body else { return }
@@ -48,7 +48,7 @@ struct PathMTUTests {
     #expect(other.to != pull.to)
   }
 
-  @Test func `once a small pull is answered, pulls stay small for a minute and then grow again`() throws {
+  @Test func `once a small pull gets a response, pulls stay small for a minute and then grow again`() throws {
     var (fixture, _) = try Self.pulling()
     let again = try Self.nextPull(&fixture, within: 201)
     let next = Self.page(&fixture, for: again, more: true, [Peer(50).record()]).sent(.pull)
@@ -66,7 +66,7 @@ struct PathMTUTests {
     #expect(sizes.allSatisfy { $0.size == ($0.at < 60_000_000 ? 500 : 1184) }, "\(sizes)")
   }
 
-  @Test func `a peer that answers no pull of either size says nothing about sizes`() throws {
+  @Test func `a peer that responds to no pull of either size says nothing about sizes`() throws {
     var (fixture, pull) = try Self.pulling()
     let gone = pull.to
     while pull.to == gone { pull = try Self.nextPull(&fixture, within: 201) }
@@ -74,13 +74,13 @@ struct PathMTUTests {
     #expect(Self.page(&fixture, for: pull, more: true, [Peer(50).record()]).sent(.pull).map(\.size) == [1184])
   }
 
-  @Test func `probes and answers stay small however much news there is, and gossip is large`() {
+  @Test func `probes and acks stay small however much news there is, and gossip is large`() {
     var fixture = NodeFixture { $0.smallCluster = 300 }
     fixture.join((1...4).map { Peer($0) })
     fixture.pass(.seconds(2))
     var effects: [Effect] = []
     for start in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet((start..<start + 20).map { Peer($0) }, toldBy: Peer(1))
+      effects += fixture.meet((start..<start + 20).map { Peer($0) }, reportedBy: Peer(1))
     }
     effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 9)
     effects += fixture.pass(.seconds(2))
@@ -100,9 +100,9 @@ struct PathMTUTests {
     _ = Self.page(&fixture, for: again, more: false)
     var effects: [Effect] = []
     for start in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet((start..<start + 20).map { Peer($0) }, toldBy: Peer(1))
+      effects += fixture.meet((start..<start + 20).map { Peer($0) }, reportedBy: Peer(1))
     }
-    // An older stamp is answered with ours.
+    // An older stamp gets ours in response.
     _ = fixture.handle(.notified(Stamp(generation: 9, value: 9), by: "", RequestID(1)))
     effects += fixture.receive(from: Peer(1), digest: 1)
     #expect(effects.sent(.gossip).contains { $0.size > 450 })

@@ -22,7 +22,7 @@ struct RumourPushTests {
     var lastNews = 0
     for number in 1...1000 {
       let record = Self.restart(2, times: UInt64(number))
-      fixture.answering[1].incarnation = record.incarnation
+      fixture.responding[1].incarnation = record.incarnation
       let sent = (fixture.receive(from: Peer(1), rumours: [record]) + fixture.pass(.milliseconds(5))).sent(.gossip)
       pushes += sent.count
       if !sent.isEmpty { lastNews = number }
@@ -38,7 +38,7 @@ struct RumourPushTests {
     for first in stride(from: 2, to: 242, by: 30) {
       effects += fixture.receive(from: Peer(1), rumours: (first..<first + 30).map { Self.restart($0) })
     }
-    for index in 1..<241 { fixture.answering[index].incarnation += 1 }
+    for index in 1..<241 { fixture.responding[index].incarnation += 1 }
     let pushes = (effects + fixture.pass(.seconds(3))).sent(.gossip)
     // One round for the first datagram, and nine for the others. A large cluster has no repeats.
     #expect(pushes.count == 4 * 10)
@@ -57,7 +57,7 @@ struct RumourPushTests {
     var fixture = Self.fixture(10)
     for number in 1...50 {
       let record = Self.restart(2, times: UInt64(number))
-      fixture.answering[1].incarnation = record.incarnation
+      fixture.responding[1].incarnation = record.incarnation
       #expect(fixture.receive(from: Peer(1), rumours: [record]).sent(.gossip).count == 4)
       fixture.pass(.milliseconds(250))
     }
@@ -65,12 +65,12 @@ struct RumourPushTests {
 
   /// Whether a suspicion of a member is pushed, and whether its refutation is, a second later.
   private static func flap(_ fixture: inout NodeFixture, hasEvidence: Bool = false) -> [Bool] {
-    var record = fixture.answering[1].record(.suspect, accuser: Peer(1).address)
+    var record = fixture.responding[1].record(.suspect, accuser: Peer(1).address)
     record.hasEvidence = hasEvidence
     let suspicion = fixture.receive(from: Peer(1), rumours: [record])
     fixture.pass(.seconds(1))
-    fixture.answering[1].incarnation += 1
-    let refutation = fixture.receive(from: Peer(1), rumours: [fixture.answering[1].record()])
+    fixture.responding[1].incarnation += 1
+    let refutation = fixture.receive(from: Peer(1), rumours: [fixture.responding[1].record()])
     fixture.pass(.seconds(1))
     return [suspicion, refutation].map { !$0.sent(.gossip).isEmpty }
   }

@@ -81,7 +81,7 @@ struct RumourQueueTests {
     // 2 * ceil(log2(n + 1)) for a cluster of n with the node itself.
     for (peers, expected) in [(1, 4), (2, 4), (3, 6), (6, 6), (7, 8), (14, 8), (15, 10)] {
       var fixture = NodeFixture { $0.pushes = [] }
-      fixture.join((1...peers).map { Peer($0) }, answering: false)
+      fixture.join((1...peers).map { Peer($0) }, responding: false)
       fixture.node.gossip.rumours = RumourQueue()
       let peer = Peer(1)
       fixture.node.gossip.rumours.add(

@@ -121,7 +121,7 @@ struct StampPushTests {
 
   @Test func `a newer stamp ends the repeats of the one before, and its first round waits for no repeat`() {
     var fixture = Self.fixture()
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     fixture.pass(.milliseconds(11))
     let second = fixture.handle(.setRequested(8, RequestID(2)))
@@ -181,7 +181,7 @@ struct StampPushTests {
 
   @Test func `members known to hold the stamp get no push`() {
     var fixture = Self.fixture()
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     for var peer in Self.others.dropLast(2) {
       peer.stamp = Stamp(generation: 1, value: 7)
@@ -208,12 +208,12 @@ struct StampPushTests {
     #expect(sent.suffix(4).allSatisfy { $0.message.stamp == Stamp(generation: 10, value: 9) })
   }
 
-  @Test func `a storm of writes costs eight hundred pushes a second and never delays the answers`() {
+  @Test func `a storm of writes costs eight hundred pushes a second and never delays the results`() {
     var fixture = Self.fixture()
     var pushes = 0
     for value in 0..<5_000 {
       let effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
-      #expect(effects.answers.count == 1)
+      #expect(effects.results.count == 1)
       pushes += effects.sent(.gossip).count + effects.sent(.ping).count
       pushes += fixture.pass(.milliseconds(1)).sent(.gossip).count
     }
@@ -236,7 +236,7 @@ struct StampPushTests {
     #expect((4_000...4_300).contains(pushes), "\(pushes) in 5 s")
   }
 
-  @Test func `a member that sends an older stamp is answered with ours`() {
+  @Test func `a member that sends an older stamp gets ours in response`() {
     var fixture = Self.fixture()
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     fixture.pass(.seconds(2))
@@ -247,12 +247,12 @@ struct StampPushTests {
     #expect(fixture.receive(from: peer).sent(.gossip).isEmpty)
   }
 
-  @Test func `a stream of stale datagrams is answered no more than a hundred times a second, and starves no push`() {
+  @Test func `a stream of stale datagrams gets no more than a hundred responses a second, and starves no push`() {
     var fixture = Self.fixture()
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     fixture.pass(.seconds(2))
-    let answers = (0..<1_000).reduce(0) { count, _ in count + fixture.receive(from: Peer(3)).sent(.gossip).count }
-    #expect(answers == Settings().replyBurst)
+    let responses = (0..<1_000).reduce(0) { count, _ in count + fixture.receive(from: Peer(3)).sent(.gossip).count }
+    #expect(responses == Settings().replyBurst)
     #expect(fixture.handle(.setRequested(8, RequestID(2))).sent(.gossip).count == 4)
   }
 
@@ -261,7 +261,7 @@ struct StampPushTests {
     let effects = fixture.accuse(Peer(1), by: Peer(2))
     #expect(effects.sent(.gossip).count == 4)
     #expect(effects.sent(.gossip).allSatisfy { $0.message.rumours.contains { $0.state == .suspect } })
-    // The accused answers our ping within two milliseconds, but has not refuted, so the rounds go on.
+    // The accused acknowledges our ping within two milliseconds, but has not refuted, so the rounds go on.
     #expect(Self.rounds(&fixture, for: 35).keys.contains(30))
   }
 
@@ -271,7 +271,7 @@ struct StampPushTests {
     #expect(effects.sent(.gossip, to: Peer(1).address).count == 1)
   }
 
-  @Test func `members with an older stamp are answered a hundred times a second, and no more often`() {
+  @Test func `members with an older stamp get a hundred responses a second, and no more`() {
     var fixture = NodeFixture { $0.notifyInterval = .seconds(1000) }
     fixture.join([Peer(1)])
     _ = fixture.handle(.setRequested(7, RequestID(1)))

@@ -100,13 +100,13 @@ struct AddressBookTests {
     #expect(!Self.resolves(fixture.timeline(.seconds(2))).isEmpty)
   }
 
-  @Test func `a seed is known by the process that answers, not by the address that was configured`() throws {
+  @Test func `a seed is known by the process that responds, not by the address that was configured`() throws {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     let service = Address(ipv4: 0x0A63_0001, port: 7946)
     let contact = try #require(fixture.handle(.resolved(seed: 0, [service], failure: nil)).sent(.join).first)
     let effects = fixture.receive(
       .ack, from: Peer(1), source: service, nonce: contact.message.nonce, rumours: [Peer(1).record()])
-    // What it says from another address is not its own word, so the node asks it at its own.
+    // What it says from another address is not first-hand, so the node asks it at its own address.
     #expect(fixture.status.members.count == 1)
     let ping = try #require(effects.sent(.ping, to: Peer(1).address).first)
     fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
@@ -117,10 +117,10 @@ struct AddressBookTests {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
     fixture.join((1...3).map { Peer($0) })
     fixture.pass(.seconds(2))
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]).changes(of: Peer(2)) == [.left])
-    fixture.answering.removeAll { $0 == Peer(2) }
+    fixture.responding.removeAll { $0 == Peer(2) }
     let times = (0..<3).map { _ in fixture.pass(.seconds(15)).sent(.join).map(\.to) }
     #expect(times.allSatisfy { $0.contains(Peer(1).address) && !$0.contains(Peer(2).address) })
     // It is forgotten but not given up. That is what heals a partition that lasts longer than any memory.
@@ -133,7 +133,7 @@ struct AddressBookTests {
     for (peers, seconds, expected) in [(3, 100, 99...101), (20, 500, 75...125)] {
       var fixture = NodeFixture()
       fixture.join((1...peers + 1).map { Peer($0) })
-      fixture.answering.removeAll { $0 == Peer(1) }
+      fixture.responding.removeAll { $0 == Peer(1) }
       #expect(fixture.pass(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
       let contacts = fixture.pass(.seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
       // Each second, with a chance of 4 * entries / alive.
@@ -144,7 +144,7 @@ struct AddressBookTests {
   @Test func `a seed whose addresses are all active members is still looked up now and then`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     let contact = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)).sent(.join)
-    fixture.answering = [Peer(1)]
+    fixture.responding = [Peer(1)]
     fixture.receive(.ack, from: Peer(1), nonce: contact[0].message.nonce, rumours: [Peer(1).record()])
     let resolves = fixture.pass(.seconds(200)).count { if case .resolve = $0 { true } else { false } }
     #expect((8...35).contains(resolves), "\(resolves) in 200 s")
@@ -180,12 +180,12 @@ struct AddressBookTests {
     fixture.receive(.ack, from: Peer(1), source: alias, nonce: contact.message.nonce)
     // It only has its turn, as one entry in 51.
     #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count <= 2)
-    fixture.answering = [Peer(2)]
+    fixture.responding = [Peer(2)]
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count >= 10)
   }
 
-  @Test func `a member that dies before it has answered a probe is contacted, too`() {
+  @Test func `a member that dies before it has acknowledged a probe is contacted, too`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
     fixture.elsewhere = [Peer(2)]
@@ -255,9 +255,9 @@ struct AddressBookTests {
     #expect(Set(fixture.node.lastSeen.map(\.address)) == Set((1...40).map { Peer($0).address }))
   }
 
-  @Test func `a lost member that answers leaves the address book`() throws {
+  @Test func `a lost member that responds leaves the address book`() throws {
     var fixture = NodeFixture.settled(2)
-    fixture.answering.removeAll { $0 == Peer(1) }
+    fixture.responding.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.node.lifecycle.book.lostMembers.map(\.address) == [Peer(1).address])
     var returned = Peer(1)
@@ -269,10 +269,10 @@ struct AddressBookTests {
     #expect(fixture.node.lifecycle.book.lostMembers.isEmpty)
   }
 
-  /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
-  @Test func `a node that is alive only by hearsay is not listed, and stays in the address book`() throws {
+  /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never responds.
+  @Test func `a node that is only reported as alive is not listed, and stays in the address book`() throws {
     var fixture = NodeFixture.settled(2) { $0.tombstoneLifetime = .seconds(600) }
-    fixture.answering = []
+    fixture.responding = []
     fixture.time += 700_000_000
     _ = fixture.handle(.timePassed)
     fixture.join([Peer(2)])

@@ -1,4 +1,4 @@
-// What a node says when somebody answers at a lost member's address, and others come with it.
+// What a node says when somebody responds at a lost member's address, and others come with it.
 
 import Testing
 
@@ -36,7 +36,7 @@ struct ClusterMergeDetectorTests {
     fixture.join([Peer(1), Peer(2), Peer(3)])
     fixture.pass(.seconds(10))
     for lost in [Peer(2), Peer(3)] {
-      fixture.answering.removeAll { $0.address == lost.address }
+      fixture.responding.removeAll { $0.address == lost.address }
       let isDead = fixture.pass(atMost: .seconds(60)) { $0.member(lost)?.status == .dead }
       try #require(isDead)
     }

@@ -7,9 +7,9 @@ struct GracefulLeaveTests {
     effects.compactMap { if case .left(let confirmed) = $0 { confirmed } else { nil } }
   }
 
-  private static func fixture(_ peers: Int, answering: Bool = true) -> NodeFixture {
+  private static func fixture(_ peers: Int, responding: Bool = true) -> NodeFixture {
     var fixture = NodeFixture()
-    if peers > 0 { fixture.join((1...peers).map { Peer($0) }, answering: answering) }
+    if peers > 0 { fixture.join((1...peers).map { Peer($0) }, responding: responding) }
     fixture.pass(.milliseconds(300))
     return fixture
   }
@@ -21,7 +21,7 @@ struct GracefulLeaveTests {
 
   @Test func `a node that knows only dead members leaves at once`() {
     var fixture = Self.fixture(1)
-    fixture.answering = []
+    fixture.responding = []
     #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     #expect(Self.left(fixture.handle(.leaveRequested)) == [0])
   }
@@ -39,7 +39,7 @@ struct GracefulLeaveTests {
 
   @Test func `a member that confirms the goodbye repeatedly counts once, and is not told again`() {
     var fixture = Self.fixture(3)
-    fixture.answering = [Peer(1)]
+    fixture.responding = [Peer(1)]
     var effects = fixture.handle(.leaveRequested)
     let rest = fixture.timeline(.seconds(3))
     effects += rest.map(\.effect)
@@ -49,8 +49,8 @@ struct GracefulLeaveTests {
     #expect(effects.sent(.ping, to: Peer(2).address).count == 10)
   }
 
-  @Test func `an answer to a ping from before the goodbye does not confirm it`() throws {
-    var fixture = Self.fixture(1, answering: false)
+  @Test func `an ack for a ping from before the goodbye does not confirm it`() throws {
+    var fixture = Self.fixture(1, responding: false)
     let asked = try #require(fixture.pass(.milliseconds(500)).sent(.ping, to: Peer(1).address).last)
     #expect(Self.left(fixture.handle(.leaveRequested)) == [])
     #expect(Self.left(fixture.receive(.ack, from: Peer(1), nonce: asked.message.nonce)) == [])
@@ -58,7 +58,7 @@ struct GracefulLeaveTests {
   }
 
   @Test func `a node that nobody hears says goodbye ten times, and stops after a second`() {
-    var fixture = Self.fixture(5, answering: false)
+    var fixture = Self.fixture(5, responding: false)
     var effects = fixture.handle(.leaveRequested)
     let rest = fixture.timeline(.seconds(3))
     #expect(rest.filter { !Self.left([$0.effect]).isEmpty }.map(\.at) == [1_000])
@@ -78,7 +78,7 @@ struct GracefulLeaveTests {
   }
 
   @Test func `a leaving node accuses nobody, contacts nobody and notifies nobody`() {
-    var fixture = Self.fixture(3, answering: false)
+    var fixture = Self.fixture(3, responding: false)
     _ = fixture.handle(.leaveRequested)
     let effects = fixture.pass(.seconds(20))
     #expect(effects.reports.allSatisfy { if case .memberChanged = $0 { false } else { true } })
@@ -95,16 +95,16 @@ struct GracefulLeaveTests {
 
   @Test func `a leaving node whose list is full keeps its own record`() {
     var fixture = NodeFixture { $0.maximumMembers = 5 }
-    fixture.join((1...4).map { Peer($0) }, answering: false)
+    fixture.join((1...4).map { Peer($0) }, responding: false)
     _ = fixture.handle(.leaveRequested)
-    fixture.meet([Peer(9)], toldBy: Peer(1))
+    fixture.meet([Peer(9)], reportedBy: Peer(1))
     #expect(fixture.own.state == .left)
     #expect(fixture.member(Peer(9)) == nil)
     #expect(fixture.status.counters.dropCount(.full) == 1)
   }
 
   @Test func `a node that accuses a member that said goodbye hears of the goodbye`() {
-    var fixture = Self.fixture(3, answering: false)
+    var fixture = Self.fixture(3, responding: false)
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     for state in [Record.State.suspect, .dead] {
       let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(state, accuser: Peer(3).address)])

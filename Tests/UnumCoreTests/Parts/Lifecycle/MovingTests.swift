@@ -14,7 +14,7 @@ struct MovingTests {
   @Test func `a node that hears nobody accuses nobody`() {
     var fixture = NodeFixture.settled(3)
     fixture.pass(.milliseconds(10))
-    fixture.answering = []
+    fixture.responding = []
     #expect(Self.accusations(fixture.pass(.seconds(20))) == [])
   }
 
@@ -22,7 +22,7 @@ struct MovingTests {
   @Test func `a node that hears only joins accuses no other member`() {
     var fixture = NodeFixture.settled(3)
     fixture.pass(.milliseconds(10))
-    fixture.answering = []
+    fixture.responding = []
     var effects: [Effect] = []
     for _ in 0..<50 {
       effects += fixture.receive(.join, from: Peer(1), nonce: 1, padded: Wire.introductionSize)
@@ -35,7 +35,7 @@ struct MovingTests {
   @Test func `a node that hears again does not spread what it thought while it was deaf`() {
     var fixture = NodeFixture.settled(3)
     fixture.pass(.milliseconds(10))
-    fixture.answering = []
+    fixture.responding = []
     fixture.pass(.seconds(20))
     let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).filter {
       ![$0].sent(.ack).isEmpty
@@ -45,14 +45,14 @@ struct MovingTests {
 
   @Test func `a node that hears one member accuses the others`() {
     var fixture = NodeFixture.settled(3)
-    fixture.answering = [Peer(1)]
+    fixture.responding = [Peer(1)]
     let accused = Self.accusations(fixture.pass(.seconds(20))).map(\.address)
     #expect(Set(accused) == [Peer(2).address, Peer(3).address])
   }
 
-  @Test func `a dead member that sends from elsewhere returns only by answering at its address`() throws {
+  @Test func `a dead member that sends from elsewhere returns only by responding at its address`() throws {
     var fixture = NodeFixture.settled(2)
-    fixture.answering = [Peer(2)]
+    fixture.responding = [Peer(2)]
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     var peer = Peer(1)
     peer.incarnation += 1
@@ -63,8 +63,8 @@ struct MovingTests {
     effects += fixture.pass(.milliseconds(100))
     #expect(effects.changes(of: peer) == [])
     let ping = try #require(effects.sent(.ping, to: peer.address).last)
-    let answered = fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
-    #expect(answered.changes(of: peer) == [.alive])
+    let afterAck = fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+    #expect(afterAck.changes(of: peer) == [.alive])
   }
 
   @Test(arguments: [[], ["a"]]) func `a node that moves is a new member with its old stamp`(seeds: [String]) {
@@ -92,7 +92,7 @@ struct MovingTests {
   @Test(arguments: 1...5)
   func `a node that moves to the address of a former member does not suspect itself`(member: Int) {
     var fixture = NodeFixture.settled(5)
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.moved(to: Identity(address: Peer(member).address, name: "self", httpPort: 8080)))
     #expect(fixture.pass(.seconds(20)).changes(of: Peer(member)).isEmpty)
     #expect(fixture.own.state == .alive)

@@ -7,7 +7,7 @@ import Testing
 struct OtherKeysTests {
   private static let seed = Peer(1)
 
-  /// A node whose only seed has just been looked up, and does not answer.
+  /// A node whose only seed has just been looked up, and does not respond.
   private static func fixture() -> NodeFixture {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     _ = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil))
@@ -19,31 +19,31 @@ struct OtherKeysTests {
   ]
 
   @Test(arguments: reasons) func `a node that starts beside members with another key waits`(
-    _ reason: DropReason, _ why: IncompatiblePeer.Reason
+    _ reason: DropReason, _ incompatibility: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
     fixture.pass(.seconds(1))
     _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
-    let obstacle = IncompatiblePeer(why, Self.seed.address)
-    #expect(fixture.node.readinessState == .blockedByPeer(obstacle))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.blockedByPeer(obstacle))])
+    let incompatiblePeer = IncompatiblePeer(incompatibility, Self.seed.address)
+    #expect(fixture.node.readinessState == .blockedByPeer(incompatiblePeer))
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.notReady(.blockedByPeer(incompatiblePeer))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
       fixture.pass(.seconds(9))
       _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     }
-    #expect(fixture.node.readinessState == .blockedByPeer(obstacle))
+    #expect(fixture.node.readinessState == .blockedByPeer(incompatiblePeer))
     #expect(fixture.node.outbox.counters.dropCount(reason) == 21)
   }
 
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
-    _ reason: DropReason, _ why: IncompatiblePeer.Reason
+    _ reason: DropReason, _ incompatibility: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
     fixture.pass(.seconds(11))
     for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
     #expect(fixture.node.readinessState == .ready(.alone))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 1))])
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.done(Stamp(generation: 1, value: 1))])
   }
 
   /// As when one of many has a wrong key, or somebody forges the address of a seed that is down.
@@ -58,8 +58,8 @@ struct OtherKeysTests {
       fixture.pass(.seconds(1))
       _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     }
-    let heldBack = DetailedReadiness.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
-    #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : heldBack))
+    let blocked = DetailedReadiness.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
+    #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : blocked))
   }
 
   /// A join is longer than the datagram that caused it, and the address may be forged.

@@ -3,9 +3,9 @@ import Testing
 @testable import UnumCore
 
 struct ReachabilityMonitorTests {
-  private static let told = AddressComplaint(why: .unreachable, by: Peer(1).address)
+  private static let told = AddressComplaint(problem: .unreachable, reporter: Peer(1).address)
 
-  /// A node that lists a member, which has answered its join but does not ping it.
+  /// A node that lists a member, which has responded to its join but does not ping it.
   private static func fixture() -> NodeFixture {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.join([Peer(1)])
@@ -48,9 +48,9 @@ struct ReachabilityMonitorTests {
     let effects = fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
     #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
     #expect(fixture.status.counters.addressNotices == 2)
-    // A notice that answers no join of ours is ignored.
+    // A notice that responds to no join of ours is ignored.
     fixture.receive(.notice(.taken), from: Peer(2), nonce: 99)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .unreachable, by: Peer(2).address))
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .unreachable, reporter: Peer(2).address))
   }
 
   @Test func `a notice from another process that advertises our address counts once too`() {
@@ -76,10 +76,10 @@ struct ReachabilityMonitorTests {
     var fixture = Self.fixture()
     _ = Self.refused(&fixture, for: .seconds(4))
     let refused = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(refused.answers == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
+    #expect(refused.results == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
     #expect(fixture.node.stamp == .initial)
     fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
-    #expect(fixture.handle(.setRequested(6, RequestID(2))).answers == [.done(Stamp(generation: 1, value: 6))])
+    #expect(fixture.handle(.setRequested(6, RequestID(2))).results == [.done(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
@@ -113,13 +113,13 @@ struct ReachabilityMonitorTests {
     #expect(fixture.status.addressProblem == .unreachable)
     _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
     #expect(fixture.status.addressProblem == nil)
-    #expect(fixture.handle(.setRequested(6, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 6))])
+    #expect(fixture.handle(.setRequested(6, RequestID(1))).results == [.done(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `an address problem ends half a minute after the last notice`() {
     var fixture = Self.fixture()
     _ = Self.refused(&fixture, for: .seconds(4))
-    fixture.answering = []
+    fixture.responding = []
     let line = fixture.timeline(.seconds(40))
     let ended = line.first { if case .readiness(.ready) = $0.effect { true } else { false } }?.at ?? 0
     #expect((25_000...36_000).contains(ended), "\(ended)")
@@ -168,7 +168,7 @@ struct ReachabilityMonitorTests {
     #expect(refusals > 1 && unready == 0, "\(refusals) refusals, unready for \(unready) ms")
   }
 
-  @Test func `after two members refuse our address, it takes three answers without a notice to clear it`() {
+  @Test func `after two members refuse our address, it takes three acks without a notice to clear it`() {
     var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
     func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
     for (second, member) in [(1, 1), (2, 2)] {
@@ -183,7 +183,7 @@ struct ReachabilityMonitorTests {
     }
   }
 
-  @Test func `a further notice makes the count of answers start over`() {
+  @Test func `a further notice makes the count of acks start over`() {
     var reachability = ReachabilityMonitor(at: start)
     for member in [1, 2, 1] {
       reachability.noticeReceived(.unreachable, from: Peer(member).address, among: 2, at: start)

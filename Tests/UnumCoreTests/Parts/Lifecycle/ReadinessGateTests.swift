@@ -85,8 +85,8 @@ struct ReadinessGateTests {
     harness.run(.milliseconds(10))
     harness.set("c", 77)
     let log = harness.run(.seconds(5))
-    let answers = log.filter { $0.name == "c" }.map(\.effect).answers
-    #expect(answers == [.done(Stamp(generation: 6, value: 77))])
+    let results = log.filter { $0.name == "c" }.map(\.effect).results
+    #expect(results == [.done(Stamp(generation: 6, value: 77))])
     for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
   }
 
@@ -142,14 +142,14 @@ struct ReadinessGateTests {
       $0.seeds = seeds
     }
     #expect(fixture.node.readinessState == .starting)
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
     let waited = fixture.pass(.seconds(60))
-    #expect(waited.answers == [.notReady(.withoutMajority(met: 1, needed: 3))])
+    #expect(waited.results == [.notReady(.withoutMajority(met: 1, needed: 3))])
     fixture.join([Self.newcomer(2)])
-    #expect(fixture.handle(.setRequested(7, RequestID(2))).answers == [.notReady(.withoutMajority(met: 2, needed: 3))])
+    #expect(fixture.handle(.setRequested(7, RequestID(2))).results == [.notReady(.withoutMajority(met: 2, needed: 3))])
     #expect(Self.readiness(fixture.join([Self.newcomer(3)])) == [.synchronised])
     // Readiness is never taken back.
-    fixture.answering = []
+    fixture.responding = []
     fixture.pass(.seconds(30))
     #expect(fixture.node.readinessState == .ready(.alone))
   }
@@ -177,7 +177,7 @@ struct ReadinessGateTests {
       $0.seeds = seeds
     }
     fixture.pass(.seconds(10))
-    #expect(fixture.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
+    #expect(fixture.handle(.setRequested(8, RequestID(1))).results == [.notReady(.withoutMajority(met: 1, needed: 2))])
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
     Self.expectReady(&fixture, .alone, after: 50_000)
@@ -224,7 +224,7 @@ struct ReadinessGateTests {
   @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
     var fixture = NodeFixture()
     var effects = fixture.join([Peer(1)])
-    fixture.answering = []
+    fixture.responding = []
     effects += fixture.pass(.seconds(20))
     let said = effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
     #expect(said == [.ready(.synchronised), .ready(.alone)])
@@ -240,32 +240,32 @@ struct ReadinessGateTests {
   {
     var fixture = Self.fixture(seeds: seeds)
     fixture.pass(.milliseconds(100))
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers.isEmpty)
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
+    #expect(fixture.handle(.setRequested(8, RequestID(2))).results.isEmpty)
     var peer = Self.seed
     peer.stamp = Stamp(generation: 1_000, value: 1)
     let effects = fixture.join([peer])
     let stamps = [Stamp(generation: 1_001, value: 7), Stamp(generation: 1_002, value: 8)]
-    #expect(effects.answers == stamps.map { .done($0) })
+    #expect(effects.results == stamps.map { .done($0) })
     #expect(effects.published == [peer.stamp] + stamps)
   }
 
-  @Test func `a write that waits is accepted after 3 s if no seed answers, and later ones never wait`() {
+  @Test func `a write that waits is accepted after 3 s if no seed responds, and later ones never wait`() {
     var fixture = Self.lookedUp()
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    #expect(fixture.pass(.milliseconds(2_999)).answers.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).answers == [.done(Stamp(generation: 1, value: 7))])
-    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers == [.done(Stamp(generation: 2, value: 8))])
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
+    #expect(fixture.pass(.milliseconds(2_999)).results.isEmpty)
+    #expect(fixture.pass(.milliseconds(1)).results == [.done(Stamp(generation: 1, value: 7))])
+    #expect(fixture.handle(.setRequested(8, RequestID(2))).results == [.done(Stamp(generation: 2, value: 8))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
     var fixture = Self.fixture(seeds: 1)
     for request in 1...2 as ClosedRange<UInt64> {
       _ = fixture.handle(.setRequested(7, RequestID(request)))
-      #expect(fixture.pass(.milliseconds(3_999)).answers.isEmpty)
-      #expect(fixture.pass(.milliseconds(1)).answers == [.notReady(.starting)])
+      #expect(fixture.pass(.milliseconds(3_999)).results.isEmpty)
+      #expect(fixture.pass(.milliseconds(1)).results == [.notReady(.starting)])
     }
-    #expect(fixture.join([Peer(1)]).answers.isEmpty)
+    #expect(fixture.join([Peer(1)]).results.isEmpty)
     #expect(fixture.node.stamp == .initial)
   }
 
@@ -273,29 +273,29 @@ struct ReadinessGateTests {
     var fixture = NodeFixture { $0.maximumWaitingWrites = 2 }
     _ = fixture.handle(.setRequested(1, RequestID(1)))
     _ = fixture.handle(.setRequested(2, RequestID(2)))
-    #expect(fixture.handle(.setRequested(3, RequestID(3))).answers == [.overloaded])
-    #expect(fixture.pass(.seconds(2)).answers.count == 2)
+    #expect(fixture.handle(.setRequested(3, RequestID(3))).results == [.overloaded])
+    #expect(fixture.pass(.seconds(2)).results.count == 2)
   }
 
   @Test func `a notify never waits, and a write that waits goes on top of it`() {
     var fixture = Self.fixture(seeds: 0)
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     let stamp = Stamp(generation: 5, value: 5)
-    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).answers == [.done(stamp)])
-    #expect(fixture.pass(.seconds(2)).answers == [.done(Stamp(generation: 6, value: 7))])
+    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).results == [.done(stamp)])
+    #expect(fixture.pass(.seconds(2)).results == [.done(Stamp(generation: 6, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     var seed = Peer(1)
-    /// The seed answers our latest join.
-    func answered(_ fixture: inout NodeFixture, _ effects: [Effect]) throws {
+    /// The seed responds to our latest join.
+    func respond(_ fixture: inout NodeFixture, _ effects: [Effect]) throws {
       let contact = try #require(effects.sent(.join, to: seed.address).last)
       fixture.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
     }
     let effects = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.pass(.milliseconds(10))
     seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
-    try answered(&fixture, effects)
+    try respond(&fixture, effects)
     #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
     #expect(fixture.node.readinessState == .starting)
     seed.stamp = Stamp(generation: 7, value: 70)

@@ -29,7 +29,7 @@ struct SeedAddressesTests {
     #expect(seed.next(waiting.count, using: &generator) { _ in true }.sorted() == waiting)
   }
 
-  @Test func `a look-up keeps who has answered at an address`() {
+  @Test func `a look-up keeps who has responded at an address`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
@@ -81,7 +81,7 @@ struct SeedAddressesTests {
     var tried = contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil)))
     for _ in 0..<15 {
       let more = contacts(fixture.pass(.milliseconds(100)))
-      // Its own timer, the seed's turn, and the answers to both.
+      // Its own timer, the seed's turn, and the responses to both.
       #expect(more.count <= 16 + 16 + 4)
       tried += more
     }
@@ -127,7 +127,7 @@ struct SeedAddressesTests {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     fixture.pass(.milliseconds(10))
     _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
-    // The next one is requested at 100 ms and never answered; the one after at 300 ms.
+    // The next one is requested at 100 ms and never gets a response; the one after at 300 ms.
     #expect(contacts(fixture.pass(.milliseconds(280))).isEmpty)
     #expect(contacts(fixture.pass(.milliseconds(20))).sorted() == addresses(1...3))
   }

@@ -34,7 +34,7 @@ struct ClocksTests {
     // Alone, it keeps the value and counts from the start again.
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
     #expect(effects.reports.contains(.stampGivenUp(lie, for: Stamp(generation: 1, value: 666))))
-    #expect(effects.answers == [.done(Stamp(generation: 2, value: 5))])
+    #expect(effects.results == [.done(Stamp(generation: 2, value: 5))])
     #expect(fixture.status.stamp == Stamp(generation: 2, value: 5))
     #expect(fixture.status.retractions == 1)
     #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
@@ -65,7 +65,7 @@ struct ClocksTests {
     var (fixture, lie) = ahead(by: 3, knowing: [right])
     // Another node was ahead too, and took a greater one.
     wrong.stamp = Stamp(generation: lie.generation + 5, value: 1)
-    fixture.join([wrong], answering: false)
+    fixture.join([wrong], responding: false)
     fixture.receive(from: wrong)
     fixture.receive(from: right)
     #expect(fixture.node.stamp == wrong.stamp)
@@ -89,10 +89,10 @@ struct ClocksTests {
     fixture.pass(.milliseconds(5))
     var behind = Peer(2)
     behind.stamp = Stamp(generation: 6, value: 60)
-    fixture.join([behind], answering: false)
+    fixture.join([behind], responding: false)
     fixture.receive(from: behind)
     fixture.pass(.milliseconds(5))
-    fixture.answering = []
+    fixture.responding = []
     fixture.wallAtStart = NodeFixture.wall
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.stamp == right.stamp)
@@ -132,7 +132,7 @@ struct ClocksTests {
     var (fixture, lie) = ahead(by: years)
     fixture.wallAtStart = NodeFixture.wall
     #expect(
-      fixture.handle(.setRequested(5, RequestID(2))).answers == [
+      fixture.handle(.setRequested(5, RequestID(2))).results == [
         .done(Stamp(generation: lie.generation + 1, value: 5))
       ])
     #expect(fixture.status.retractions == 0)

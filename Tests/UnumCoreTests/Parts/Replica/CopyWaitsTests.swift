@@ -1,4 +1,4 @@
-// Clients that wait until other members hold their write: when they are answered, and what that costs.
+// Clients that wait until other members hold their write: when they get their results, and what that costs.
 
 import Foundation
 import Testing
@@ -9,15 +9,15 @@ struct CopyWaitsTests {
   private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
 
   private func receipts(_ effects: [Effect]) -> [Receipt] {
-    effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
+    effects.results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
   }
 
-  /// Writes, and waits for copies on a stage with four peers of which so many answer.
+  /// Writes, and waits for copies on a stage with four peers of which so many respond.
   private func write(
-    _ goal: CopyGoal, answering: Int, for time: Duration = .seconds(2)
+    _ goal: CopyGoal, responding: Int, for time: Duration = .seconds(2)
   ) -> (receipts: [Receipt], fixture: NodeFixture) {
     var fixture = NodeFixture.settled(4) { $0.size = 5 }
-    fixture.answering = Array(fixture.answering.prefix(answering))
+    fixture.responding = Array(fixture.responding.prefix(responding))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
     effects += fixture.pass(.milliseconds(100))
@@ -26,7 +26,7 @@ struct CopyWaitsTests {
 
   @Test(arguments: [(CopyGoal.majority, 3), (.all, 5), (.count(2), 2), (.count(1), 1)])
   func `a client learns when enough members hold its write`(goal: CopyGoal, needed: Int) throws {
-    let receipt = try #require(write(goal, answering: 4).receipts.first)
+    let receipt = try #require(write(goal, responding: 4).receipts.first)
     #expect(receipt.outcome == .copied)
     #expect(receipt.needed == needed)
     #expect(receipt.copies >= needed)
@@ -42,7 +42,7 @@ struct CopyWaitsTests {
   ) throws {
     var fixture = active == 1 ? NodeFixture { $0.size = size } : NodeFixture.settled(active - 1) { $0.size = size }
     fixture.pass(.seconds(2))
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
     effects += fixture.pass(.milliseconds(20))
@@ -68,7 +68,7 @@ struct CopyWaitsTests {
     #expect(receipt.copies == 3)
   }
 
-  /// The next round would come 8 ms later, and unanswered pings have a limit.
+  /// The next round would come 8 ms later, and unacknowledged pings have a limit.
   @Test func `a client that writes one value after another hardly waits, however many`() throws {
     var fixture = NodeFixture.settled(4) { $0.size = 5 }
     var slowest = Duration.zero
@@ -85,7 +85,7 @@ struct CopyWaitsTests {
     var fixture = NodeFixture.settled(4) { $0.size = 3 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.pass(.seconds(2))
-    fixture.answering.removeLast(3)
+    fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.seconds(30))
     for (goal, needed, missing) in [(CopyGoal.majority, 2, []), (.all, 3, ["p3", "p4", "p2"])]
@@ -105,7 +105,7 @@ struct CopyWaitsTests {
     namesake.incarnation = Peer(2).incarnation + 1
     fixture.join([namesake])
     fixture.pass(.seconds(10))
-    fixture.answering.removeAll { $0 == Peer(2) }
+    fixture.responding.removeAll { $0 == Peer(2) }
     fixture.pass(.seconds(30))
     #expect(fixture.member(Peer(2))?.status == .dead)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
@@ -116,7 +116,7 @@ struct CopyWaitsTests {
 
   @Test func `a wait for all that succeeds names the dead, but not those that left or were replaced`() throws {
     var fixture = NodeFixture.settled(4) { $0.size = 2 }
-    fixture.answering.removeLast(3)
+    fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.seconds(30))
     var successor = Peer(14, named: "p4")
@@ -130,8 +130,8 @@ struct CopyWaitsTests {
   }
 
   @Test func `a node that restarts at a new address does not count twice`() throws {
-    var (_, fixture) = write(.majority, answering: 1, for: .milliseconds(300))
-    fixture.answering = []
+    var (_, fixture) = write(.majority, responding: 1, for: .milliseconds(300))
+    fixture.responding = []
     var effects = fixture.join([Peer(9)])
     effects += fixture.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
     let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
@@ -142,14 +142,14 @@ struct CopyWaitsTests {
   }
 
   @Test func `a join takes no copies away`() throws {
-    var (_, fixture) = write(.all, answering: 3, for: .milliseconds(300))
-    fixture.answering = []
+    var (_, fixture) = write(.all, responding: 3, for: .milliseconds(300))
+    fixture.responding = []
     fixture.join([Peer(9)])
     #expect(receipts(fixture.pass(.milliseconds(200))).map(\.copies) == [4])
   }
 
-  @Test func `a newcomer counts once the others have answered again`() {
-    var (_, fixture) = write(.count(6), answering: 4)
+  @Test func `a newcomer counts once the others have responded again`() {
+    var (_, fixture) = write(.count(6), responding: 4)
     fixture.node.detector.probe.stop()
     fixture.join([Peer(9)])
     #expect(receipts(fixture.pass(.milliseconds(300))).map(\.copies) == [6])
@@ -157,11 +157,11 @@ struct CopyWaitsTests {
 
   @Test(arguments: [false, true])
   func `a node that restarts at another member's address does not count twice`(hasLeft: Bool) {
-    var (_, fixture) = write(.majority, answering: 1, for: .milliseconds(300))
+    var (_, fixture) = write(.majority, responding: 1, for: .milliseconds(300))
     if hasLeft { fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]) }
     var restarted = Peer(2)
     restarted.incarnation += 1000
-    fixture.answering = [restarted]
+    fixture.responding = [restarted]
     let effects = fixture.receive(from: restarted, rumours: [restarted.record()]) + fixture.pass(.milliseconds(200))
     #expect([Peer(1), Peer(2)].allSatisfy { fixture.member($0)?.convergence == .current })
     #expect(receipts(effects).map(\.copies) == [2])
@@ -169,7 +169,7 @@ struct CopyWaitsTests {
 
   @Test func `a member that only helpers reach counts together with a newcomer`() {
     var fixture = NodeFixture.settled(2)
-    fixture.elsewhere = [fixture.answering.removeLast()]
+    fixture.elsewhere = [fixture.responding.removeLast()]
     fixture.join([Peer(9)])
     fixture.pass(.seconds(5))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
@@ -203,12 +203,12 @@ struct CopyWaitsTests {
         return lifespan
       }
       let sharing = { (instant: Instant) in lifespans.count { $0.contains(instant) } }
-      #expect(sharing(Lifespan.mostSharedInstant(of: lifespans)) == instants.map(sharing).max())
+      #expect(sharing(Lifespan.instantOfMaximumOverlap(of: lifespans)) == instants.map(sharing).max())
     }
   }
 
   @Test func `a client that times out learns how many members hold its write`() throws {
-    var (receipts, fixture) = write(.majority, answering: 1, for: .milliseconds(500))
+    var (receipts, fixture) = write(.majority, responding: 1, for: .milliseconds(500))
     #expect(receipts.isEmpty)
     receipts = self.receipts(fixture.pass(.milliseconds(500)))
     let receipt = try #require(receipts.first)
@@ -220,7 +220,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `a client that waits in vain holds up no other`() throws {
-    var (_, fixture) = write(.count(9), answering: 4, for: .seconds(300))
+    var (_, fixture) = write(.count(9), responding: 4, for: .seconds(300))
     fixture.pass(.seconds(1))
     _ = fixture.handle(.setRequested(6, RequestID(3)))
     var effects = fixture.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
@@ -229,17 +229,17 @@ struct CopyWaitsTests {
   }
 
   @Test func `a client that is gone is forgotten`() {
-    var (receipts, fixture) = write(.all, answering: 1, for: .seconds(300))
+    var (receipts, fixture) = write(.all, responding: 1, for: .seconds(300))
     #expect(receipts.isEmpty)
     receipts = self.receipts(fixture.handle(.copiesUnwanted(RequestID(2))))
     #expect(receipts.count == 1)
     #expect(fixture.node.replica.copies.isEmpty)
-    #expect(fixture.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
+    #expect(fixture.handle(.copiesUnwanted(RequestID(2))).results.isEmpty)
   }
 
   @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
     var fixture = NodeFixture.settled(4) { $0.size = 5 }
-    fixture.answering = []
+    fixture.responding = []
     fixture.pass(.seconds(20))
     #expect(fixture.status.members.count { $0.status == .dead } == 4)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
@@ -254,7 +254,7 @@ struct CopyWaitsTests {
   @Test func `a thousand clients cost as many pings as one`() {
     func pings(_ clients: Int) -> Int {
       var fixture = NodeFixture.settled(4) { $0.size = 5 }
-      fixture.answering = []
+      fixture.responding = []
       _ = fixture.handle(.setRequested(5, RequestID(1)))
       var effects: [Effect] = []
       for client in 0..<clients {
@@ -271,16 +271,16 @@ struct CopyWaitsTests {
 
   @Test func `the number of waiting clients is limited`() {
     var fixture = NodeFixture.settled(1) { $0.maximumCopyWaits = 1 }
-    fixture.answering = []
-    #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
+    fixture.responding = []
+    #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).results.isEmpty)
     #expect(
-      fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
+      fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).results == [.overloaded])
   }
 
   /// A node with one peer, which is silent, and a client that waits for it.
   private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> NodeFixture {
     var fixture = NodeFixture.settled(1)
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
     return fixture
@@ -303,7 +303,7 @@ struct CopyWaitsTests {
     var fixture = waiting(.count(3), within: .milliseconds(100))
     var effects: [Effect] = []
     for var peer in [Peer(1), Peer(9)] {
-      if fixture.member(peer) == nil { effects += fixture.join([peer], answering: false) }
+      if fixture.member(peer) == nil { effects += fixture.join([peer], responding: false) }
       peer.stamp = stamp(1, 5)
       var message = peer.message(.gossip)
       message.sender.durability = .stored
@@ -338,7 +338,7 @@ struct CopyWaitsTests {
     for (members, wait) in [(1, 2), (20, 5)] {
       var fixture = NodeFixture.settled(members)
       fixture.node.detector.probe.stop()
-      fixture.answering = []
+      fixture.responding = []
       var effects = fixture.handle(.setRequested(5, RequestID(1)))
       effects += fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
       while effects.sent(.ping).isEmpty { effects = fixture.pass(.milliseconds(1)) }

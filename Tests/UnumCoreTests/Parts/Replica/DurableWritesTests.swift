@@ -1,4 +1,4 @@
-// A node with a disk: what it shows, answers and sends before and after the disk has a write.
+// A node with a disk: what it shows, returns and sends before and after the disk has a write.
 
 import Testing
 
@@ -16,7 +16,7 @@ struct DurableWritesTests {
     var fixture = fixture()
     let asked = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(stored(asked) == [stamp(1, 5)])
-    #expect(asked.answers.isEmpty)
+    #expect(asked.results.isEmpty)
     #expect(asked.published.isEmpty)
     #expect(asked.sent.isEmpty)
     let meanwhile = fixture.pass(.seconds(1))
@@ -25,7 +25,7 @@ struct DurableWritesTests {
     #expect(fixture.node.stamp == .initial)
     let done = fixture.handle(.stored)
     #expect(done.published == [stamp(1, 5)])
-    #expect(done.answers == [.done(stamp(1, 5))])
+    #expect(done.results == [.done(stamp(1, 5))])
     #expect(done.sent.contains { $0.message.stamp == stamp(1, 5) && $0.message.sender.durability == .stored })
   }
 
@@ -36,10 +36,10 @@ struct DurableWritesTests {
       #expect(stored(fixture.handle(.setRequested(value, RequestID(UInt64(value))))).isEmpty)
     }
     let first = fixture.handle(.stored)
-    #expect(first.answers == [.done(stamp(1, 1))])
+    #expect(first.results == [.done(stamp(1, 1))])
     #expect(stored(first) == [stamp(5, 5)])
     let second = fixture.handle(.stored)
-    #expect(second.answers == (2...5).map { .done(stamp($0, Int64($0))) })
+    #expect(second.results == (2...5).map { .done(stamp($0, Int64($0))) })
     #expect(second.published == [stamp(5, 5)])
     #expect(stored(second).isEmpty)
     #expect(fixture.status.sets == 5)
@@ -49,14 +49,14 @@ struct DurableWritesTests {
     var fixture = fixture()
     let brought = fixture.handle(.notified(stamp(3, 9), by: "it", RequestID(1)))
     #expect(brought.published == [stamp(3, 9)])
-    #expect(brought.answers.count == 1)
+    #expect(brought.results.count == 1)
     #expect(stored(brought) == [stamp(3, 9)])
     #expect(brought.sent.allSatisfy { $0.message.sender.durability == .storing })
     #expect(stored(fixture.handle(.notified(stamp(4, 9), by: "it", RequestID(2)))).isEmpty, "one at a time")
     #expect(stored(fixture.handle(.stored)) == [stamp(4, 9)])
   }
 
-  @Test func `a write that loses while it waits is answered, and counted as overwritten`() {
+  @Test func `a write that loses while it waits is completed, and counted as overwritten`() {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let winner = fixture.handle(.notified(stamp(1, 8), Lineage.unknown.child(of: .initial), by: "it", RequestID(2)))
@@ -65,7 +65,7 @@ struct DurableWritesTests {
     let done = fixture.handle(.stored)
     #expect(done.reports == [.writeOverwritten(stamp(1, 5), by: stamp(1, 8))])
     #expect(fixture.status.overwrittenWrites == 1)
-    #expect(done.answers == [.done(stamp(1, 5))])
+    #expect(done.results == [.done(stamp(1, 5))])
     #expect(done.published.isEmpty)
     #expect(stored(done) == [stamp(1, 8)])
     #expect(fixture.node.stamp == stamp(1, 8))
@@ -76,9 +76,9 @@ struct DurableWritesTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.notified(stamp(100, 9), by: "it", RequestID(2)))
     _ = fixture.handle(.setRequested(7, RequestID(3)))
-    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
+    #expect(fixture.handle(.stored).results == [.done(stamp(1, 5))])
     let done = fixture.handle(.stored)
-    #expect(done.answers == [.done(stamp(101, 7))])
+    #expect(done.results == [.done(stamp(101, 7))])
     #expect(done.published == [stamp(101, 7)])
   }
 
@@ -120,13 +120,13 @@ struct DurableWritesTests {
     var fixture = fixture()
     for request in 1...3 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request))) }
     let failed = fixture.handle(.storeFailed("Input/output error"))
-    #expect(failed.answers == Array(repeating: .notStored("Input/output error"), count: 3))
+    #expect(failed.results == Array(repeating: .notStored("Input/output error"), count: 3))
     #expect(failed.published.isEmpty)
     #expect(fixture.node.stamp == .initial)
     #expect(fixture.node.readinessState == .notStoring("Input/output error", serving: .synchronised))
     #expect(fixture.status.sets == 0)
     #expect(fixture.status.overwrittenWrites == 0)
-    #expect(fixture.handle(.setRequested(6, RequestID(4))).answers == [.notStored("Input/output error")])
+    #expect(fixture.handle(.setRequested(6, RequestID(4))).results == [.notStored("Input/output error")])
     let brought = fixture.handle(.notified(stamp(3, 9), by: "it", RequestID(5)))
     #expect(brought.published == [stamp(3, 9)])
     #expect(stored(brought).isEmpty)
@@ -139,26 +139,26 @@ struct DurableWritesTests {
     for request in 2...100 as ClosedRange<UInt64> {
       fixture.pass(.milliseconds(500))
       _ = fixture.handle(.setRequested(5, RequestID(request)))
-      #expect(fixture.handle(.stored).answers == [.done(stamp(request - 1, 5))])
+      #expect(fixture.handle(.stored).results == [.done(stamp(request - 1, 5))])
     }
   }
 
-  @Test func `a disk that hangs counts as failed until it answers, and the write that it had stays refused`() {
+  @Test func `a disk that hangs counts as failed until it responds, and the write that it had stays refused`() {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(fixture.pass(Settings().diskTimeout - .seconds(1)).answers.isEmpty)
-    #expect(fixture.pass(.seconds(2)).answers == [.notStored("no answer for 30 s")])
+    #expect(fixture.pass(Settings().diskTimeout - .seconds(1)).results.isEmpty)
+    #expect(fixture.pass(.seconds(2)).results == [.notStored("no answer for 30 s")])
     #expect(fixture.node.health.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
     #expect(late.published.isEmpty)
-    #expect(late.answers.isEmpty)
+    #expect(late.results.isEmpty)
     #expect(fixture.node.health.diskFailure == nil)
     #expect(fixture.node.readinessState == .ready(.synchronised))
     #expect(
       fixture.handle(.setRequested(4, RequestID(2))).contains {
         if case .store(stamp(1, 4), _, _) = $0 { true } else { false }
       })
-    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 4))])
+    #expect(fixture.handle(.stored).results == [.done(stamp(1, 4))])
   }
 
   @Test func `an error after a long silence is final`() {
@@ -176,8 +176,8 @@ struct DurableWritesTests {
   @Test func `the number of writes that wait for the disk is limited`() {
     var fixture = NodeFixture.settled(2) { ($0.hasDisk, $0.maximumWaitingWrites) = (true, 2) }
     for request in 1...2 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request))) }
-    #expect(fixture.handle(.setRequested(5, RequestID(3))).answers == [.overloaded])
-    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
+    #expect(fixture.handle(.setRequested(5, RequestID(3))).results == [.overloaded])
+    #expect(fixture.handle(.stored).results == [.done(stamp(1, 5))])
   }
 
   @Test(arguments: [DurabilityState.inMemory, .storing, .stored])

@@ -19,8 +19,8 @@ struct ForcedWritesTests {
     [fixture.status.replacedWrites, fixture.status.overwrittenWrites, fixture.status.unknownWrites]
   }
 
-  private func results(_ effects: [Effect]) -> [Receipt.Outcome] {
-    effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt.outcome } else { nil } }
+  private func receiptOutcomes(_ effects: [Effect]) -> [Receipt.Outcome] {
+    effects.results.compactMap { if case .copied(let receipt) = $0 { receipt.outcome } else { nil } }
   }
 
   private func notify(_ write: StampWithLineage, in fixture: inout NodeFixture) {
@@ -36,7 +36,7 @@ struct ForcedWritesTests {
   /// A node with silent peers, and its write of 1, whose client waits for all of them.
   private func waiting(peers: Int, isForced: Bool = true) -> NodeFixture {
     var fixture = NodeFixture.settled(peers)
-    fixture.answering = []
+    fixture.responding = []
     _ = fixture.handle(.writeRequested(.set(1), RequestID(1), isForced: isForced))
     _ = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(1), RequestID(2), isForced: isForced))
     return fixture
@@ -46,10 +46,10 @@ struct ForcedWritesTests {
     var fixture = NodeFixture.settled(1)
     write(20, in: &fixture)
     let effects = force(in: &fixture)
-    #expect(effects.answers == [.done(Stamp(generation: clock(fixture), value: 1))])
+    #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
     #expect(effects.reports == [.writesReplaced(through: Stamp(generation: 20, value: 5))])
     #expect(outcomes(fixture) == [20, 0, 0])
-    #expect(force(.set(0), in: &fixture).answers == [.done(Stamp(generation: clock(fixture) + 1, value: 0))])
+    #expect(force(.set(0), in: &fixture).results == [.done(Stamp(generation: clock(fixture) + 1, value: 0))])
   }
 
   @Test(arguments: [(0, [20, 0, 0]), (6, [20, 0, 0]), (7, [0, 0, 20])] as [(Int, [UInt64])])
@@ -108,8 +108,8 @@ struct ForcedWritesTests {
       }
       effects += show(last, by: 1, in: &fixture)
     }
-    #expect(!results(effects).contains(.copied))
-    #expect(results(effects + show(last, by: 2, in: &fixture)) == [outcome])
+    #expect(!receiptOutcomes(effects).contains(.copied))
+    #expect(receiptOutcomes(effects + show(last, by: 2, in: &fixture)) == [outcome])
     #expect(outcomes(fixture) == [0, outcome == .overwritten ? 1 : 0, outcome == .unknown ? 1 : 0])
   }
 
@@ -117,10 +117,11 @@ struct ForcedWritesTests {
     var fixture = waiting(peers: 2)
     let ours = fixture.node.replica.register.current
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
-    #expect(results(show(rival.forcing(Stamp(generation: ours.generation + 2, value: 1)), by: 1, in: &fixture)) == [])
+    #expect(
+      receiptOutcomes(show(rival.forcing(Stamp(generation: ours.generation + 2, value: 1)), by: 1, in: &fixture)) == [])
     var other = fixture
-    #expect(results(show(rival, by: 2, in: &fixture)) == [])
-    #expect(results(show(ours, by: 2, in: &other)) == [.copied])
+    #expect(receiptOutcomes(show(rival, by: 2, in: &fixture)) == [])
+    #expect(receiptOutcomes(show(ours, by: 2, in: &other)) == [.copied])
   }
 
   @Test func `a rival is no copy because a later write on top of ours has its value`() {
@@ -128,9 +129,9 @@ struct ForcedWritesTests {
     let ours = fixture.node.replica.register.current
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
     let later = ours.forcing(Stamp(generation: ours.generation + 2, value: 2))
-    #expect(results(show(later, by: 1, in: &fixture)) == [])
-    #expect(results(show(rival, by: 2, in: &fixture)) == [])
-    #expect(results(show(later, by: 2, in: &fixture)) == [.copied])
+    #expect(receiptOutcomes(show(later, by: 1, in: &fixture)) == [])
+    #expect(receiptOutcomes(show(rival, by: 2, in: &fixture)) == [])
+    #expect(receiptOutcomes(show(later, by: 2, in: &fixture)) == [.copied])
   }
 
   @Test(arguments: [1, 2] as [Int64]) func `a wait outlasts a notify without a lineage`(value: Int64) {
@@ -138,16 +139,16 @@ struct ForcedWritesTests {
     let ours = fixture.node.replica.register.current
     let next = ours.forcing(Stamp(generation: ours.generation + 50, value: value))
     notify(StampWithLineage(next.stamp), in: &fixture)
-    #expect(results(fixture.pass(.milliseconds(30))) == [])
+    #expect(receiptOutcomes(fixture.pass(.milliseconds(30))) == [])
     #expect(outcomes(fixture) == [0, 0, value == 1 ? 0 : 1])
-    #expect(results(show(next, by: 1, in: &fixture)) == [.copied])
+    #expect(receiptOutcomes(show(next, by: 1, in: &fixture)) == [.copied])
   }
 
   @Test(arguments: [true, false]) func `a waiting plain write is kept only by a forced one on top`(isOnTop: Bool) {
     var fixture = waiting(peers: 1, isForced: false)
     let ours = fixture.node.replica.register.current
     let forced = (isOnTop ? ours : .initial).forcing(Stamp(generation: clock(fixture), value: 1))
-    #expect(results(show(forced, by: 1, in: &fixture)) == [isOnTop ? .copied : .overwritten])
+    #expect(receiptOutcomes(show(forced, by: 1, in: &fixture)) == [isOnTop ? .copied : .overwritten])
   }
 
   @Test func `forced writes are not replaced with the many plain writes after them`() {
@@ -161,14 +162,14 @@ struct ForcedWritesTests {
 
   @Test(arguments: [true, false]) func `it ends the wait for a majority once it is accepted`(hasDisk: Bool) {
     var fixture = NodeFixture { ($0.size, $0.hasDisk) = (3, hasDisk) }
-    #expect(force(in: &fixture).answers == [])
+    #expect(force(in: &fixture).results == [])
     var effects = fixture.pass(fixture.node.settings.firstStampTimeout)
     if hasDisk {
-      #expect(effects.answers == [])
+      #expect(effects.results == [])
       #expect(!fixture.node.hasFinishedWaiting)
       effects = fixture.handle(.stored)
     }
-    #expect(effects.answers == [.done(Stamp(generation: clock(fixture), value: 1))])
+    #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
     #expect(effects.contains(.readiness(.ready(.alone))))
   }
 
@@ -176,11 +177,11 @@ struct ForcedWritesTests {
     var fixture = NodeFixture { $0.size = 3 }
     fixture.pass(.seconds(2))
     let refusal = [RequestResult.notReady(.withoutMajority(met: 1, needed: 2))]
-    #expect(force(.setBit(0, to: true), in: &fixture).answers == refusal)
-    #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).answers == refusal)
+    #expect(force(.setBit(0, to: true), in: &fixture).results == refusal)
+    #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).results == refusal)
     var ahead = fixture
     notify(StampWithLineage(Stamp(generation: clock(ahead) + 5000, value: 7)), in: &ahead)
-    #expect(force(in: &ahead).answers == refusal)
+    #expect(force(in: &ahead).results == refusal)
     #expect(force(.setTimed(1, for: .seconds(5), then: 0), in: &fixture).published.count == 1)
   }
 
@@ -191,8 +192,8 @@ struct ForcedWritesTests {
     _ = fixture.handle(.notified(ahead, by: "other", RequestID(50)))
     let effects = force(in: &fixture)
     let written = Stamp(generation: ahead.generation + 1, value: 1)
-    let obstacle: ForcedWrite.CannotForceError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
-    #expect(effects.answers == [.done(written, notForced: obstacle)])
+    let reason: ForcedWrite.CannotForceError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
+    #expect(effects.results == [.done(written, notForced: reason)])
   }
 
   @Test(arguments: [false, true]) func `an unset clock makes it a plain write`(hasDisk: Bool) {
@@ -200,7 +201,7 @@ struct ForcedWritesTests {
     fixture.pass(.seconds(2))
     var effects = force(in: &fixture)
     if hasDisk { effects += fixture.handle(.stored) }
-    #expect(effects.answers == [.done(Stamp(generation: 1, value: 1), notForced: .beforeRelease)])
+    #expect(effects.results == [.done(Stamp(generation: 1, value: 1), notForced: .beforeRelease)])
   }
 
   @Test func `a timed one ends as usual`() {

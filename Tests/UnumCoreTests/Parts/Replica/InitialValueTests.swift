@@ -21,7 +21,7 @@ struct InitialValueTests {
     var fixture = pair(ours: Self.zero, theirs: .initial)
     #expect(fixture.node.stamp == Self.zero)
     #expect(fixture.node.health.otherInitialValue?.value == 42)
-    if writes { _ = fixture.handle(.setRequested(7, RequestID(1))) } else { fixture.answering = [] }
+    if writes { _ = fixture.handle(.setRequested(7, RequestID(1))) } else { fixture.responding = [] }
     fixture.pass(.seconds(30))
     #expect(fixture.node.health.otherInitialValue == nil)
   }

@@ -12,10 +12,10 @@ struct PendingWritesTests {
     fixture.pass(.milliseconds(1_499))
     fixture.time += 100_000
     let effects = fixture.handle(.setRequested(2, RequestID(2)))
-    let answers = effects.compactMap {
-      if case .complete(let request, let answer) = $0 { (request, answer) } else { nil }
+    let results = effects.compactMap {
+      if case .complete(let request, let result) = $0 { (request, result) } else { nil }
     }
-    #expect(answers.map(\.0) == [RequestID(1), RequestID(2)])
+    #expect(results.map(\.0) == [RequestID(1), RequestID(2)])
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 2))
   }
 }

@@ -11,7 +11,7 @@ struct RivalCopiesTests {
   /// A node with one silent peer, and a client that waits until the peer holds its write.
   private static func waiting(hasDisk: Bool = false) -> NodeFixture {
     var fixture = NodeFixture.settled(1) { $0.hasDisk = hasDisk }
-    fixture.answering = []
+    fixture.responding = []
     fixture.write(1)
     _ = fixture.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
     return fixture
@@ -21,29 +21,29 @@ struct RivalCopiesTests {
   func `a member that holds a greater rival is no copy, until it takes our later write`(durability: DurabilityState) {
     var fixture = Self.waiting()
     fixture.write(1)
-    #expect(fixture.hear(Self.rival, durability).results == [])
+    #expect(fixture.hear(Self.rival, durability).outcomes == [])
     var late = fixture
-    #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
-    #expect(fixture.hear(Self.ours.next(5), durability).results == [.copied])
+    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    #expect(fixture.hear(Self.ours.next(5), durability).outcomes == [.copied])
   }
 
   @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(later: Int) {
     var fixture = Self.waiting()
     let effects = fixture.hear(Self.rival.followed(by: later))
-    #expect(effects.results == [.overwritten])
+    #expect(effects.outcomes == [.overwritten])
     #expect(effects.receipts.map(\.copies) == [0])
   }
 
   @Test func `another member's write on top of ours is a copy`() {
     var fixture = Self.waiting()
-    #expect(fixture.hear(Self.ours.followed(by: 8)).results == [.copied])
+    #expect(fixture.hear(Self.ours.followed(by: 8)).outcomes == [.copied])
   }
 
   @Test(arguments: [Self.ours, Self.rival])
   func `a client learns at once if no lineage can tell what became of its write`(base: StampWithLineage) {
     var fixture = Self.waiting()
     let effects = fixture.hear(base.followed(by: 9))
-    #expect(effects.results == [.unknown])
+    #expect(effects.outcomes == [.unknown])
     #expect(effects.receipts.map(\.copies) == [0])
   }
 
@@ -53,11 +53,11 @@ struct RivalCopiesTests {
   ) {
     var fixture = Self.waiting()
     let write = fate.base.followed(by: later)
-    #expect(fixture.handle(.notified(write.stamp, by: "it", RequestID(1))).results == [])
-    #expect(fixture.pass(.milliseconds(50)).results == [])
+    #expect(fixture.handle(.notified(write.stamp, by: "it", RequestID(1))).outcomes == [])
+    #expect(fixture.pass(.milliseconds(50)).outcomes == [])
     var late = fixture
-    #expect(late.pass(.milliseconds(50)).results == [.unknown])
-    #expect(fixture.hear(write).results == [fate.outcome])
+    #expect(late.pass(.milliseconds(50)).outcomes == [.unknown])
+    #expect(fixture.hear(write).outcomes == [fate.outcome])
   }
 
   @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
@@ -67,12 +67,12 @@ struct RivalCopiesTests {
     for _ in 0..<later / 1_000 {
       shown = fixture.node.replica.register.latest
       fixture.write(1_000)
-      #expect(fixture.pass(.milliseconds(1)).results == [])
+      #expect(fixture.pass(.milliseconds(1)).outcomes == [])
     }
     var late = fixture
-    #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
+    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
     let effects = fixture.hear(shown, hasDisk ? .stored : .inMemory)
-    #expect(effects.results == [.copied])
+    #expect(effects.outcomes == [.copied])
     #expect(effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
@@ -82,8 +82,8 @@ struct RivalCopiesTests {
     fixture.hear(Self.rival)
     _ = fixture.handle(.stored)
     fixture.hear(Self.ours.next(5))
-    #expect(fixture.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).results == [])
-    #expect((fixture.handle(.stored) + fixture.pass(.milliseconds(100))).results == [.copied])
+    #expect(fixture.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).outcomes == [])
+    #expect((fixture.handle(.stored) + fixture.pass(.milliseconds(100))).outcomes == [.copied])
   }
 
   /// What a node with a disk says while it stores the second write, when the disk has the first.
@@ -112,7 +112,7 @@ struct RivalCopiesTests {
     (message.sender.address, message.sender.incarnation) = (peer.sender.address, peer.sender.incarnation)
     message.sender.cookie = peer.sender.cookie
     let effects = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: Peer(1).address))
-    #expect(effects.results == (base == Self.ours ? [.copied] : []))
+    #expect(effects.outcomes == (base == Self.ours ? [.copied] : []))
   }
 }
 
@@ -125,9 +125,9 @@ extension StampWithLineage {
 
 extension [Effect] {
   fileprivate var receipts: [Receipt] {
-    answers.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
+    results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
   }
-  fileprivate var results: [Receipt.Outcome] { receipts.map(\.outcome) }
+  fileprivate var outcomes: [Receipt.Outcome] { receipts.map(\.outcome) }
 }
 
 extension NodeFixture {

@@ -1,4 +1,4 @@
-// A client asks for the cluster's status: whom the node pings, how often, and what it makes of the answers.
+// A client asks for the cluster's status: whom the node pings, how often, and what it makes of the acks.
 
 import Testing
 
@@ -17,9 +17,9 @@ struct StatusPollerTests {
 
   @Test func `a round asks each member once and shows its alarms, and then nothing is sent`() {
     var fixture = Self.quiet(3)
-    fixture.answering[1].alarms = Self.cutOff
+    fixture.responding[1].alarms = Self.cutOff
     let effects = fixture.ask()
-    #expect(effects.pinged == fixture.answering.map(\.address))
+    #expect(effects.pinged == fixture.responding.map(\.address))
     #expect(effects.rounds == [1])
     #expect(fixture.polled.map(\.convergence) == [nil, .current, .current, .current])
     #expect(fixture.polled.map(\.alarms) == [[], [], ["cut_off"], []])
@@ -39,9 +39,9 @@ struct StatusPollerTests {
 
   @Test func `a client that asks in a loop costs a member one ping a second, and sees an alarm end`() {
     var fixture = Self.quiet(1)
-    fixture.answering[0].alarms = Self.cutOff
+    fixture.responding[0].alarms = Self.cutOff
     fixture.ask()
-    fixture.answering[0].alarms = []
+    fixture.responding[0].alarms = []
     let effects = (1...99).flatMap { _ in fixture.ask() }
     #expect(effects.pinged.isEmpty && effects.rounds.count == 99 && fixture.polled[1].alarms == ["cut_off"])
     #expect(fixture.ask().pinged.count == 1 && fixture.polled[1].alarms.isEmpty)
@@ -52,8 +52,8 @@ struct StatusPollerTests {
     fixture.ask()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(fixture.ask().pinged.count == 2)
-    fixture.answering[0].incarnation += 1
-    fixture.receive(from: fixture.answering[0], rumours: [fixture.answering[0].record()])
+    fixture.responding[0].incarnation += 1
+    fixture.receive(from: fixture.responding[0], rumours: [fixture.responding[0].record()])
     fixture.pass(.milliseconds(100))
     #expect(fixture.ask().pinged == [Peer(1).address])
   }
@@ -75,7 +75,7 @@ struct StatusPollerTests {
 
   @Test func `a waiting write gets its pings during a round, which ends all the same`() {
     var fixture = Self.quiet(100)
-    fixture.answering = []
+    fixture.responding = []
     fixture.ask()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let wait = Event.copiesWanted(fixture.node.stamp, .all, within: .seconds(10), RequestID(2))
@@ -87,7 +87,7 @@ struct StatusPollerTests {
   @Test func `a silent member is asked six times, and is unheard whatever it has said before`() {
     var fixture = Self.quiet(2)
     fixture.ask(thenWait: .seconds(1))
-    fixture.answering.removeLast()
+    fixture.responding.removeLast()
     let effects = fixture.ask(thenWait: .milliseconds(1_499))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 6)
     #expect(effects.pinged.count == 7)
@@ -98,7 +98,7 @@ struct StatusPollerTests {
 
   @Test func `a round does not wait for a member that has left`() {
     var fixture = Self.quiet(2)
-    fixture.answering.removeLast()
+    fixture.responding.removeLast()
     fixture.ask()
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[2].convergence == nil)
@@ -116,7 +116,7 @@ struct StatusPollerTests {
     var fixture = Self.quiet(1)
     fixture.join([Peer(3)])
     fixture.pass(.seconds(6))
-    fixture.answering.removeLast()
+    fixture.responding.removeLast()
     fixture.ask()
     fixture.join([Peer(2)])
     #expect(fixture.pass(.milliseconds(100)).sent(.ping, to: Peer(3).address).isEmpty)
@@ -125,9 +125,9 @@ struct StatusPollerTests {
 
   @Test func `a member that withholds its alarms is asked again`() {
     var fixture = Self.quiet(1)
-    fixture.answering[0].alarms = nil
+    fixture.responding[0].alarms = nil
     #expect(fixture.ask().rounds.isEmpty)
-    fixture.answering[0].alarms = Self.cutOff
+    fixture.responding[0].alarms = Self.cutOff
     #expect(fixture.pass(.milliseconds(250)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
   }
 
@@ -137,7 +137,7 @@ struct StatusPollerTests {
   ])
   func `only a stamp that we would take counts as a later one`(stamp: Stamp, expected: Convergence) throws {
     var fixture = Self.quiet(1)
-    var peer = fixture.answering.removeLast()
+    var peer = fixture.responding.removeLast()
     peer.stamp = stamp
     peer.isAuthoritative = false
     let ping = try #require(fixture.ask().sent(.ping).first)
@@ -148,7 +148,7 @@ struct StatusPollerTests {
 
   @Test func `a late reply to an earlier ping does not hide an alarm`() throws {
     var fixture = Self.quiet(1)
-    var peer = fixture.answering.removeLast()
+    var peer = fixture.responding.removeLast()
     let pings = fixture.ask(thenWait: .milliseconds(255)).sent(.ping)
     try #require(pings.count == 2)
     peer.alarms = Self.cutOff
@@ -161,11 +161,11 @@ struct StatusPollerTests {
   @Test func `a presumed member gets four pings a second, however often clients write and ask`() throws {
     var fixture = Self.quiet(70)
     let crowd = (1000..<1030).map { Peer($0) }
-    fixture.answering += crowd
+    fixture.responding += crowd
     fixture.receive(from: Peer(1), rumours: crowd.map { $0.record() })
     fixture.pass(.milliseconds(800))
     let victim = try #require(crowd.first { fixture.node.context.isPresumed($0.address) }).address
-    fixture.answering.removeAll { $0.address == victim }
+    fixture.responding.removeAll { $0.address == victim }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(2), RequestID(2)))
     for _ in 1...99 { effects += fixture.ask() }
@@ -187,7 +187,7 @@ struct StatusPollerTests {
 }
 
 extension NodeFixture {
-  /// Asks for the status, and lets time pass: by default enough for a round in which all answer.
+  /// Asks for the status, and lets time pass: by default enough for a round in which all respond.
   @discardableResult
   fileprivate mutating func ask(thenWait time: Duration = .milliseconds(10)) -> [Effect] {
     handle(.statusRequested) + pass(time)

@@ -35,7 +35,7 @@ struct TimedWritesTests {
 
   @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(1)
-    #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).answers == [.done(tenSeconds)])
+    #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).results == [.done(tenSeconds)])
     #expect(fixture.pass(.seconds(10) - .microseconds(1)).published.isEmpty)
     #expect(fixture.status.timeLeft == .microseconds(1))
     let effects = fixture.pass(.microseconds(1))
@@ -137,8 +137,8 @@ struct TimedWritesTests {
     var peer = Peer(1)
     peer.stamp = .minimum
     peer.isAuthoritative = false
-    fixture.join([peer], answering: false)
-    // The fixture's own answers would adopt the node's stamp.
+    fixture.join([peer], responding: false)
+    // The fixture's own responses would adopt the node's stamp.
     for _ in 0..<40 {
       for ping in fixture.pass(.milliseconds(100)).sent(.ping) {
         fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
@@ -160,7 +160,7 @@ struct TimedWritesTests {
     fixture.write(.setBit(0, to: true))
     fixture.write(.setTimed(1, for: .seconds(10), then: nil))
     let timed = Stamp.timed(3, 1, seconds: 10, then: 0b101)
-    #expect(fixture.write(.setBit(1, to: true)).answers == [.timerRunning(timed)])
+    #expect(fixture.write(.setBit(1, to: true)).results == [.timerRunning(timed)])
     for _ in 0..<2 { _ = fixture.handle(.stored) }
     #expect(fixture.node.stamp == timed)
   }
@@ -168,7 +168,7 @@ struct TimedWritesTests {
   @Test func `a bit is refused while a timer runs`() {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
-    #expect(fixture.write(.setBit(1, to: true)).answers == [.timerRunning(tenSeconds)])
+    #expect(fixture.write(.setBit(1, to: true)).results == [.timerRunning(tenSeconds)])
     #expect(fixture.node.stamp == tenSeconds)
   }
 }

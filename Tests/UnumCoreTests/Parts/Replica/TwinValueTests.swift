@@ -59,7 +59,7 @@ struct TwinValueTests {
     let held = Stamp(generation: UInt64(twin.generation), value: Int64(twin.value))
     let isChanged = (before.generation, before.value) != (twin.generation, twin.value)
     let lost = effects.reports.count { if case .writeOverwritten = $0 { true } else { false } }
-    return isAccepted && fixture.node.stamp == held && effects.answers == expected
+    return isAccepted && fixture.node.stamp == held && effects.results == expected
       && effects.published == (isChanged ? [held] : []) && lost == twin.overwritten - before.overwritten
       && isSame(fixture.node.replica.register, twin)
   }
@@ -91,11 +91,11 @@ struct TwinValueTests {
   private var fixture: NodeFixture {
     var fixture = NodeFixture()
     fixture.pass(.seconds(2))
-    fixture.join([Peer(1)], answering: false)
+    fixture.join([Peer(1)], responding: false)
     return fixture
   }
 
-  @Test func `after every short history a node holds, answers and counts what its twin does`() throws {
+  @Test func `after every short history a node holds, returns and counts what its twin does`() throws {
     // Every stamp once more than the histories are long in generations, so that each write can be met, tied and passed.
     let small = Self.events(generations: 0...3, values: 6...7)
     #expect(try search(3, fixture, TwinValue(), small, []) == small.count * small.count * small.count)
@@ -159,11 +159,11 @@ struct TwinValueTests {
     var (notified, written, told) = (node, node, node)
     var twins = [twin, twin, twin]
     let stamp = Stamp(generation: UInt64(generation), value: 2)
-    let answer = notified.handle(.notified(stamp, by: "client", RequestID(1)), at: now).answers
-    #expect((answer == [.done(stamp)]) == twins[0].notified(generation, 2, clock: clock))
-    #expect((notified.outbox.counters.dropCount(.notify) == 1) == (answer != [.done(stamp)]))
+    let results = notified.handle(.notified(stamp, by: "client", RequestID(1)), at: now).results
+    #expect((results == [.done(stamp)]) == twins[0].notified(generation, 2, clock: clock))
+    #expect((notified.outbox.counters.dropCount(.notify) == 1) == (results != [.done(stamp)]))
     #expect(notified.stamp.generation == twins[0].generation)
-    let accepted = written.handle(.setRequested(3, RequestID(1)), at: now).answers
+    let accepted = written.handle(.setRequested(3, RequestID(1)), at: now).results
     #expect((accepted == [.done(written.stamp)]) == twins[1].set(3, clock: clock))
     #expect(written.stamp.generation == twins[1].generation)
     receive(generation, &told)

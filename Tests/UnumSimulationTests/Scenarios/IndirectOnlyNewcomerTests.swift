@@ -1,12 +1,12 @@
 // Newcomers to a large cluster whose datagrams some members never get, as from a subnet that their firewalls lack.
-// Those members list the newcomers on the word of others, and must rely on helpers from then on.
+// Those members list the newcomers as reported by others, and must rely on helpers from then on.
 
 import Testing
 import UnumCore
 
 @testable import UnumSimulation
 
-@Suite(.simulationThreads) struct UnreachedNewcomerTests {
+@Suite(.simulationThreads) struct IndirectOnlyNewcomerTests {
   /// A cluster that newcomers have joined, whose datagrams the last `deaf` of its members do not get.
   private static func joined(members: Int, deaf: Int, newcomers: Int, apart: Duration, seed: UInt64 = 1) -> Cluster {
     let settings = Experiment(hosts: members).settings

@@ -1,10 +1,10 @@
-// How a node answers datagrams that it cannot understand: with its ten-byte header, within a rate limit.
+// How a node responds to datagrams that it cannot understand: with its ten-byte header, within a rate limit.
 
 import Testing
 
 @testable import UnumCore
 
-struct ForeignAnswersTests {
+struct IncompatibleResponseTests {
   /// A datagram of another version, with nothing that we can read behind its header.
   private static let longOtherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes + [UInt8](1...9)
   private static let otherCluster = Wire.encode(Peer(1).message(.gossip), cluster: Hash.of("other"))
@@ -13,12 +13,12 @@ struct ForeignAnswersTests {
     effects.compactMap { if case .send(let bytes, address) = $0 { bytes } else { nil } }
   }
 
-  @Test func `a node that we cannot understand gets only our header, and a bare header gets no answer`() {
+  @Test func `a node that we cannot understand gets only our header, and a bare header gets no response`() {
     var fixture = NodeFixture()
     let unverifiedPeer = Peer(7).address
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
-      let answers = Self.datagrams(fixture.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
-      #expect(answers == [[Wire.version, 0] + NodeFixture.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
+      let responses = Self.datagrams(fixture.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
+      #expect(responses == [[Wire.version, 0] + NodeFixture.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
       #expect(fixture.handle(.received(Header(cluster: 1).response(to: bytes), from: unverifiedPeer)) == [])
     }
     for header in [
@@ -42,13 +42,13 @@ struct ForeignAnswersTests {
     #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `a flood of foreign datagrams is answered within the unverified peers' rate limit`() {
+  @Test func `a flood of incompatible datagrams gets responses within the unverified peers' rate limit`() {
     var fixture = NodeFixture()
-    var answers = 0
+    var responses = 0
     for number in 0..<5_000 {
       let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)
-      answers += Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: source)), to: source).count
+      responses += Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: source)), to: source).count
     }
-    #expect(answers > 10 && answers <= 2 * fixture.node.settings.unverifiedPeerRate, "\(answers)")
+    #expect(responses > 10 && responses <= 2 * fixture.node.settings.unverifiedPeerRate, "\(responses)")
   }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-struct SecondedTests {
+struct CorroborationTests {
   private static let newcomer = Peer(1000)
 
   /// A node among 80 members that probes nobody. Its turn comes within 8 s, so hardly ever in the first millisecond.
@@ -16,8 +16,9 @@ struct SecondedTests {
 
   /// Two members name these records, each in a datagram of its own, so that no sample stands for them.
   @discardableResult
-  private static func name(_ records: [Record], to fixture: inout NodeFixture, by tellers: [Int] = [1, 2]) -> [Effect] {
-    tellers.flatMap { teller in records.flatMap { fixture.receive(from: Peer(teller), rumours: [$0]) } }
+  private static func name(_ records: [Record], to fixture: inout NodeFixture, by reporters: [Int] = [1, 2]) -> [Effect]
+  {
+    reporters.flatMap { reporter in records.flatMap { fixture.receive(from: Peer(reporter), rumours: [$0]) } }
   }
 
   @Test func `a ping that has waited for its turn is repeated only in the next turn`() {
@@ -49,7 +50,7 @@ struct SecondedTests {
 
   @Test func `our own ping still verifies the newcomer`() {
     var fixture = Self.fixture()
-    fixture.answering.append(Self.newcomer)
+    fixture.responding.append(Self.newcomer)
     Self.name([Self.newcomer.record()], to: &fixture)
     let effects = fixture.pass(.seconds(40))
     #expect(effects.sent(.ping, to: Self.newcomer.address).count == 1)
@@ -57,21 +58,21 @@ struct SecondedTests {
     #expect(effects.changes(of: Self.newcomer) == [])
   }
 
-  @Test func `a small cluster lists nobody on the word of two`() {
+  @Test func `a small cluster lists nobody by corroboration`() {
     var fixture = Self.fixture(members: 60)
     Self.name([Self.newcomer.record()], to: &fixture)
     #expect(fixture.member(Self.newcomer) == nil)
   }
 
   @Test(arguments: [(Duration.zero, false), (.seconds(1), true)])
-  func `only a newcomer whose ping waits for our turn can be seconded`(delay: Duration, isSeconded: Bool) {
+  func `only a newcomer whose ping waits for our turn can be corroborated`(delay: Duration, isCorroborated: Bool) {
     let context = Self.fixture().node.context
     var verifier = AddressVerifier()
     verifier.verify(Self.newcomer.address, because: .reported(by: Peer(1).address), after: delay, context)
-    #expect(verifier.isCorroborated(Self.newcomer.record(), by: Peer(2).address, context) == isSeconded)
+    #expect(verifier.isCorroborated(Self.newcomer.record(), by: Peer(2).address, context) == isCorroborated)
   }
 
-  @Test func `an address that has missed our ping is not listed on the word of two`() {
+  @Test func `an address that has missed our ping is not listed by corroboration`() {
     var fixture = Self.fixture()
     Self.name([Self.newcomer.record()], to: &fixture, by: [1])
     while fixture.pass(.milliseconds(100)).sent(.ping, to: Self.newcomer.address).isEmpty, fixture.time < 20_000_000 {}
@@ -79,7 +80,7 @@ struct SecondedTests {
     #expect(fixture.member(Self.newcomer) == nil)
   }
 
-  @Test func `a suspect, an absurd incarnation and a member that was gone are not listed on the word of two`() {
+  @Test func `a suspect, an absurd incarnation and a member that was gone are not listed by corroboration`() {
     var fixture = Self.fixture()
     fixture.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
     let doubtful = [
@@ -101,9 +102,9 @@ struct SecondedTests {
     #expect(sent.count < 20)
   }
 
-  @Test func `one member cannot second itself by answering in the name of another`() throws {
+  @Test func `one member cannot corroborate itself by responding in the name of another`() throws {
     var fixture = Self.fixture()
-    fixture.answering.removeFirst()
+    fixture.responding.removeFirst()
     let relayed = fixture.receive(.pingRequest(target: Peer(1).address, deadline: 250), from: Peer(2), nonce: 7)
     var other = Peer(3)
     other.cookie = 1
@@ -125,7 +126,7 @@ struct SecondedTests {
     #expect(changes == [.suspect, .dead])
   }
 
-  @Test func `a missed verification is no reason to tell others, and the newcomer may still answer`() {
+  @Test func `a missed verification is no reason to tell others, and the newcomer may still respond`() {
     var fixture = Self.fixture()
     Self.name([Self.newcomer.record()], to: &fixture)
     var effects: [Effect] = []
@@ -134,7 +135,7 @@ struct SecondedTests {
     }
     var refuted = Self.newcomer
     refuted.incarnation += 1
-    fixture.answering.append(refuted)
+    fixture.responding.append(refuted)
     effects += fixture.pass(.seconds(2))
     #expect(effects.changes(of: Self.newcomer) == [.suspect, .alive])
     #expect(effects.sent(.gossip).flatMap(\.message.rumours).allSatisfy { $0.state == .alive })
@@ -150,7 +151,7 @@ struct SecondedTests {
     #expect(effects.sent(.gossip).flatMap(\.message.rumours).contains { $0.state == .suspect })
     fixture.elsewhere[0].incarnation += 1
     #expect(fixture.pass(.seconds(5)).changes(of: Self.newcomer) == [.alive])
-    fixture.answering += fixture.elsewhere
+    fixture.responding += fixture.elsewhere
     fixture.pass(.seconds(11))
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
   }
@@ -167,7 +168,7 @@ struct SecondedTests {
     #expect(fixture.pass(.seconds(10)).changes(of: Self.newcomer) == [status])
   }
 
-  @Test func `after a second-hand refutation, 48 helpers must miss a seconded suspect`() {
+  @Test func `after a second-hand refutation, 48 helpers must miss a corroborated suspect`() {
     var fixture = NodeFixture.crowded(80) { $0.witnesses = 0 }
     fixture.node.detector.probe.stop()
     let refutation = Self.newcomer.record(incarnation: Self.newcomer.incarnation + 1)
@@ -178,7 +179,7 @@ struct SecondedTests {
     #expect(effects.sent(.pingRequest).count >= 48)
   }
 
-  @Test func `we relay no pings to a seconded suspect that has missed our own`() {
+  @Test func `we relay no pings to a corroborated suspect that has missed our own`() {
     var fixture = NodeFixture.crowded(80) { $0.witnesses = 200 }
     Self.name([Self.newcomer.record()], to: &fixture)
     Self.name([Self.newcomer.record(.suspect, accuser: Peer(3).address)], to: &fixture, by: [3])
@@ -188,11 +189,11 @@ struct SecondedTests {
     #expect(effects.sent(.ping, to: Self.newcomer.address).isEmpty)
   }
 
-  @Test func `a sample that answers does not stand for a seconded member`() {
+  @Test func `a sample that responds does not stand for a corroborated member`() {
     let real = (1001...1020).map { Peer($0) }
     var fixture = NodeFixture.crowded(400) { $0.turnSpacing = .milliseconds(10) }
     fixture.node.detector.probe.stop()
-    fixture.answering += real
+    fixture.responding += real
     fixture.receive(from: Peer(1), rumours: real.map { $0.record() } + [Self.newcomer.record()])
     Self.name([Self.newcomer.record()], to: &fixture, by: [2])
     #expect(fixture.pass(.seconds(20)).changes(of: Self.newcomer) == [.suspect, .dead])
@@ -210,7 +211,7 @@ struct SecondedTests {
     #expect(effects.changes(of: Self.newcomer) == [.suspect])
   }
 
-  @Test func `once others accuse a seconded member, it gets only the pings of that suspicion`() {
+  @Test func `once others accuse a corroborated member, it gets only the pings of that suspicion`() {
     var fixture = NodeFixture.crowded(80) { ($0.turnSpacing, $0.witnesses) = (.milliseconds(100), 0) }
     fixture.node.detector.probe.stop()
     Self.name([Self.newcomer.record()], to: &fixture)
@@ -221,15 +222,16 @@ struct SecondedTests {
     #expect(effects.sent(.pingRequest).isEmpty)
   }
 
-  /// The copies that a client is told of, if the first member shows one, then a newcomer is seconded, and nobody answers.
+  /// The copies that a client is told of, if the first member shows one, then a newcomer is corroborated, and nobody
+  /// responds.
   @Test(arguments: [false, true])
-  func `a seconded member takes nothing from the count of copies, and adds nothing while others are silent`(
+  func `a corroborated member takes nothing from the count of copies, and adds nothing while others are silent`(
     isReal: Bool
   ) {
     var fixture = Self.fixture()
     _ = fixture.handle(.statusRequested)
     fixture.pass(.seconds(1))
-    fixture.answering = isReal ? [Self.newcomer] : []
+    fixture.responding = isReal ? [Self.newcomer] : []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var peer = Peer(1)
     peer.stamp = fixture.node.stamp
@@ -238,11 +240,11 @@ struct SecondedTests {
     Self.name([Self.newcomer.record()], to: &fixture, by: [2, 3])
     let effects =
       fixture.handle(.copiesWanted(peer.stamp, .all, within: .seconds(9), RequestID(2))) + fixture.pass(.seconds(9))
-    let counted = effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt.copies } else { nil } }
+    let counted = effects.results.compactMap { if case .copied(let receipt) = $0 { receipt.copies } else { nil } }
     #expect(counted == [2])
   }
 
-  @Test func `helpers that lie turn no more fakes into unreached members than the limit for those allows`() {
+  @Test func `helpers that lie turn no more fakes into indirect-only members than the limit for those allows`() {
     var fixture = NodeFixture.crowded(80)
     fixture.node.detector.probe.stop()
     for number in 1000..<1100 {
@@ -251,8 +253,8 @@ struct SecondedTests {
       fixture.pass(.milliseconds(500))
     }
     fixture.pass(.seconds(10))
-    let unreached = fixture.elsewhere.count { fixture.node.context.isIndirectOnly($0.address) }
-    #expect((20...32).contains(unreached), "\(unreached)")
+    let indirectOnly = fixture.elsewhere.count { fixture.node.context.isIndirectOnly($0.address) }
+    #expect((20...32).contains(indirectOnly), "\(indirectOnly)")
   }
 
   @Test func `fakes stay an eighth of the list, so a majority of copies can be had`() {
@@ -261,8 +263,8 @@ struct SecondedTests {
     #expect(fixture.node.activeMembers.count == 81 + 11)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let wish = Event.copiesWanted(Stamp(generation: 1, value: 5), .majority, within: .seconds(1), RequestID(2))
-    let answers = (fixture.handle(wish) + fixture.pass(.milliseconds(100))).answers
-    #expect(answers.contains { if case .copied(let receipt) = $0 { receipt.outcome == .copied } else { false } })
+    let results = (fixture.handle(wish) + fixture.pass(.milliseconds(100))).results
+    #expect(results.contains { if case .copied(let receipt) = $0 { receipt.outcome == .copied } else { false } })
   }
 
   /// - Parameter age: how long the node has run when the newcomers arrive, 50 ms apart.

@@ -1,4 +1,4 @@
-// A request has one way through the routes. So its answer depends neither on the server that has read it, nor on
+// A request has one way through the routes. So its response depends neither on the server that has read it, nor on
 // fields that no route reads.
 
 import Foundation
@@ -15,7 +15,7 @@ import UnumText
 
 @testable import UnumHTTP
 
-@Suite(.ownThreads, .timeLimit(.minutes(20))) struct SameAnswersTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct SameResponsesTests {
   private typealias Row = (status: Int, line: String, fields: [String], body: String)
 
   private static let token = String(repeating: "w", count: 24)
@@ -83,30 +83,30 @@ import UnumText
     access.disconnectDetectionDelay = .unreached
   }
 
-  /// All answers, without their dates and with their fields in order.
-  private func answers(atPort port: Int, adding unknown: [String] = []) async throws -> [String] {
-    var answers: [String] = []
+  /// All responses, without their dates and with their fields in order.
+  private func responses(atPort port: Int, adding unknown: [String] = []) async throws -> [String] {
+    var responses: [String] = []
     for row in Self.rows + Self.bodies {
-      let answer = try await RawAnswer(to: row.line, unknown + row.fields + unknown, body: row.body, atPort: port)
-      #expect(answer.status == row.status, "\(row): \(answer)")
-      let lines = answer.head.components(separatedBy: "\r\n").filter { !$0.hasPrefix("Date: ") }
-      answers.append("\(row.line): \(lines.sorted()) \(answer.body)")
+      let response = try await RawResponse(to: row.line, unknown + row.fields + unknown, body: row.body, atPort: port)
+      #expect(response.status == row.status, "\(row): \(response)")
+      let lines = response.head.components(separatedBy: "\r\n").filter { !$0.hasPrefix("Date: ") }
+      responses.append("\(row.line): \(lines.sorted()) \(response.body)")
     }
-    let tooLong = try await RawAnswer(
+    let tooLong = try await RawResponse(
       to: "POST /set/1", unknown, body: String(repeating: " ", count: 4097), atPort: port)
     #expect(tooLong.has(413, "at most 4096 bytes"))
-    return answers
+    return responses
   }
 
-  private func answersOfServer(of node: UnumNode, adding unknown: [String] = []) async throws -> [String] {
+  private func responsesOfServer(of node: UnumNode, adding unknown: [String] = []) async throws -> [String] {
     let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0", routes: access))
     let running = Task { try await server.run() }
     defer { running.cancel() }
     try await node.waitUntilReady()
-    return try await answers(atPort: Int(try #require(server.address).port), adding: unknown)
+    return try await responses(atPort: Int(try #require(server.address).port), adding: unknown)
   }
 
-  @Test func `the server and the mounted routes give the same answers`() async throws {
+  @Test func `the server and the mounted routes give the same responses`() async throws {
     let router = Router()
     UnumRoutes(node: otherNode, configuration: access).add(to: router)
     let port = NIOLockedValueBox<Int?>(nil)
@@ -116,21 +116,21 @@ import UnumText
     let running = Task { try await application.run() }
     defer { running.cancel() }
     try await otherNode.waitUntilReady()
-    let mounted = try await answers(atPort: waitFor("the server listens") { port.withLockedValue { $0 } })
-    let stream = try await RawAnswer(to: "HEAD /watch", [], body: "", atPort: #require(port.withLockedValue { $0 }))
+    let mounted = try await responses(atPort: waitFor("the server listens") { port.withLockedValue { $0 } })
+    let stream = try await RawResponse(to: "HEAD /watch", [], body: "", atPort: #require(port.withLockedValue { $0 }))
     #expect(stream.status == 204)
     #expect(stream.body.isEmpty)
     #expect(!stream.head.contains("Content-Length"))
-    for (own, other) in zip(try await answersOfServer(of: node), mounted) { #expect(own == other) }
+    for (own, other) in zip(try await responsesOfServer(of: node), mounted) { #expect(own == other) }
   }
 
-  @Test func `fields that no route reads change no answer`() async throws {
+  @Test func `fields that no route reads change no response`() async throws {
     let unknown = [
       "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "X-Request-Id: 5f0c7f0e", "Cookie: a=b",
       "Accept-Encoding: gzip", "Acceptance: application/json", "X-Origin: http://a", "Hosts: b", "If-Matches: *",
     ]
-    let changed = try await answersOfServer(of: otherNode, adding: unknown)
-    for (plain, other) in zip(try await answersOfServer(of: node), changed) { #expect(plain == other) }
+    let changed = try await responsesOfServer(of: otherNode, adding: unknown)
+    for (plain, other) in zip(try await responsesOfServer(of: node), changed) { #expect(plain == other) }
   }
 
   @Test(arguments: [Stamp.initial, Stamp(generation: .max, value: .min)])
@@ -138,7 +138,7 @@ import UnumText
     #expect(RouteResponse(stamp, .json).body == JSON.text(stamp) + "\n")
   }
 
-  @Test func `a prepared answer is made again for another stamp, state or kind, and only then`() {
+  @Test func `a prepared response is made again for another stamp, state or kind, and only then`() {
     let prepared = PreparedResponses()
     var made = 0
     func ask(_ format: ResponseFormat, _ generation: UInt64, _ state: Readiness) -> String {

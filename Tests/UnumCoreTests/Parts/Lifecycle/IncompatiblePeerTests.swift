@@ -7,9 +7,9 @@ import Testing
 
 @testable import UnumCore
 
-struct ForeignTests {
+struct IncompatiblePeerTests {
   private static let seed = Peer(1)
-  /// The answer of a node of another version.
+  /// The response of a node of another version.
   private static let otherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes
 
   /// A node whose only seed is peer 1 and has just been looked up.
@@ -35,21 +35,22 @@ struct ForeignTests {
     (Header(cluster: Hash.of("other")).bytes, .cluster),
   ])
   func `a node whose seed cannot be understood is never ready, and takes no writes`(
-    _ bytes: [UInt8], _ why: IncompatiblePeer.Reason
+    _ bytes: [UInt8], _ reason: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).results.isEmpty, "it waits for the value")
     let effects = Self.receive(bytes, on: &fixture)
-    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(why, Self.seed.address))
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(reason, Self.seed.address))
     #expect(
-      effects.answers == [.notReady(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))], "the write that waited")
-    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))))
+      effects.results == [.notReady(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))],
+      "the write that waited")
+    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))))
     let later = Self.receive(bytes, on: &fixture, seconds: 100)
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(why, Self.seed.address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
     #expect(
-      fixture.handle(.setRequested(2, RequestID(2))).answers == [
-        .notReady(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))
+      fixture.handle(.setRequested(2, RequestID(2))).results == [
+        .notReady(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))
       ])
     let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [false], "its stamp is not authoritative")
@@ -98,14 +99,14 @@ struct ForeignTests {
     #expect(notified.node.stamp == kept)
   }
 
-  @Test func `only seeds hold a node back, and the operator can turn that off`() {
+  @Test func `only seeds block a node, and the operator can turn that off`() {
     var fixture = Self.fixture()
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     fixture.pass(.seconds(4))
     #expect(fixture.node.readinessState == .ready(.alone))
     #expect(fixture.node.health.incompatiblePeer == nil)
     var alone = Self.fixture { $0.startsAlone = true }
-    // The seed answers each join like this.
+    // The seed responds to each join like this.
     var told: [Report] = []
     for _ in 0..<3 {
       told += alone.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
@@ -117,7 +118,7 @@ struct ForeignTests {
     #expect(alone.node.readinessState == .ready(.alone))
   }
 
-  @Test func `a seed that answers from another of its addresses counts too, if it repeats what we asked`() {
+  @Test func `a seed that responds from another of its addresses counts too, if it repeats what we asked`() {
     var fixture = Self.fixture()
     let elsewhere = Peer(2).address
     let asked = Self.datagrams(fixture.pass(.seconds(1)), to: Self.seed.address)
@@ -125,7 +126,7 @@ struct ForeignTests {
     for request in [[1, 2, 3], []] as [[UInt8]] {
       _ = fixture.handle(.received(other.response(to: request), from: elsewhere))
     }
-    #expect(fixture.node.readinessState == .starting, "these answer nothing")
+    #expect(fixture.node.readinessState == .starting, "these respond to nothing")
     _ = fixture.handle(.received(other.response(to: asked[1]), from: elsewhere))
     #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
@@ -137,7 +138,7 @@ struct ForeignTests {
     #expect(fixture.node.readinessState.isReadyInAnyWay)
   }
 
-  @Test func `a damaged datagram of our own cluster is no obstacle`() {
+  @Test func `a damaged datagram of our own cluster does not block the node`() {
     var fixture = Self.fixture()
     var damaged = Wire.encode(Self.seed.message(.gossip), cluster: NodeFixture.cluster)
     damaged[5] ^= 1
@@ -148,7 +149,7 @@ struct ForeignTests {
     #expect(fixture.status.counters.dropCount(.corrupted) == 2)
   }
 
-  @Test func `an obstacle counts for ten seconds, and its seed is asked every second meanwhile`() {
+  @Test func `an incompatible peer counts for ten seconds, and its seed is asked every second meanwhile`() {
     var fixture = Self.fixture()
     var member = Peer(2)
     member.isAuthoritative = false
@@ -161,7 +162,7 @@ struct ForeignTests {
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
-  @Test func `a foreign seed is a fault of a ready node for ten seconds, or until it is a member`() {
+  @Test func `an incompatible seed is a fault of a ready node for ten seconds, or until it is a member`() {
     var fixture = Self.fixture()
     fixture.join([Peer(2)])
     _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
@@ -176,7 +177,7 @@ struct ForeignTests {
     #expect(fixture.node.health.incompatiblePeer == nil)
   }
 
-  @Test func `a foreign seed that starts late is a fault without a gap`() {
+  @Test func `an incompatible seed that starts late is a fault without a gap`() {
     var harness = Harness()
     harness.start("a")
     harness.start("b", seeds: ["a", "c"])
@@ -221,7 +222,7 @@ struct ForeignTests {
     }
   }
 
-  @Test func `a seed that we understand after all is no longer an obstacle, but the others still are`() {
+  @Test func `a seed that we understand after all no longer blocks us, but the others still do`() {
     var fixture = NodeFixture { $0.seeds = ["one", "two"] }
     for number in 0..<2 { _ = fixture.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
     for number in [1, 2, 1] { _ = fixture.handle(.received(Self.otherVersion, from: Peer(number).address)) }
@@ -236,7 +237,7 @@ struct ForeignTests {
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
-  @Test func `an obstacle counts again when a later one is gone`() {
+  @Test func `an incompatible peer counts again when a later one is gone`() {
     var fixture = NodeFixture { $0.seeds = ["one", "two"] }
     for number in 0..<2 { _ = fixture.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
     for number in [2, 1, 2, 2] { _ = fixture.handle(.received(Self.otherVersion, from: Peer(number).address)) }
@@ -246,26 +247,26 @@ struct ForeignTests {
     #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Peer(1).address)))
   }
 
-  @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
+  @Test func `a node that waits for a blocked member goes on when that member is no longer blocked`() {
     var fixture = Self.fixture()
     var member = Peer(3)
     member.isAuthoritative = false
-    member.isHeldBack = true
+    member.isBlockedBySeed = true
     let effects = fixture.join([member])
     #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))))
     fixture.pass(.seconds(10))
     #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.blockedBySeed, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
-    member.isHeldBack = false
+    member.isBlockedBySeed = false
     let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isBlockedBySeed) == [false])
-    fixture.answering = [member]
+    fixture.responding = [member]
     fixture.pass(.seconds(3))
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
-  @Test func `a node that a seed holds back says so in its datagrams, and a forged flag is ignored`() {
+  @Test func `a node that a seed blocks says so in its datagrams, and a forged flag is ignored`() {
     var held = Self.fixture()
     Self.receive(Self.otherVersion, on: &held)
     let ack = held.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
@@ -284,7 +285,7 @@ struct ForeignTests {
     alone.pass(.seconds(4))
     var newcomer = Peer(3)
     newcomer.isAuthoritative = false
-    newcomer.isHeldBack = true
+    newcomer.isBlockedBySeed = true
     first.join([newcomer])
     alone.join([newcomer])
     #expect(first.node.readinessState == .ready(.synchronised))

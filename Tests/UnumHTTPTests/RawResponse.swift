@@ -4,7 +4,7 @@ import Foundation
 import NIOCore
 import NIOPosix
 
-struct RawAnswer {
+struct RawResponse {
   var head: String
   var body: String
   var status: Int? { Int(head.dropFirst(9).prefix(3)) }
