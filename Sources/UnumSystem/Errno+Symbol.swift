@@ -10,7 +10,7 @@ extension Errno {
   /// The error of the last failed call on this thread.
   package static var last: Errno { Errno(rawValue: errno) }
 
-  /// The error's name for metrics, such as `EAGAIN`; the bare number for one that no socket call is known to give.
+  /// The error's name for metrics, such as `EAGAIN`. An error that we do not expect from a socket gets its number.
   package var symbol: String { symbols[rawValue] ?? String(rawValue) }
 }
 

@@ -9,8 +9,8 @@ package import SystemPackage
 #endif
 
 extension FileDescriptor {
-  /// The maximum size of one read in bytes. A caller's limit may be a thousand times the file's size, and the allocator
-  /// would keep a buffer of that size for good.
+  /// The maximum size of one read in bytes. We do not allocate the caller's whole limit at once: it may be a thousand
+  /// times the file's size, and the allocator would keep that memory for good.
   private static let maximumChunkSize = 16_384
 
   /// Opens a file that only this user may see, for reading and writing. It never follows a symbolic link, which another

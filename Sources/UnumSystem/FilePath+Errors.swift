@@ -31,11 +31,11 @@ extension FilePath {
 
   /// Why this path could not be used.
   package func explanation(of error: any Error) -> FileProblem {
-    guard let error = error as? Errno else { return FileProblem(cause: "\(error)") }
-    if error == .noSpace || error == .diskQuotaExceeded {
-      return FileProblem(cause: "\(error)", remedy: "make room on its disk")
+    guard let originalError = error as? Errno else { return FileProblem(cause: "\(error)") }
+    if originalError == .noSpace || originalError == .diskQuotaExceeded {
+      return FileProblem(cause: "\(originalError)", remedy: "make room on its disk")
     }
-    if error == .tooManySymbolicLinkLevels, isSymbolicLink {
+    if originalError == .tooManySymbolicLinkLevels, isSymbolicLink {
       return FileProblem(cause: "it is a symbolic link", remedy: "put the file itself there")
     }
     var part = FilePath(root: root)
@@ -48,13 +48,15 @@ extension FilePath {
       } catch .permissionDenied {
         return parent.permissionProblem(tryingTo: "enter")
       } catch .noSuchFileOrDirectory {
-        return explanation(of: error, missing: part, in: parent)
-      } catch _ {
+        return explanation(of: originalError, missing: part, in: parent)
+      } catch {
         break
       }
     }
-    if error == .readOnlyFileSystem { return readOnlyProblem }
-    guard error == .permissionDenied || error == .notPermitted else { return FileProblem(cause: "\(error)") }
+    if originalError == .readOnlyFileSystem { return readOnlyProblem }
+    guard originalError == .permissionDenied || originalError == .notPermitted else {
+      return FileProblem(cause: "\(originalError)")
+    }
     guard unsafe access(string, R_OK | W_OK) == 0 else { return permissionProblem(tryingTo: "use") }
     // We may use the file itself, so the error came from removing or replacing it in its directory.
     return removingLastComponent().permissionProblem(tryingTo: "write in")

@@ -16,7 +16,8 @@ package struct LookupError: Error, Equatable {
 package enum NameLookup {
   /// Looks up all IP addresses of a host, in the system's order of preference. Blocks, possibly for a long time.
   package static func addresses(of host: String) throws(LookupError) -> [String] {
-    // Without hints, glibc leaves out the families in which the machine has no address yet.
+    // Pass empty hints rather than nil. With nil, glibc omits IPv4 or IPv6 results while the machine has no address of
+    // that family.
     var hints = unsafe addrinfo()
     var list: UnsafeMutablePointer<addrinfo>?
     let status = unsafe getaddrinfo(host, nil, &hints, &list)

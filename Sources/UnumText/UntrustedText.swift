@@ -66,8 +66,8 @@ package enum UntrustedText {
 
   /// Cuts the words that look like a token or a key to their first four characters. People put secrets in the wrong
   /// place, and an error that quotes one would carry it into a log.
-  /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as the name of a file. A
-  ///   token with ``tokenPrefix`` is cut in any case.
+  /// - Parameter mayBeSecret: returns false for a word that is known to be something else, such as the name of a file.
+  ///   A token with ``tokenPrefix`` is cut in any case.
   package static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
     redactPrefixedTokens(in: &bytes)
@@ -93,10 +93,11 @@ package enum UntrustedText {
     }
   }
 
-  /// The parts of a word that look like a secret. Of an absolute path, only the last component can be one.
+  /// The parts of a word that look like a secret. In an absolute path, only the last component is considered.
   private static func secretParts(of word: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
     let components = word.split(separator: UInt8(ascii: "/"))
-    // Base64 may begin with a slash too, so a path must begin with a directory in lower case, such as `/etc/`.
+    // Base64 may begin with a slash too, so a word counts as a path only if it begins with a directory in lower case,
+    // such as `/etc/`.
     let startsWithDirectory = word.first == UInt8(ascii: "/") && components.count > 1
     let isPath = startsWithDirectory && components[0].allSatisfy(\.isLowercase)
     if !isPath, looksLikeBase64(word) { return [word] }
@@ -113,7 +114,8 @@ package enum UntrustedText {
     return parts
   }
 
-  /// Whether a word mixes cases as base64 does: the rarer case makes up a fifth of it, or a tenth if it has digits.
+  /// Whether a word mixes upper and lower case as base64 does. The rarer case must make up at least a fifth of the
+  /// word. If the word has digits, a tenth is enough.
   private static func looksLikeBase64(_ word: ArraySlice<UInt8>) -> Bool {
     let rarerCaseCount = min(word.count(where: \.isLowercase), word.count(where: \.isUppercase))
     if word.contains(where: \.isDigit) { return rarerCaseCount * 10 >= word.count }
@@ -156,8 +158,9 @@ package enum UntrustedText {
     return result
   }
 
-  /// Whether a scalar is visible and changes nothing around it. Format characters can reverse text, and unassigned ones
-  /// may do so in future. ASCII skips the slow Unicode tables, which would take 5% of an idle node's time.
+  /// Whether a scalar is visible and changes nothing around it. Format characters can reverse the direction of text,
+  /// and unassigned code points may become format characters. ASCII skips the slow Unicode tables, which would take 5%
+  /// of an idle node's time.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {

@@ -1,7 +1,8 @@
-// The address where a member is reached. It is also the member's identity, because names move and may be duplicated.
+// The address where a member is reached. It is also the member's identity, because a name can move to another address,
+// and two members can share one.
 //
-// Two words and a port compare quickly and allocate nothing. IPv4 is stored in its IPv6-mapped form, so that a
-// dual-stack socket's `::ffff:10.0.0.1` and `10.0.0.1` are one member.
+// Two 64-bit integers and a port compare quickly and allocate nothing. IPv4 is stored in its IPv6-mapped form, so that
+// a dual-stack socket's `::ffff:10.0.0.1` and `10.0.0.1` are one member.
 
 /// An IP address and a port.
 public struct Address: Comparable, Hashable, Sendable {
@@ -35,7 +36,7 @@ public struct Address: Comparable, Hashable, Sendable {
   /// Whether the address stands for all addresses of the machine: `0.0.0.0` or `::`.
   package var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
 
-  /// Whether a socket bound to it takes both families: `::`.
+  /// Whether the address is `::`. A socket that is bound there accepts both IPv4 and IPv6.
   package var isDualStack: Bool { high == 0 && low == 0 }
 
   package func with(port: UInt16) -> Address { Address(high: high, low: low, port: port) }
@@ -124,6 +125,7 @@ extension Address: CustomStringConvertible {
     }
     let groups = Address.groups(of: high) + Address.groups(of: low)
     let zeros = Address.zerosToCompress(groups)
+    // The RFC forbids `::` for a single zero group.
     guard zeros.count > 1 else { return Address.hexText(of: groups[...]) }
     return Address.hexText(of: groups[..<zeros.lowerBound]) + "::" + Address.hexText(of: groups[zeros.upperBound...])
   }

@@ -4,9 +4,9 @@
 @nonexhaustive public enum Convergence: String, Equatable, Sendable, CaseIterable {
   /// The member has reported this node's stamp, or a greater one.
   case current = "current"
-  /// The member has reported an older stamp since this node got its own, and may have caught up by now. Before the
-  /// first write, this means that the member has another initial value.
+  /// The member reported an older stamp after this node got its current stamp. The member may have caught up by now.
+  /// Before the first write, this means that the member has another initial value.
   case behind = "behind"
-  /// The member has sent nothing since this node got its stamp, or has not responded to a request for its status.
+  /// The member has sent nothing since this node's stamp last changed, or has not responded to a status request.
   case unheard = "unheard"
 }

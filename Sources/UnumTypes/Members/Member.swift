@@ -125,7 +125,8 @@ extension Member: Codable {
     alarms = try fields.decodeIfPresent([String].self, forKey: .alarms) ?? []
   }
 
-  /// Encodes the member as `/members` does. Unknown fields are `null`, but `key`, `role` and `alarms` are omitted.
+  /// Encodes the member as `/members` does. A missing value is written as `null`, except that a missing `key` or `role`
+  /// and an empty `alarms` are omitted.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)

@@ -17,7 +17,8 @@
   /// The voter has no seat, and its disk has the identity of another voter's, because a data directory was copied.
   case diskCopied = "disk_copied"
 
-  /// Decodes a state from its name. One that only a later release knows counts as ``away``, as it does among nodes.
+  /// Decodes a state from its name. An unknown name, from a later release, becomes ``away``. Nodes treat unknown states
+  /// in datagrams in the same way.
   public init(from decoder: any Swift.Decoder) throws {
     let name = try decoder.singleValueContainer().decode(String.self)
     self = VoterState(rawValue: name) ?? .away

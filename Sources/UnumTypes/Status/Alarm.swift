@@ -18,7 +18,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case cutOff
     /// A seed has another cluster's name, another key, or another version of the protocol.
     case seedIncompatible
-    /// A forced write would only be a plain one, because the stamp is ahead of the clock, or the clock is unset.
+    /// The node cannot force writes (see ``Write/isForced``): its clock is unset, or is behind the stamp's generation.
     case cannotForce
     /// A client that watches the node reports that it cannot apply the value.
     case watchFailing
@@ -26,7 +26,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case secretsRefused
     /// The node's certificate expires soon, has expired, or is not valid yet.
     case certificateExpiring
-    /// The node accepts more than one key, or plain datagrams beside a key.
+    /// The node accepts more than one key, or accepts unencrypted datagrams although it has a key.
     case keyChangeUnfinished
     /// The node cannot use a file of its data directory, or a probe of its disk hangs, so the next write may fail.
     case diskDegraded
@@ -40,9 +40,10 @@ public struct Alarm: Codable, Equatable, Sendable {
     case gossipBlocked
   }
 
-  /// The name of ``kind``, or a number as in `alarm_17` if only the alarm's own node knows that kind.
+  /// The name of ``kind``. An alarm from a later release, whose kind the reporting node does not know, gets a numbered
+  /// name such as `alarm_17`.
   public var name: String
-  /// The facts, as a clause without a full stop. Only the alarm's own node has them.
+  /// The facts, as a clause without a full stop. It is nil for an alarm of another member.
   public var detail: String?
   /// What to do, as a sentence without its last full stop.
   public var remedy: String
@@ -50,7 +51,7 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// The kind of the alarm; nil for one that only a later release knows.
   public var kind: Kind? { Kind.allCases.first { $0.name == name } }
 
-  /// Makes an alarm of this node. `remedy` replaces the kind's own, where the facts allow better advice.
+  /// Makes an alarm of this node. `remedy` replaces the default remedy of the kind, if the caller has better advice.
   package init(_ kind: Kind, _ detail: String, remedy: String? = nil) {
     name = kind.name
     self.detail = detail
@@ -64,8 +65,8 @@ public struct Alarm: Codable, Equatable, Sendable {
     remedy = kind?.remedy ?? "Ask that member, which runs a later release, for its status"
   }
 
-  /// The page that remedies refer to for a recovery. Its steps do not fit in one line, and skipping any is unsafe.
-  /// This is its path in the Debian package, which ends with its path in the repository.
+  /// The page that remedies refer to for a recovery. The steps of a recovery do not fit in a remedy, and skipping any
+  /// is unsafe. The Debian package installs the page here. In the repository it is `deploy/docs/Runbooks.md`.
   package static let runbooks = "/usr/share/doc/unum/deploy/docs/Runbooks.md"
 
   /// The name and the facts, as in `Alarm cut_off: 2 of 5 members are active`.
@@ -76,7 +77,8 @@ public struct Alarm: Codable, Equatable, Sendable {
 }
 
 extension Alarm.Kind {
-  /// The start of each remedy that would join two nodes. After a recovery, old and new nodes must stay apart.
+  /// The opening of each remedy that tells the operator how to connect two nodes. That advice is wrong after a
+  /// recovery, when the nodes of the old cluster must stay apart from the new ones.
   package static let afterRecovery =
     "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
 
@@ -91,7 +93,8 @@ extension Alarm.Kind {
 
   package var remedy: String { specification.remedy }
 
-  /// The name, how long the fault must last, the level, and what to do for somebody who knows only the name.
+  /// The constants of this kind. `delay` is how long the fault must last before the alarm is raised. `remedy` is
+  /// general advice, which must make sense without the alarm's `detail`.
   package var specification: (name: String, delay: Duration, level: Level, remedy: String) {
     switch self {
     case .diskFailed:

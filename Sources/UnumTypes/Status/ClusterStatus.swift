@@ -42,24 +42,26 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   public let voters: [VoterStatus]
   /// The proposer's name; nil if there is none at the moment.
   public let proposer: String?
-  /// Each alarm that any member has, once. Its `detail` is there if the asked node has the alarm, and is about that
-  /// node.
+  /// The alarms of all members, without duplicates. Only the asked node's own alarms have a `detail`.
   public let alarms: [Alarm]
-  /// Why the cluster is not healthy, where no alarm says so, as when the asked node is still starting. Each is a
-  /// sentence without its last full stop.
+  /// Faults that no alarm covers, for example that the asked node is still starting. Each is a sentence without its
+  /// last full stop.
   public private(set) var problems: [String] = []
-  /// Facts that need not be faults, in the same form: more members than the size, and clocks that are days ahead.
+  /// Remarks that do not affect health, for example that there are more members than the stated size, or that a clock
+  /// is days ahead. Each is a sentence without its last full stop.
   public package(set) var notes: [String] = []
-  /// All members that the node lists, each with the names of its alarms. One that is unheard or gone has no stamp.
+  /// All members that the node lists, each with the names of its alarms. A member that is inactive or
+  /// ``Convergence/unheard`` has no stamp.
   public let members: [Member]
   package var node = NodeDetails()
   /// Whether the cluster is healthy; nil if the members were not asked, as in `/members`.
   package private(set) var verdict: Bool?
   private let millisecondsLeft: UInt32?
 
-  /// Whether all hold the value, every voter can vote, and there are no ``alarms`` and no ``problems``.
+  /// Whether all nodes hold the value, every voter can vote, and there are no ``alarms`` and no ``problems``.
   public var isHealthy: Bool { verdict == true }
-  /// The time left on the stamp's timer; nil without a timer, and if a later write has come meanwhile.
+  /// The time left on the stamp's timer. It is nil if there is no timer, or if a write replaced the stamp while the
+  /// members were being asked.
   public var timeLeft: Duration? { millisecondsLeft.map { .milliseconds($0) } }
 
   /// Makes a report without a verdict. `localAlarms` are the alarms of the asked node; those of the others are in
@@ -99,6 +101,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
         "Without a size, nobody can tell a dead member from one that is cut off and serves another value. State the "
           + "size on all nodes; see \(sizeSetting)")
     }
+    // Report missing members only if no alarm or other problem has been found.
     if let size, members.count(where: \.isActive) < size, !hasFaults {
       problems.append("Members are missing. Start them, or lower the size on all nodes; see \(sizeSetting)")
     }
@@ -120,7 +123,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
 
   package mutating func add(problem: String) {
     problems.append(problem)
-    if verdict != nil { verdict = false }
+    let wasJudged = verdict != nil
+    if wasJudged { verdict = false }
   }
 
   /// The members that have this alarm.

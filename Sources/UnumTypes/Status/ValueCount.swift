@@ -2,7 +2,7 @@
 
 /// How many nodes hold a stamp or a later one, and why the others do not count.
 public struct ValueCount: Codable, Equatable, Sendable {
-  /// How many active members hold the stamp, the node that counts included.
+  /// How many active members hold the stamp, including the reporting node.
   public var holding: Int
   /// The cluster's stated size, or the number of active members if that is greater or no size is stated.
   public var all: Int
@@ -12,8 +12,8 @@ public struct ValueCount: Codable, Equatable, Sendable {
   public var unheard: [String]
   /// The names of the dead members, without those that left or were replaced; the latest first.
   public var dead: [String]
-  /// While fewer members are active than the size: the names of those that are dead or have left, the latest first.
-  /// One that left and has started again at another address is not among them.
+  /// The names of the members that are dead or have left, the latest first. The list is empty unless the cluster is
+  /// below its stated size. It omits a member that left and has started again at another address.
   public var gone: [String]
   /// How many nodes of the stated size are neither active nor listed as dead.
   public var missing: Int
@@ -26,10 +26,12 @@ public struct ValueCount: Codable, Equatable, Sendable {
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
     func timeGone(of member: Member) -> Duration { member.timeGone ?? .zero }
+    // The dead members, and those that have left and were not replaced (see `Member.timeGone`).
     var absent = members.filter { $0.status == .dead || $0.timeGone != nil }
     absent.sort { timeGone(of: $0) < timeGone(of: $1) }
     dead = absent.filter { $0.status == .dead }.map(\.name)
-    gone = active.count < all ? absent.map(\.name) : []
+    let isBelowSize = active.count < all
+    gone = isBelowSize ? absent.map(\.name) : []
     missing = max(all - active.count - dead.count, 0)
   }
 }

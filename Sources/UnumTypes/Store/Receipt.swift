@@ -2,7 +2,8 @@
 
 /// How many members must hold a write, including the node that accepted it.
 @nonexhaustive public enum CopyGoal: Equatable, Sendable {
-  /// More than half of the cluster's stated size, or of the active members if they are more. The size must be stated.
+  /// More than half of the cluster's stated size, or of the number of active members if that is greater. The size must
+  /// be stated.
   case majority
   /// As many members as the cluster's stated size. If more are active, or no size is stated, all active members.
   case all
@@ -49,7 +50,7 @@ public struct Receipt: Equatable, Sendable {
   public var waited: Duration
   /// The cluster's size, or the number of active members if that is greater or no size is stated.
   public var members: Int
-  /// Whether a write that was not made on top of this one has replaced it; nil if the node cannot tell.
+  /// Whether a concurrent write has replaced this one; nil if the node cannot tell.
   package var isSuperseded: Bool?
 
   /// What became of a write.

@@ -1,6 +1,6 @@
 // The error type that nodes and clients share. A code's raw value is the `reason` in an HTTP error, so the server and
-// the client need no table. The message is stored beside the code, so that a client can pass on a node's message
-// unchanged.
+// the client need no table to translate between them. The message is stored beside the code, so that a client can pass
+// on a node's message unchanged.
 
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
@@ -84,11 +84,11 @@ public struct StoreError: Error, CustomStringConvertible {
   public var current: Stamp?
   /// What is known about the copies of a write that waited for them.
   public var receipt: Receipt?
-  /// How a write that was made differs from what was asked. It may lack copies and also be unforced.
+  /// How a write that was made differs from what was asked. Several shortfalls can apply at once.
   public var shortfalls: [Shortfall]
   /// The underlying errors, such as a client's error for each of its addresses.
   public var causes: [any Error]
-  /// The highest generation that was allowed, with `aboveCeiling` from a node.
+  /// The highest generation that the node allowed. It is set only if the code is `aboveCeiling`.
   package var ceiling: UInt64?
 
   package static let cancelled = StoreError(.cancelled, "the request was cancelled")

@@ -28,7 +28,7 @@ public protocol ValueStore: Sendable {
   /// Writes the value with the next generation.
   ///
   /// Without voters it returns as soon as one node holds the value, on its disk if it has one. A concurrent write may
-  /// still win: the greatest generation does, and within a generation the greater value. With voters it returns once a
+  /// still win. The greater generation wins, and within one generation the greater value. With voters it returns once a
   /// majority of them has the value on disk, and only a later write can replace it.
   /// - Throws: an error whose ``StoreError/Code/wasWritten`` says whether the value was written all the same.
   func write(_ write: Write) async throws(StoreError) -> WriteResult

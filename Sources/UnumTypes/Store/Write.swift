@@ -7,8 +7,8 @@ public struct Write: Equatable, Sendable {
     /// Replaces the value.
     case set(Int64)
     /// Replaces the value for a time within ``Stamp/Timer/durations``, and writes `then` when that time is up. If
-    /// `then` is nil, the previous value is restored; if a timer is running already, its `then` is kept. Any later
-    /// write cancels the timer.
+    /// `then` is nil, the previous value is restored. But if the previous value has a timer too, nil stands for that
+    /// timer's `then`. Any later write cancels the timer.
     case setTimed(Int64, for: Duration, then: Int64?)
     /// Turns one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without voters, the node
     /// writes the whole value, so a concurrent write to another bit can overwrite this one.
@@ -71,7 +71,8 @@ public struct Write: Equatable, Sendable {
     }
   }
 
-  /// The timeout, or the default if the write waits for copies; nil leaves the time to the node.
+  /// The timeout to pass to the node. A write that waits for copies always has one. For any other write it may be nil,
+  /// and the node then uses its own setting.
   package var timeLimit: Duration? {
     if let timeout { return timeout }
     return copies == nil ? nil : Write.defaultTimeout
@@ -114,7 +115,7 @@ public struct WriteResult: Equatable, Sendable {
 extension WriteResult: Encodable {
   private enum CodingKeys: CodingKey { case shortfalls, warning }
 
-  /// Encodes the response to `/set`: the receipt or, without one, the stamp; and any shortfalls, with the warning.
+  /// Encodes the response to `/set` as one object: the stamp, and the receipt, shortfalls and warning if present.
   public func encode(to encoder: any Swift.Encoder) throws {
     if let receipt {
       try receipt.encode(to: encoder)

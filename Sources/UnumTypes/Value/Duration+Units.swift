@@ -10,7 +10,7 @@ extension Duration {
   @inlinable package var microseconds: Int64 {
     let attosecondsPerMicrosecond: Int64 = 1_000_000_000_000
     // Nearly all durations are below nine seconds, so their attoseconds fit in 64 bits. This fast path saves two
-    // 128-bit divisions, a tenth of all work.
+    // 128-bit divisions, which would otherwise be a tenth of all CPU work.
     if let attoseconds = Int64(exactly: attoseconds) { return attoseconds / attosecondsPerMicrosecond }
     let (seconds, attoseconds) = components
     return seconds &* 1_000_000 &+ attoseconds / attosecondsPerMicrosecond
@@ -22,7 +22,8 @@ extension Duration {
   /// This duration in seconds, for people and for metrics.
   package var inSeconds: Double { Double(microseconds) / 1_000_000 }
 
-  /// The whole milliseconds in this duration, rounded up so that no timer ends early; from 0 to 49 days.
+  /// The whole milliseconds in this duration, rounded up so that no timer ends early. The result is clamped to 32 bits,
+  /// or about 49 days.
   package var wholeMilliseconds: UInt32 {
     let attosecondsPerMillisecond: Int128 = 1_000_000_000_000_000
     var milliseconds = attoseconds / attosecondsPerMillisecond

@@ -2,7 +2,7 @@
 
 extension Stamp {
   /// The stamp as `<generation>.<value>`: `7.5` is the value 5 of generation 7. A timer adds `.<milliseconds>.<then>`:
-  /// `7.5.60000.0` holds for a minute, and 0 follows.
+  /// `7.5.60000.0` means "5 for a minute, then 0".
   public var text: String {
     let untimed = String(generation) + "." + String(value)
     guard let timer else { return untimed }
@@ -71,8 +71,8 @@ extension Stamp: Codable {
       timer: try fields.decodeIfPresent(Timer.self, forKey: .timer))
   }
 
-  /// Encodes the stamp as `{"generation":7,"text":"5","value":5}`, with `timer` if there is one. The string is for JSON
-  /// parsers that round integers above 2^53, as JavaScript's does.
+  /// Encodes the stamp as `{"generation":7,"text":"5","value":5}`, with `timer` if there is one. `text` repeats the
+  /// value for JSON parsers that round integers above 2^53, as JavaScript's does.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(generation, forKey: .generation)

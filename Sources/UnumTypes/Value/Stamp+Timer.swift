@@ -1,5 +1,6 @@
-// The timer of a timed write. It is part of the stamp, so two writes that differ only in their timers collide like any
-// others. The time that is left is not part of it: each node counts that down by itself.
+// The timer of a timed write. It is part of the stamp, so two writes that differ only in their timers have different
+// stamps, and the greater one wins. The time that is left is not part of the stamp: each node counts that down by
+// itself.
 
 extension Stamp {
   /// How long a value holds, and which value follows.
@@ -35,7 +36,7 @@ extension Stamp {
   /// The stamp that replaces this one when its time is up; nil without a timer. All nodes make the same one.
   package var end: Stamp? { timer.map { Stamp(generation: generation &+ 1, value: $0.then) } }
 
-  /// The highest generation that this write takes, including the end of its timer.
+  /// The highest generation that this write uses. A timed write uses two: its own, and the next one for ``end``.
   @inlinable package var lastGeneration: UInt64 { timer == nil ? generation : generation &+ 1 }
 }
 
@@ -44,7 +45,7 @@ extension Stamp.Timer: Codable {
     case then
     case milliseconds = "for_ms"
     case thenText = "then_text"
-    /// What a decoder that converts keys from snake case makes of `for_ms`.
+    /// The key `for_ms` as it arrives from a decoder that uses `convertFromSnakeCase`.
     case forMs
   }
 
@@ -60,7 +61,7 @@ extension Stamp.Timer: Codable {
     self = timer
   }
 
-  /// Encodes the timer as `{"for_ms":1800000,"then":0,"then_text":"0"}`. The string is for JSON parsers that round
+  /// Encodes the timer as `{"for_ms":1800000,"then":0,"then_text":"0"}`. `then_text` is for JSON parsers that round
   /// integers above 2^53, as JavaScript's does.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)

@@ -4,13 +4,13 @@
 // idempotent: all nodes end with the same stamp, whatever path or order stamps take, and however often they arrive.
 //
 // Two writes in the same generation are ordered by value and timer, so the tie-break needs nothing outside the stamp.
-// Rejected as tie-breaks: the writer's name, which a notify (`/notify/<value>/<generation>`) does not carry, and
-// wall-clock timestamps, with which the node with the fastest clock would always win.
+// Rejected: breaking ties by the writer's name, because a notify (`/notify/<value>/<generation>`) does not carry it.
+// Also rejected: wall-clock timestamps, because the node with the fastest clock would always win.
 
 /// A generation, the value written in it, and its timer if the write was timed.
 public struct Stamp: Comparable, Hashable, Sendable {
   /// The version of the value. Each write takes a greater generation than the stamp that it replaces, usually the next
-  /// one. Generations stay below 2^53.
+  /// one. Generations never exceed 2^53.
   public var generation: UInt64
   /// The value that was written.
   public var value: Int64
@@ -30,8 +30,8 @@ public struct Stamp: Comparable, Hashable, Sendable {
   /// The stamp below all others, so that merging it changes nothing.
   @inlinable package static var minimum: Stamp { Stamp(generation: 0, value: .min) }
 
-  /// The highest generation of any stamp: a double holds integers exactly up to here. Nodes enforce a lower limit (see
-  /// `GenerationCeiling`).
+  /// The highest generation of any stamp. Many JSON parsers read numbers as doubles, which are exact only up to 2^53.
+  /// Nodes enforce a lower limit (see `GenerationCeiling`).
   @inlinable package static var maximumGeneration: UInt64 { 1 << 53 }
 
   /// Compares the generation, the value and the timer.
