@@ -15,14 +15,15 @@ package enum Effect: Equatable, Sendable {
   case send([UInt8], to: Address)
   /// Post the stamp and its lineage over HTTP.
   case notify(NotifyTarget, Stamp, Lineage)
-  /// Keep the notify connections to these members open, and no others. Pass in `Event.connectionEnded` when one ends
-  /// that you did not close.
+  /// Keep the notify connections to these members open, and no others. Pass in `Event.connectionEnded` when a
+  /// connection ends, unless you closed it yourself.
   case keepConnections([Address])
   /// Open a connection to this member's HTTP port, pass in `Event.dialCompleted`, and close it.
   case dial(Address, http: Address)
   /// Update the copy of the stamp that readers see, before passing in another event. Reads do not go through the node.
   case publish(Stamp)
-  /// Publish this stamp, although readers saw a greater one, which was accepted while the clock was wrong by years.
+  /// Publish this stamp, although readers have seen a greater one. We accepted the greater stamp only because our clock
+  /// was wrong by years.
   case retract(Stamp)
   /// Tell the watchers of the member list that it has changed.
   case publishMembers
@@ -31,7 +32,7 @@ package enum Effect: Equatable, Sendable {
   /// Mark the datagram that was just received as fresh: it responds to a request of ours, so it is not a replay.
   case confirmFresh
   /// Replace the stamp on the disk. Pass in `Event.stored` once it is synced, or `Event.storeFailed`; the node asks for
-  /// no other store until then. A timed stamp comes with the time that is left, and again every minute.
+  /// no other store until then. A timed stamp is stored again every minute, to update `timeLeft`.
   case store(Stamp, Lineage, timeLeft: Duration? = nil)
   /// Store a voter's record and the stamp that it shows, as `store` does. A voter never asks for `store`.
   case storeVotes(VoterRecord, Stamp, timeLeft: Duration? = nil)
@@ -57,11 +58,12 @@ package enum Report: Equatable, Sendable {
   case stampGivenUp(Stamp, for: Stamp)
   /// For the first time, a member's datagram came from an address other than the one that it advertises.
   case memberElsewhere(name: String, Address, source: Address)
-  /// This stamp replaced a write that this node accepted, and was not written on top of it.
+  /// A write that this node accepted is lost: the stamp `by` replaced it, and was not written on top of it.
   case writeOverwritten(Stamp, by: Stamp)
   /// This many of this node's writes may be lost: nobody can tell whether this stamp was written on top of them.
   case writesUnknown(UInt64, since: Stamp)
-  /// A later forced write replaced this node's plain writes up to this one, except those that were reported as lost.
+  /// A later forced write replaced this node's plain writes up to the stamp `through`. This does not cover writes that
+  /// were already reported as lost.
   case writesReplaced(through: Stamp)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
@@ -110,7 +112,7 @@ package enum StatusChangeReason: Equatable, Sendable {
   case joined
   /// This other member reported the change.
   case reported(by: Address)
-  /// This other member reported it among many others, and a random sample of those has acknowledged our pings.
+  /// Another member reported many members at once. A random sample of them acknowledged our pings, so we list them all.
   case presumed(reportedBy: Address)
   /// The member responded again, or refuted an accusation.
   case refuted

@@ -11,14 +11,16 @@ package enum Event: Equatable, Sendable {
   /// A client asks for this valid change. One `Effect.complete` follows, as soon as the node knows the cluster's stamp
   /// and its disk, if it has one, has the write.
   case writeRequested(Write.Change, RequestID, isForced: Bool = false)
-  /// A client asks for an operation by consensus, which needs voters; with voters, `writeRequested` becomes one too.
-  /// The result comes within this time, or by default within `Settings.consensusTimeout`.
+  /// A client asks for an operation by consensus, which needs voters. In a cluster with voters, `writeRequested` is
+  /// treated as such an operation too. The result comes within this time, or by default within
+  /// `Settings.consensusTimeout`.
   case operationRequested(ConsensusOperation, RequestID, within: Duration? = nil)
   /// Somebody posted a stamp to `/notify`, and gets the result at once. Only Unum's own nodes send a lineage.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
   /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
   case resolved(seed: Int, [Address], failure: String?)
-  /// A member responded to our notify over HTTP. `isTaken` is false if it demanded a token or another signature.
+  /// A member responded to our notify over HTTP. `isTaken` is false if it rejected the notify for a missing token or a
+  /// wrong signature.
   case notifyDelivered(Address, isTaken: Bool = true)
   /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)

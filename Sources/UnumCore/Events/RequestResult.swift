@@ -6,7 +6,7 @@ package enum RequestResult: Equatable, Sendable {
   /// Success, with the stamp that was written, read or merged. A notify succeeds even if our stamp was greater.
   /// `notForced` says why a write that was to be forced is only a plain one.
   case done(Stamp, notForced: ForcedWrite.CannotForceError? = nil)
-  /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.
+  /// The wait for copies is over: enough members hold the write, the write was overwritten, or the wait timed out.
   case copied(Receipt)
   /// The write's condition differs from this stamp, which is the present one.
   case conditionFailed(Stamp)

@@ -82,11 +82,12 @@ package struct EventRecorder: Sendable {
 
   package var isOn: Bool { limit > 0 }
 
-  /// Whether to call `begin` before the next event. Passing the node in each time would copy it.
+  /// Whether to call `begin` before the next event. This check is separate from `begin`, because passing the node at
+  /// every event would copy it.
   package func isDue(at now: Instant) -> Bool {
     guard limit > 0 else { return false }
     guard let last = segments.last else { return true }
-    // Only events count here, or a long member list would be copied at each event.
+    // Leave out `startSize`: a long member list would fill each segment by itself, and be copied at every event.
     let isFull = last.entriesSize >= limit / EventRecorder.segmentsPerLimit
     let isOld = now - last.startedAt >= EventRecorder.segmentDuration
     return isFull || isOld
@@ -101,8 +102,8 @@ package struct EventRecorder: Sendable {
     segments[last].entries.append(Entry(now: now, stored: stored, moreFollow: moreFollow))
   }
 
-  /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. Later
-  /// events go into the new segment, so they do not copy entries that an earlier copy of this recorder still shares.
+  /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. A copy
+  /// of this recorder shares the old segments, so appending to the new segment causes no copy-on-write of them.
   package mutating func begin(_ node: Node, at now: Instant) {
     // Free the finished segment's spare capacity, which may be half of its array: `map` makes an exact copy.
     if let last = segments.indices.last { segments[last].entries = segments[last].entries.map { $0 } }

@@ -7,7 +7,10 @@
 // Its components, called parts, own their state and never call each other. A part writes to the `Outbox` instead:
 // effects for the caller, datagrams for other nodes, and `News` for other parts. `Node` decides nothing: it hands each
 // event to the parts that it concerns, delivers their news, runs the parts whose deadline has come, and empties the
-// outbox. This file has these steps in that order.
+// outbox. This file has these steps in that order: `dispatch`, `passOnNews`, `runTimers`, `emptyOutbox`.
+//
+// For example, a `/notify` arrives as the event `.notified`. `Replica` merges its stamp (`Register.merge`), and the
+// news `.stampChanged` makes `Gossip` push the stamp to other members.
 //
 // A node takes several kilobytes, and the compiler may copy all of it to call a getter. That is why some properties
 // here are stored or exposed, and some methods are inlined.
@@ -23,7 +26,7 @@ package struct Node: Equatable, Sendable {
   private(set) var consensus: Consensus?
   /// Joining, readiness and leaving.
   var lifecycle: Lifecycle
-  /// Spreads the value, and rumours about members.
+  /// Spreads the value, and rumours about members. It owns the `NotifyTicker`.
   var gossip: Gossip
   private var summaries: SummaryReporter
   /// This node's active alarms, which its acks report to other members.
@@ -34,7 +37,7 @@ package struct Node: Equatable, Sendable {
   /// The source of all random choices.
   private var generator: Generator
   private(set) var outbox = Outbox()
-  /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
+  /// Call `handle` again by this time, with `.timePassed` if nothing else happens. Any event may change this deadline.
   package private(set) var nextDeadline: Instant
   /// Whether the wait for the cluster's value is over. It is stored, to avoid copying the node.
   package private(set) var hasFinishedWaiting: Bool
@@ -45,7 +48,7 @@ package struct Node: Equatable, Sendable {
   ///   - key: generates the numbers that must be unguessable. A real node gets it from the system.
   ///   - now: the time of the start; its wall clock is the first incarnation.
   ///   - restored: the write from the last run. No effect publishes it, so read `stamp` before the first event.
-  ///   - timeLeft: what was left of that write's timer; nil for all of it.
+  ///   - timeLeft: what was left of that write's timer; nil starts the timer from its full duration.
   ///   - lastSeen: where members were in the last run. The node contacts them there, as it does lost members.
   ///   - votes: the record on the node's disk, if it is a voter.
   package init(
@@ -64,7 +67,7 @@ package struct Node: Equatable, Sendable {
     if let voters = settings.voters {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
-    // At a voter, the acceptor writes to the disk, not the replica.
+    // On a voter, `Consensus` owns the disk.
     let replicaHasDisk = settings.hasDisk && consensus?.voter == nil
     replica = Replica(restored, timeLeft: timeLeft, hasDisk: replicaHasDisk, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
@@ -81,6 +84,7 @@ package struct Node: Equatable, Sendable {
   package mutating func handle(_ event: Event, at realTime: Now, moreFollow: Bool = false) -> [Effect] {
     let changesBefore = context.members.changes
     setTime(to: realTime)
+    // Time alone can invalidate our stamp: a wrong wall clock was corrected, or a timed write has ended.
     let didRetractStamp = replica.retractStampIfAboveCeiling(context, into: &outbox)
     if didRetractStamp { detector.clockWasWrong(&context) }
     replica.advanceTimedWrite(context, into: &outbox)
@@ -102,7 +106,8 @@ package struct Node: Equatable, Sendable {
   /// suspected because of our own pause. Every event begins here, because the first event after a stall may be a
   /// datagram rather than a timer.
   private mutating func setTime(to realTime: Now) {
-    // We expected a call by the deadline. If the last event came later than that, the process was still running then.
+    // A stall counts from the deadline or from the last event, whichever is later. The context still has the time of
+    // the last event; `uptime` gives that time on the caller's clock.
     let lastEventAt = context.uptime
     let stall = realTime.monotonic - max(nextDeadline, lastEventAt)
     if stall > context.settings.stallThreshold {
@@ -110,7 +115,7 @@ package struct Node: Equatable, Sendable {
       outbox.counters.stalls += 1
       outbox.report(.stalled(stall))
       detector.processStalled(for: stall, context.settings)
-      // By now the others have forgotten us.
+      // After a stall this long, the others have declared us dead and then forgotten us.
       if stall > context.settings.tombstoneLifetime { rejoin() }
     }
     let timeWithoutStalls = realTime.monotonic - context.stalled
@@ -143,9 +148,9 @@ package struct Node: Equatable, Sendable {
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
       lifecycle.seedResolved(seed, to: addresses, failure: failure, context, using: &generator, into: &outbox)
-    case .notifyDelivered(let member, let isTaken):
-      let isFromMember = gossip.notifyDelivered(to: member, isTaken: isTaken, context)
-      if isFromMember { detector.notifyDelivered(to: member, &context) }
+    case .notifyDelivered(let member, let wasAccepted):
+      let didMemberRespond = gossip.notifyDelivered(to: member, isTaken: wasAccepted, context)
+      if didMemberRespond { detector.notifyDelivered(to: member, &context) }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .dialCompleted(let member, let isOpen): detector.dialCompleted(to: member, isOpen: isOpen, context)
     case .moved(let identity): if lifecycle.canMove(to: identity.address, context) { move(to: identity) }
@@ -176,10 +181,10 @@ package struct Node: Equatable, Sendable {
     switch verdict {
     case .member(var incoming): receive(&incoming)
     case .unverifiedPeer(let peer):
-      // Anybody may pull a page of the member list, or learn that we list it as suspect or dead.
+      // Even an unverified peer may pull a page of the member list, and is told if we list it as suspect or dead.
       let page = gossip.page(
         inResponseTo: peer.message, at: peer.replyAddress, limit: peer.budget.maximumResponseSize,
-        prepare: detector.suspicions.withAccuser, context)
+        addingAccuser: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
       admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
     case .ownJoin(let address): lifecycle.ownJoinReceived(at: address, context)
@@ -190,12 +195,13 @@ package struct Node: Equatable, Sendable {
     }
   }
 
-  /// Handles a member's datagram. Each part sees it once, the detector first: the datagram's claims may make its sender
+  /// Handles a member's datagram. The detector sees it first: the datagram's claims may make its sender
   /// a member, and the other parts treat members differently.
   private mutating func receive(_ incoming: inout Incoming) {
     let (recordsForSender, didChangeList) = detector.receive(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
-    // `Admission` sees a response a second time, because what it verifies depends on who is a member now.
+    // `Admission` has screened the datagram already. It handles a response only now, with the updated member list,
+    // because the list decides which addresses it still has to verify.
     let isResponse = incoming.request != nil
     if isResponse { admission.receive(response: incoming, context, into: &outbox) }
     replica.receive(incoming, context, into: &outbox)
@@ -205,7 +211,7 @@ package struct Node: Equatable, Sendable {
     }
     gossip.receive(
       incoming, missingRecords: recordsForSender, didChangeList: didChangeList, stamp: replica.register.stamp,
-      prepare: { detector.suspicions.withAccuser($0) }, context, into: &outbox)
+      addingAccuser: { detector.suspicions.withAccuser($0) }, context, into: &outbox)
   }
 
   /// Forgets the members, and joins again as at the start.
@@ -280,6 +286,7 @@ package struct Node: Equatable, Sendable {
     case .newcomer(let rumour): gossip.announce(rumour, context)
     case .hints(let records, let reporter, let isPulled):
       admission.verify(records, reportedBy: reporter, isPulled: isPulled, context, using: &generator, into: &outbox)
+    // A member is presumed to exist if it was reported in a batch, and a random sample of that batch has responded.
     case .presumed(let record, let reporter):
       detector.admit(
         record, as: .sampled, because: .presumed(reportedBy: reporter), &context, using: &generator, into: &outbox)
@@ -383,8 +390,8 @@ package struct Node: Equatable, Sendable {
   private mutating func send(_ datagram: Outgoing) {
     let sizeLimit = gossip.antiEntropy.pathMTU.limit(at: context.time)
     guard var builder = MessageBuilder(datagram, from: envelope(for: datagram), newsLimit: sizeLimit) else { return }
-    // Tell a recipient that we list as suspect or dead, so that it can refute that at once. But send no accusation
-    // while we are isolated, because the fault is then probably ours.
+    // If we list the recipient as suspect or dead, tell it so, and it can refute that at once. But accuse nobody while
+    // we hear from no member at all, because the fault is then probably ours.
     let isIsolated = detector.probe.isIsolated
     let recipient = datagram.recipient ?? datagram.destination
     let accusation = isIsolated ? nil : detector.suspicions.accusation(of: recipient, context)
@@ -406,13 +413,15 @@ package struct Node: Equatable, Sendable {
   @inline(__always)
   private func envelope(for datagram: Outgoing) -> Message {
     let isAuthoritative = !lifecycle.isLeaving && lifecycle.gate.isAuthoritative
-    let wantsIntroduction = datagram.introducesUs || datagram.expectedRecordSize != nil
+    let asksForRecord = datagram.expectedRecordSize != nil
+    let wantsIntroduction = datagram.introducesUs || asksForRecord
     var sender = Message.Sender(
       address: context.localAddress, incarnation: context.ownIncarnation,
       isAuthoritative: isAuthoritative, wantsIntroduction: wantsIntroduction,
       isBlockedBySeed: lifecycle.gate.isBlockedBySeed(at: context.time))
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
+    // The stamp is a placeholder, which `addStamp` replaces below.
     var message = Message(
       sender: sender, stamp: .minimum, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
     // Leave out optional fields if the size is limited: an unverified peer gets no more bytes than it sent.

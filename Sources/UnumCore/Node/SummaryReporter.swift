@@ -1,5 +1,5 @@
-// Reports members and state every five seconds and after a change, but at most once a second. With only a line for each
-// change, a value that does not change would never appear in the log.
+// Logs a summary of the members and the value: every five seconds, and after a change, but at most once a second. If we
+// logged only changes, a steady value would never appear in the log.
 
 struct SummaryReporter: Equatable, Sendable {
   private var changedMembers: [Address] = []

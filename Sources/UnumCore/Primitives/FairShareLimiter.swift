@@ -9,7 +9,8 @@
 /// A token bucket with a share for each source.
 struct FairShareLimiter: Equatable, Sendable {
   private var totalBucket: TokenBucket
-  /// Limits the tokens that are first come, first served. If it is nil, those are all tokens but the reserve.
+  /// Limits the tokens that are first come, first served. Without this bucket, any source may empty `totalBucket` down
+  /// to `reserve`.
   private var openBucket: TokenBucket?
   /// How many tokens are kept for sources that have not used up their share.
   private let reserve: Int
@@ -75,7 +76,8 @@ struct FairShareLimiter: Equatable, Sendable {
     fileprivate let high: UInt64
     fileprivate let low: UInt64
 
-    /// A machine: its IPv4 address, or the /64 network of its IPv6 address, because one sender can use all of that.
+    /// A machine: its IPv4 address, or the /64 network of its IPv6 address, because one sender can use every address in
+    /// it.
     init(machineAt address: Address) {
       high = address.high
       low = address.isIPv4 ? address.low : 0
@@ -93,6 +95,7 @@ struct FairShareLimiter: Equatable, Sendable {
   private static let slotCount = 1024
   /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two responses.
   private static let tokensPerSource: Int64 = 4
-  /// The refill interval in microseconds. Newcomers retry each second, so a shorter one would only help a flood.
+  /// The time in which a slot regains one token, in microseconds. Newcomers retry each second, so a shorter interval
+  /// would only help a flood.
   private static let refillInterval: Int64 = 1_000_000
 }

@@ -1,5 +1,5 @@
 // Time, which the core gets as an argument with each event. The monotonic clock schedules everything. The wall clock
-// may jump, but means something to other machines: it bounds generations and dates incarnations.
+// may jump, but means something to other machines: it bounds generations and gives a process its first incarnation.
 
 /// A point on the monotonic clock of one process. Its zero means nothing; only differences mean something.
 package struct Instant: Comparable, Hashable, Sendable {
@@ -8,7 +8,8 @@ package struct Instant: Comparable, Hashable, Sendable {
 
   package init(microseconds: Int64) { self.microseconds = microseconds }
 
-  /// An instant after every deadline that a node can have: "nothing is due".
+  /// An instant after every deadline that a node can have: "nothing is due". It is only half of the range, so that
+  /// adding a duration to it does not overflow.
   package static let distantFuture = Instant(microseconds: .max / 2)
 
   package static func < (left: Instant, right: Instant) -> Bool { left.microseconds < right.microseconds }

@@ -2,13 +2,13 @@
 //
 // A socket hands out its oldest datagram first, so a node that is seconds behind would respond only to requests that
 // have timed out, and be suspected. So the node drops old datagrams unread, which is many times quicker. As in CoDel
-// (RFC 8289), only a standing queue counts: a node that catches up at once drops nothing. The read that empties the
-// queue is never dropped either.
+// (RFC 8289), only a standing queue counts, which is a queue that stays long. A node that catches up at once drops
+// nothing. The read that empties the queue is never dropped either.
 
 /// Decides when an overloaded node drops datagrams unread (`DropReason.stale`).
 package struct LoadShedder: Sendable {
-  /// How many datagrams one read takes from the socket, so that under load they share one system call. With more, one
-  /// busy node of `unum local` could hold up the others on its loop.
+  /// How many datagrams one read takes from the socket, so that under load they share one system call. A larger batch
+  /// would let one busy node of `unum local` hold up the other nodes on its event loop.
   package static let batchSize = 16
 
   /// When the standing queue began; nil if the last read did not fill its batch.
@@ -21,7 +21,9 @@ package struct LoadShedder: Sendable {
   package mutating func isStale(count: Int, age: @autoclosure () -> Duration, at now: @autoclosure () -> Instant)
     -> Bool
   {
-    guard count == LoadShedder.batchSize else {
+    let isBatchFull = count == LoadShedder.batchSize
+    guard isBatchFull else {
+      // This read has emptied the queue.
       backloggedSince = nil
       return false
     }
@@ -38,6 +40,7 @@ package struct LoadShedder: Sendable {
 
   /// The longest queueing delay while the node is overloaded: short enough to ack a ping before the probe fails.
   private static let targetDelay: Duration = .milliseconds(200)
-  /// The longest queueing delay of any full batch. By then members have sent newer pings, and pushed newer news.
+  /// The age above which a full batch is dropped even without a standing queue. By then its senders have sent newer
+  /// pings and news.
   private static let maximumDelay: Duration = .seconds(1)
 }

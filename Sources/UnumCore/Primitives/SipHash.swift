@@ -1,8 +1,8 @@
 // Numbers that nobody can guess: a keyed one-way function, and the nonces made with it.
 //
 // We accept a response because it repeats our request's nonce, so nonces must be unpredictable. `Generator` cannot make
-// them: one output reveals its state. The system's randomness would put a system call into the core, and prevent
-// replay. SipHash-2-4 was made for short inputs and a secret key, takes some 20 ns and needs no library.
+// them: one output reveals its state. The system's randomness would put a system call into the core, and make simulated
+// runs unrepeatable. SipHash-2-4 was made for short inputs and a secret key, takes some 20 ns and needs no library.
 
 /// A secret of this process: drawn from the system's generator at the start, or from the seed in a simulation.
 package struct SecretKey: Equatable, Sendable {
@@ -14,8 +14,9 @@ package struct SecretKey: Equatable, Sendable {
     self.high = high
   }
 
-  /// A separate key for one purpose, so that one use reveals nothing about another. It hashes numbers at the end of the
-  /// range, because the hashes of 1, 2, 3 … go out in the clear as nonces.
+  /// A separate key for one purpose, so that one use reveals nothing about another. The new key consists of the hashes
+  /// of two numbers near `UInt64.max`. Small numbers would not be safe, because the hashes of 1, 2, 3 … are sent in the
+  /// clear as nonces.
   package func derived(for purpose: UInt64) -> SecretKey {
     let input = UInt64.max - purpose &* 2
     return SecretKey(low: SipHash.hash(of: input, key: self), high: SipHash.hash(of: input &- 1, key: self))
@@ -110,7 +111,7 @@ struct Nonces: Equatable, Sendable {
 
   init(key: SecretKey) { self.key = key }
 
-  /// The next nonce. It is never zero, which means that no response is wanted.
+  /// The next nonce. It is never zero, because zero marks a datagram that wants no response.
   mutating func next() -> UInt64 {
     count &+= 1
     return max(1, SipHash.hash(of: count, key: key))

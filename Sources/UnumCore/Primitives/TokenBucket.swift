@@ -37,6 +37,7 @@ package struct TokenBucket: Equatable, Sendable {
     let refill = (now - lastRefill).microseconds * Int64(perSecond)
     let missing = units(for: count) - level - refill
     guard missing > 0 else { return now }
+    // The division rounds down, so wait one more microsecond.
     return now + .microseconds(missing / Int64(perSecond) + 1)
   }
 

@@ -31,7 +31,7 @@ package struct Batch: Equatable, Sendable {
   /// The batch's random ID, never 0.
   package var id: UInt64
   /// The last round that the submitting voter knows. The batch is applied only if no later round has changed that
-  /// voter's seat, and so at most once. With 0 it is never applied, and only asks for the seat or the last commit.
+  /// voter's seat. Applying the batch changes the seat, so a duplicate is never applied.
   package var after: UInt64
   package var operations: [ConsensusOperation]
 
@@ -40,6 +40,10 @@ package struct Batch: Equatable, Sendable {
     self.after = after
     self.operations = operations
   }
+
+  /// Whether the submitter has no seat, as far as it knows. Such a batch is never applied. The proposer treats it as a
+  /// claim to the seat, or responds with the last commit if the submitter is seated already.
+  var onlyClaimsSeat: Bool { after == 0 }
 }
 
 /// The health of a voter's disk. The raw value is what goes on the wire.
@@ -71,7 +75,7 @@ package struct PollResponse: Equatable, Sendable {
   package var impasse: ConsensusProblem?
   /// When the poll was sent, by the poller's clock.
   package var pollSentAt = Instant.distantFuture
-  /// The voter's distance to the farthest member of its nearest quorum; nil if it knows of no quorum.
+  /// The round trip in which the voter reaches a quorum; nil if it knows of no quorum.
   package var quorumDistance: Duration?
 
   package init(
@@ -104,7 +108,7 @@ package struct VoterView: Equatable, Sendable {
   }
 }
 
-/// Permission to forward operations to one process of one voter, for a short while by its own clock.
+/// Permission to forward operations to one process of one voter, until `expires` on that voter's clock.
 package struct ForwardingToken: Equatable, Sendable {
   /// A random number that the voter drew when it started.
   package var process: UInt64
@@ -150,7 +154,7 @@ package struct ForwardedBatch: Equatable, Sendable {
 
 /// What became of a batch, as a voter tells the node that forwarded it. Each client's `RequestResult` follows from it.
 package enum BatchVerdict: Equatable, Sendable {
-  /// The operations were applied, beginning with this stamp.
+  /// The operations were applied. `before` is the stamp that the first of them was applied to.
   case applied(before: Stamp)
   case notApplied(ConsensusProblem)
   case unknown(ConsensusProblem)

@@ -10,7 +10,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case corrupted = "corrupted"
   /// The datagram has another version of the wire format.
   case version = "version"
-  /// The datagram has a kind or a flag of a later version that must not be ignored.
+  /// The datagram has an unknown kind or flag that is marked as critical (see "Room to grow" in `Wire`).
   case unsupported = "unsupported"
   /// The header names another cluster.
   case cluster = "cluster"

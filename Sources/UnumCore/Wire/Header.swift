@@ -25,7 +25,7 @@ package struct Header: Equatable, Sendable {
     cluster = bytes.integer(at: Header.clusterOffset)
   }
 
-  /// The request's hash in a datagram that `response(to:)` has made; nil for any other datagram.
+  /// Reads the request's hash from an incompatible node's response (see `response(to:)`); nil for any other datagram.
   static func requestHash(inResponse bytes: [UInt8]) -> UInt64? {
     guard bytes.count == Wire.incompatibleResponseSize else { return nil }
     return bytes.integer(at: Wire.headerSize)

@@ -1,6 +1,6 @@
-// The content of one datagram. Each carries its sender, the sender's stamp and the digest of its member list, so any
-// traffic spreads the value and reveals differing lists; the kind adds a request or a response. Unlike memberlist, we
-// have no compound messages: only rumours are worth bundling, and every datagram has room for them.
+// The content of one datagram. Each datagram carries its sender, the sender's stamp and the digest of its member list,
+// so any traffic spreads the value and reveals differing lists. The body adds a request or a response. Unlike
+// memberlist, we have no compound messages: only rumours are worth bundling, and every datagram has room for them.
 
 /// One datagram, decoded.
 package struct Message: Equatable, Sendable {
@@ -8,22 +8,25 @@ package struct Message: Equatable, Sendable {
   package var stamp: Stamp
   /// What that stamp was written on top of.
   package var lineage = Lineage.unknown
-  /// The time left on the stamp's timer; nil without a timer. For a timed stamp, nil is sent as the whole duration.
+  /// The time left on the stamp's timer; nil without a timer. If it is nil for a timed stamp, the encoder sends the
+  /// timer's whole duration.
   package var timeLeft: Duration?
   /// The sender's digest of its active members (see `Membership`).
   package var digest: UInt64
   /// The unguessable number that matches a response to its request (see `Nonces`); zero if no response is wanted.
   package var nonce: UInt64
   package var body: Body
-  /// In an `ack`: a nonce that the receiver may echo to get listed without a ping (see `AddressVerifier`). Zero means
-  /// that the sender does not list the receiver, and has seen it at an address other than its own.
+  /// In an `ack`: a nonce that the receiver may echo to get listed without a ping (see `AddressVerifier`). Zero
+  /// (`Admission.challengeUnavailable`) means that the receiver is unlisted but gets no challenge, because its request
+  /// did not come from its advertised address.
   package var challenge: UInt64?
-  /// In an `ack`: the sender's alarms. Nil if it has some, but withholds them, because it has not verified the
-  /// receiver.
+  /// In an `ack`: the sender's alarms. Empty means that there are none. Nil means that there are some, which the sender
+  /// withholds because it has not verified the receiver.
   package var alarms: AlarmSet? = []
   /// News of members, most urgent first.
   package var rumours: [Record]
-  /// The datagram's size with padding; 0 without. Requests are padded with zeros, so that responses may be as large.
+  /// The datagram's size with padding; 0 without. To prevent amplification, a response may be no larger than its
+  /// request, so we pad requests with zeros.
   package var paddedSize = 0
 
   package init(sender: Sender, stamp: Stamp, digest: UInt64, nonce: UInt64 = 0, body: Body, rumours: [Record] = []) {
@@ -35,8 +38,8 @@ package struct Message: Equatable, Sendable {
     self.rumours = rumours
   }
 
-  /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, so they leave out a
-  /// timed stamp, which would never expire without its timer.
+  /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, and a timed stamp
+  /// that was sent without its timer would never expire. So they carry `Stamp.minimum` instead.
   package var withholdsStamp: Bool { stamp == .minimum && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
@@ -111,8 +114,8 @@ package struct Message: Equatable, Sendable {
     case ack
     /// The response to a `ping` that reached another process than its target.
     case misdirected
-    /// A request that any node responds to with `ack`, for an address that need not be a member's own, such as a
-    /// seed's.
+    /// Like `ping`, but any node that receives it responds with `ack`. It is for addresses such as a seed's, which may
+    /// differ from the address that the node there advertises.
     case join
     /// "Ping this member for me", with the requester's deadline for the response, in milliseconds (SWIM's ping-req).
     case pingRequest(target: Address, deadline: UInt16)
@@ -122,9 +125,9 @@ package struct Message: Equatable, Sendable {
     case nack
     /// News, without a request.
     case gossip
-    /// A request for the records of the buckets in which we differ, after this address (nil: from the start). It
-    /// carries the digests of the requester's buckets, possibly folded (see `Wire.foldings`), and is padded to the size
-    /// of its response.
+    /// A request for the member records in which our lists differ. A list is divided into buckets, and `buckets` has
+    /// the requester's digest of each (see `Wire.foldings`). The response begins after the address `after`, or at the
+    /// start if that is nil. The request is padded to the size of its response.
     case pull(after: Address?, buckets: [UInt64])
     /// The response to `pull`: the rumours are the requested records. `more` says that some did not fit.
     case page(more: Bool)

@@ -92,14 +92,15 @@ private enum FieldSize {
 }
 
 extension Wire {
-  /// The most bytes for the operations of one batch: 165 additions of 1, or 30 of the largest numbers. This keeps all
-  /// consensus datagrams within `safePlainSize`, so that consensus works over a path that drops large ones.
+  /// The most bytes for the operations of one batch: room for 165 additions of 1 (2 bytes each), or for 30 writes of
+  /// the largest numbers (11 bytes each). This keeps all consensus datagrams within `safePlainSize`, so that consensus
+  /// works over a path that drops large ones.
   package static let maximumBatchSize = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
     let argumentsSize =
       switch operation.change {
-      case nil: 0
+      case nil: 0  // a read
       case .setBit: 1
       case .set(let number), .add(let number): size(ofVarint: number)
       case .setTimed(let value, _, nil): size(ofVarint: value) + durationSize
@@ -209,6 +210,7 @@ extension WireEncoder {
     put(response.responsiveSeats.bits)
     put(response.impasse?.rawValue ?? 0)
     put(response.pollSentAt.microseconds)
+    // `UInt32.max` stands for "no quorum".
     put(UInt32(clamping: response.quorumDistance?.microseconds ?? .max))
   }
 
@@ -401,7 +403,8 @@ extension WireDecoder {
       impasse: try problem())
     response.pollSentAt = try instant()
     let distance = try integer(UInt32.self)
-    if distance != .max { response.quorumDistance = .microseconds(distance) }
+    let hasQuorum = distance != .max
+    if hasQuorum { response.quorumDistance = .microseconds(distance) }
     return response
   }
 

@@ -1,7 +1,8 @@
 // Signed integers of one to ten bytes, as `sint64` in Protocol Buffers, so that a batch holds many small operations.
 //
-// The numbers 0, -1, 1, -2 … become 0, 1, 2, 3 … (zigzag). Each byte has seven bits of that, the lowest first, and
-// bit 7 if another byte follows. Only the shortest form is valid, so a number's size follows from its value.
+// The numbers 0, -1, 1, -2 … become 0, 1, 2, 3 … (zigzag). Each byte holds seven bits of the result, the lowest first.
+// A byte's top bit is set if another byte follows. Only the shortest form is valid, so a number's size follows from its
+// value.
 
 private enum Varint {
   static let bitsPerByte = 7

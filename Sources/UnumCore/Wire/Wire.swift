@@ -22,8 +22,8 @@
 //       61     8  nonce; 0 if no response is wanted
 //       69     8  cookie: authenticates the sender (`Cookies`)
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
-//     77+A     T  16 bytes if the stamp is timed: 4 of milliseconds, 8 of the value that follows, and 4 of milliseconds
-//                 that are left, rounded up
+//     77+A     T  16 bytes if the stamp is timed: the timer's duration in milliseconds (4), the value after the
+//                 timer (8), and the milliseconds left, rounded up (4)
 //   77+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms
 //              K  by kind:
 //                   ping      address of the target
@@ -37,8 +37,9 @@
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
 //              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
 //              C  8 bytes if bit 11 says so: a challenge
-//              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. In a response to an unverified peer, the fields
-//                 end before L, and no version may add any. D, C and L are not read if the kind is unknown
+//              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. A response to an unverified peer may set
+//                 bit 12 but leave out L. No version may add bytes there, because they would be read as L.
+//                 D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
 //                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address
@@ -49,13 +50,17 @@
 //
 // A datagram has at most 1,232 bytes, of which 48 are reserved for encryption (see `EncryptedDatagram`).
 //
-// Room to grow. A later version may add kinds, bits in each byte of flags (header, sender, beside the size of K, pull,
-// page, a record's state), and bytes after L, after a record and after all records. A flag announces every optional
-// field, so that added bytes are never taken for one. A node ignores unknown bytes and bits, and reads an unknown kind
-// as `gossip`. What must not be ignored is marked as critical: the highest two bits of each byte of flags, and kinds
-// from 128 on. A datagram with an unknown critical bit or kind is dropped; a record with one, or with an unknown
-// address family, is skipped. So only changes that older nodes cannot understand need another version byte, and they go
-// only to nodes that name that version as their highest. A cluster can be upgraded node by node.
+// Room to grow. A later version may add kinds. It may add bits to each byte of flags: those of the header, the sender,
+// a pull, a page, a record's state, and the byte before K that has bits 11 and 12. It may add bytes after L, after a
+// record and after all records. A flag announces every optional field, so added bytes are never mistaken for such a
+// field.
+//
+// A node ignores unknown bytes and bits, and reads an unknown kind as `gossip`. An addition that must not be ignored
+// uses a critical bit (the highest two of each byte of flags) or a critical kind (128 and above). A datagram with an
+// unknown critical bit or kind is dropped. A record with an unknown critical bit or address family is skipped.
+//
+// So a new version number is needed only for changes that older nodes cannot understand. Such datagrams go only to
+// nodes that name the new version as their highest, so a cluster can be upgraded node by node.
 //
 // Rejected: a self-describing encoding (a ping with a dozen members takes 1,459 bytes as JSON, and about 400 here) and
 // variable-length integers outside the voters' operations (an incarnation needs its eight bytes anyway, and fixed
@@ -71,14 +76,16 @@ package enum Wire {
   package static let encryptionOverhead = 48
   /// The largest datagram that we make, unencrypted.
   package static let maximumPlainSize = maximumSize - encryptionOverhead
+  private static let ipv4AndUDPHeaderSize = 28
   /// The size that every path lets through, unencrypted: a packet of 576 bytes, which every host must accept (RFC 1122,
   /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathMTU`.
-  package static let safePlainSize = 576 - 28 - encryptionOverhead
+  package static let safePlainSize = 576 - ipv4AndUDPHeaderSize - encryptionOverhead
   /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
   package static let maximumNameLength = 64
   /// How many digests an unfolded pull has.
   package static let buckets = Membership.bucketCount
-  /// How many times a pull's buckets may be folded, each time the upper half onto the lower.
+  /// How many times a pull's digests may be folded to shorten the pull. A folding combines the upper half of the
+  /// digests with the lower half, so a pull has 128, 64, 32 or 16 of them.
   package static let foldings = 0...3
   /// The highest incarnation: a quarter of the range, so that incrementing an incarnation never overflows.
   package static let maximumIncarnation: UInt64 = 1 << 62
@@ -150,9 +157,10 @@ package enum Wire {
   static let criticalBits: UInt8 = 0xC0
   /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
-  /// The padded size of an introduction: as large as every path lets through. An unverified peer gets no more bytes
-  /// than it sends, and this must cover the response with a record, a ping that verifies the sender's address, and a
-  /// notice if that address is wrong. With names of the usual length it covers a second ping as well.
+  /// The padded size of an introduction, a request that carries our record and asks for the receiver's. A receiver that
+  /// has not verified us sends back no more bytes than it got. Those bytes must suffice for its response with a record,
+  /// a ping that verifies our address, and a notice if that address is wrong. With names of the usual length, there is
+  /// room for a second ping too.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let maximumRecordSize = 99

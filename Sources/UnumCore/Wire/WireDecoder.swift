@@ -28,7 +28,7 @@ extension Wire {
     return try decoder.message()
   }
 
-  /// Refuses flags with a critical bit: this version knows none.
+  /// Throws if a critical bit is set. Such a bit must not be ignored, and only later versions know its meaning.
   fileprivate static func rejectCriticalBits(_ flags: UInt8) throws(DecodeError) {
     guard flags & criticalBits == 0 else { throw DecodeError(.unsupported) }
   }
@@ -68,6 +68,7 @@ struct WireDecoder {
       isBlockedBySeed: flags & Wire.blockedBySeedFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = (flags >> Wire.durabilityShift) & Wire.durabilityMask
+    // The only value without a case is `Wire.storingWithGeneration`.
     sender.durability = DurabilityState(rawValue: durability) ?? .storing
     sender.highestVersion = highestVersion
     sender.cookie = cookie
@@ -87,7 +88,8 @@ struct WireDecoder {
     throws(DecodeError)
   {
     let sizeAndFlags = try integer(UInt16.self)
-    try Wire.rejectCriticalBits(UInt8(sizeAndFlags >> 8))
+    let highByte = UInt8(sizeAndFlags >> 8)
+    try Wire.rejectCriticalBits(highByte)
     var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
     // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
@@ -125,7 +127,8 @@ struct WireDecoder {
     return records
   }
 
-  /// Takes this many bytes as a separate part, which need not be read to its end.
+  /// Skips the next `size` bytes, and returns a decoder for just those. The caller may leave some unread, such as
+  /// fields that a later version has added.
   private mutating func part(ofSize size: Int) throws(DecodeError) -> WireDecoder {
     guard end - position >= size else { throw DecodeError(.malformed) }
     defer { position += size }
@@ -218,6 +221,7 @@ struct WireDecoder {
     case Wire.ipv4Family: address = Address(ipv4: try integer(), port: try integer())
     case Wire.ipv6Family:
       address = Address(high: try integer(), low: try integer(), port: try integer())
+      // An IPv4 address must use its own family, not the IPv4-mapped form.
       guard !address.isIPv4 else { throw DecodeError(.address) }
     default: throw DecodeError(.malformed)
     }

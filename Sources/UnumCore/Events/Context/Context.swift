@@ -8,8 +8,8 @@ struct Context: Equatable, Sendable {
   let settings: Settings
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.
   var now: Now
-  /// The sum of all stalls of this process. It is subtracted from the parts' clock and added to the deadline that
-  /// callers see, which postpones all deadlines at once.
+  /// The sum of all stalls, the times during which this process did not run. The parts' clock (`time`) leaves them out,
+  /// so a stall postpones all deadlines at once. `Node` adds the sum back when it gives a deadline to its caller.
   var stalled = Duration.zero
   var members: Membership
 
@@ -20,12 +20,14 @@ struct Context: Equatable, Sendable {
 
   var localAddress: Address { identity.address }
 
-  /// How many other members are active; one too few while this node leaves, because it is then inactive in its list.
+  /// How many other members are active. While this node leaves, the result is one too low, because `activeCount` no
+  /// longer includes this node.
   var activePeerCount: Int { members.activeCount - 1 }
 
   /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
   var majority: Int? {
     guard let size = settings.size else { return nil }
+    // If more members are active than the operator has stated, the majority grows with them.
     return max(size, members.activeCount) / 2 + 1
   }
 
@@ -83,9 +85,10 @@ struct Context: Equatable, Sendable {
     }
   }
 
-  /// The active neighbour with this number, counted from zero in address order, alternately after and before us.
+  /// An active neighbour on the ring of addresses. Number 0 is the first member after us, 1 the first before us, 2 the
+  /// second after us, and so on.
   func ringNeighbour(_ number: Int) -> Address? {
-    // A node that leaves does not count itself as active, and so has one neighbour fewer.
+    // While this node leaves, `activePeerCount` is one too low, so one neighbour is left out.
     guard number < activePeerCount else { return nil }
     let distance = number / 2
     let isAfterUs = number.isMultiple(of: 2)
@@ -141,18 +144,20 @@ struct Context: Equatable, Sendable {
   }
 
   /// Whether we may verify the address that a datagram's sender advertises. A loopback address counts only if the
-  /// datagram came over loopback, or we would ping whatever listens here, and admit a node that only we can reach.
+  /// datagram came over loopback. Otherwise we would ping whatever listens here, and admit a node that only we can
+  /// reach.
   func canVerify(_ claimed: Address, seenAt source: Address) -> Bool {
     if canReach(claimed) { return true }
     let isSameFamily = claimed.isIPv4 == source.isIPv4
     return claimed.isLoopback && source.isLoopback && isSameFamily
   }
 
-  /// The factor for this member's timeouts: 1 while its round trips stay below the time between two pings, so that the
-  /// second ping is sent only when the first is late.
+  /// The factor that stretches a slow member's timeouts, so that a probe's second ping is sent only when the first ack
+  /// is late. It is 1 if the member's round trips are shorter than the usual time between two pings.
   ///
   /// A member is busy while it joins, so its first acks count as slow only if other members are slow too. In a large
-  /// cluster its last ack may be minutes old, so the factor is never below `slowdown`, which follows all members.
+  /// cluster, a member's last ack may be minutes old. So the factor is at least `slowdown`, which is based on the
+  /// recent acks of all members.
   func timeoutMultiplier(for member: MemberEntry) -> Double {
     let memberBound = member.roundTrip.bound
     let clusterBound = members.roundTrip.bound
@@ -169,6 +174,7 @@ struct Context: Equatable, Sendable {
 
   /// The factor for timeouts, given a bound on round trips in microseconds.
   private func multiplier(for bound: Int64) -> Double {
+    // `directPings` lists when each ping of a probe is sent, counted from the first.
     let hasSecondPing = settings.directPings.count > 1
     let pingSpacing = hasSecondPing ? settings.directPings[1] : settings.probeTimeout
     let ratio = Double(bound) / Double(pingSpacing.microseconds)
@@ -178,9 +184,10 @@ struct Context: Equatable, Sendable {
   /// How long we wait for the last ack of a member whose port refuses connections: a little more than a round trip.
   ///
   /// Many members were measured only while they were busy joining. With so few samples, we use the cluster's round trip
-  /// if that is shorter. A distant newcomer still has enough time: its refusal travels as long as its ack, unless a
-  /// firewall close to us sends the refusal. Rejected: `RoundTrip.bound`, which stays at 0.1 s for a while in any
-  /// network.
+  /// if that is shorter. This is safe even for a distant newcomer: its refusal of our connection takes as long to
+  /// arrive as its ack would, unless a firewall near us sends the refusal.
+  ///
+  /// Rejected: waiting for `RoundTrip.bound`, which stays at 0.1 s for a while even in a fast network.
   func evidenceTimeout(for member: MemberEntry) -> Duration {
     let clusterRoundTrip = members.roundTrip.estimate ?? .zero
     var roundTrip = member.roundTrip.estimate ?? clusterRoundTrip
@@ -189,9 +196,11 @@ struct Context: Equatable, Sendable {
     return max(settings.evidenceInterval, roundTripWithMargin)
   }
 
-  /// How many acks it takes for a member's own round trip to count; each halves the effect of a slow first one.
-  /// Until then, a member is occasionally suspected if it is more than 0.35 s away and all others are closer.
+  /// How many acks we need before we trust a member's own round trip. The first ack is often slow, and each further ack
+  /// halves its effect. The price is that a new member more than 0.35 s away is occasionally suspected, if all other
+  /// members are closer.
   private static let minimumRoundTripSamples = 4
-  /// The largest timeout factor, for round trips of 0.7 s. With more, a probe could take minutes at the worst health.
+  /// The largest timeout factor, for round trips of 0.7 s. A larger factor would let a probe take minutes at the worst
+  /// local health.
   private static let maximumMultiplier = 10.0
 }

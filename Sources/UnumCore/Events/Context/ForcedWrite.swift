@@ -1,5 +1,6 @@
-// A forced write takes the wall clock, in milliseconds since 1970, as its generation. No side of a partition gets that
-// far by counting writes, so the forced write wins over all earlier ones, unless a stamp there is ahead of the clock.
+// A forced write takes the wall clock, in milliseconds since 1970, as its generation. Plain writes count up by one, and
+// never get that high. So a forced write wins over all earlier writes on every side of a partition, unless one of them
+// has a generation that is ahead of the clock.
 //
 // Rejected: using the clock for every write. Lineage would no longer work, and a wrong clock could harm clusters that
 // never force a write. Also rejected: microseconds. They come so near the ceiling (see `GenerationCeiling`) that a node
@@ -10,7 +11,8 @@ package enum ForcedWrite {
   package enum CannotForceError: Error, Equatable, Sendable {
     /// The node's clock is before the day of the release.
     case beforeRelease
-    /// The node's own stamp is ahead of its clock by this many milliseconds, so other sides may be ahead too.
+    /// The node's own stamp is ahead of its clock by this many milliseconds, so the stamps beyond a partition may be
+    /// ahead too, and the write might not win.
     case stampAhead(milliseconds: UInt64)
   }
 
@@ -31,6 +33,7 @@ package enum ForcedWrite {
     guard write.isForced, case .success = generation(onTopOf: latest, context) else { return false }
     return switch write.change {
     case .set: true
+    // Without `then`, the timer would restore the current value.
     case .setTimed(_, _, let then): then != nil
     case .setBit, .add: false
     }

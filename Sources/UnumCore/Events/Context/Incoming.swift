@@ -50,7 +50,8 @@ struct Incoming {
     }
   }
 
-  /// The sender's index, if it has the incarnation that we list. Another incarnation may be another process.
+  /// The sender's index in the member list; nil unless we list the very incarnation that sent the message. Another
+  /// incarnation may be another process.
   func listedProcess(in context: Context) -> Int? {
     guard let member, context.members[member].incarnation == message.sender.incarnation else { return nil }
     return member

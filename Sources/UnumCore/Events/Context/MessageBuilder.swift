@@ -14,15 +14,16 @@ struct MessageBuilder {
     let envelopeSize = Wire.size(of: envelope)
     let defaultLimit =
       switch datagram.body {
-      // Only news may risk a size that some paths drop, because it is repeated to other members.
+      // Only news may use a size that some paths drop. Its loss does little harm, because other members get it too.
       case .gossip, .directMail: newsLimit()
-      // Anti-amplification: no records in a notice, or in a ping that an unverified peer caused with a short datagram.
+      // An unverified peer can cause these two with a short datagram. To prevent amplification, they get no records.
       case .notice: envelopeSize
       case .ping where datagram.expectedRecordSize == 0: envelopeSize
       case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .consensus:
         Wire.safePlainSize
       }
-    // A response may be as long as its request, and a later version's requests may be longer than our datagrams can be.
+    // A response's limit is the size of its request. We cap it, because a later version may send larger requests than
+    // we can encode.
     let limit = min(datagram.limit ?? defaultLimit, Wire.maximumPlainSize)
     guard envelopeSize <= limit else { return nil }
     message = envelope

@@ -21,11 +21,12 @@ enum News: Equatable, Sendable {
   case corroborated(Record, by: Address)
   /// A corroborated member has missed the pings that were to verify it.
   case verificationFailed(Address)
-  /// A listed member should be verified again, because of another member's claim or by our own choice (nil).
+  /// A listed member should be verified again. `by` is the member whose claim raised the doubt; nil if there was no
+  /// claim.
   case verificationNeeded(Address, by: Address?)
   /// A helper reaches a node that does not acknowledge our pings.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
-  /// This monitored member needs a notify, to open our connection to it or to keep that from going idle.
+  /// This monitored member needs a notify, which opens our connection to it, or keeps the connection from going idle.
   case notifyDue(Address)
   /// The stamp that we hold has changed.
   case stampChanged(PushCause)
@@ -63,7 +64,8 @@ struct Rumour: Equatable, Sendable {
   var state: Record.State
   /// The accuser, when the state is suspect or dead.
   var accuser: Address?
-  /// Whether the accuser has evidence. For a suspect, the suspicion's evidence at the time of sending counts instead.
+  /// Whether the accuser has evidence. This is ignored for a suspect: we look up the suspicion's evidence when the
+  /// rumour is sent.
   var hasEvidence = false
 }
 

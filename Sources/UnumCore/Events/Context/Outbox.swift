@@ -20,12 +20,13 @@ struct Outgoing: Equatable, Sendable {
   var priorityRecords: [Record] = []
   /// A size limit in place of the usual one, so that an unverified peer gets no more bytes than it sent.
   var limit: Int?
-  /// Whether the datagram carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
+  /// Whether the datagram carries our record, asks for the receiver's, and is padded to `Wire.introductionSize`.
   var introducesUs = false
-  /// The maximum size of the receiver's record, if we ask for it. The request is padded to the size of that response.
+  /// The maximum size of the receiver's record, if we ask for it. The request is padded to the size of the response
+  /// with that record. With 0, a ping stays minimal: it gets no records and no padding for one.
   var expectedRecordSize: Int?
-  /// Whether the datagram goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or
-  /// its receiver may not have verified us.
+  /// Whether the datagram goes without piggybacked rumours and without a timed stamp. That is needed if its size was
+  /// fixed beforehand, or its receiver may not have verified us.
   var isBrief = false
 }
 
@@ -76,7 +77,8 @@ struct Outbox: Equatable, Sendable {
   private var recentlyPinged: [Address] = []
   private var pingIntervalEnd = Instant(microseconds: 0)
 
-  /// How often a presumed member may be pinged: eight tries within a client's deadline, at most 500 bytes a second.
+  /// The time between pings to a presumed member. It allows eight tries within a client's deadline, yet sends a third
+  /// party at most 500 bytes a second.
   private static let presumedPingInterval: Duration = .milliseconds(250)
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
@@ -98,8 +100,9 @@ struct Outbox: Equatable, Sendable {
     for helper in helpers { ask(request, helper, for: .indirect(target)) }
   }
 
-  /// Whether a part that pings many times a second may ping this member now. A presumed member may be a third party
-  /// that a malicious member has reported, so all parts together may send it only one ping in each interval.
+  /// Returns whether this member may be pinged now, and if so counts the ping. Parts that ping many times a second ask
+  /// first. A presumed member is known only from reports, so it may be a third party that an attacker wants us to
+  /// flood. All parts together may send it only one ping in each interval.
   mutating func allowPing(to address: Address, _ context: Context) -> Bool {
     guard context.isPresumed(address) else { return true }
     if pingIntervalEnd <= context.time {
@@ -134,8 +137,9 @@ struct Outbox: Equatable, Sendable {
 
   /// Orders the effects of a node in a cluster with voters, once its datagrams are among them.
   ///
-  /// Clients' results come before the reports of new values, so that the log knows which values were written here. Both
-  /// come before the datagrams, unless a round begins: then the other voters can fsync it while we respond to clients.
+  /// Clients' results come before the reports of new values, so that the log knows which values were written here.
+  /// Results and reports normally come before the datagrams. But if a round begins, the datagrams go first, so that the
+  /// other voters can sync while we respond to clients.
   mutating func orderAgreedResults() {
     let completions = effects.filter { $0.completesRequest }
     guard !completions.isEmpty else { return }

@@ -52,7 +52,8 @@ struct PendingRequests: Equatable, Sendable {
   /// Records a request and returns its nonce.
   mutating func addRequest(to target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
     forget(before: now - PendingRequests.retention)
-    // While clients wait for copies, there are thousands of these pings a second, and probes need the room.
+    // While clients wait for copies, we send thousands of `copy` pings a second. Forget the acknowledged ones early, or
+    // they would push the probes' requests out of the list.
     let isNearlyFull = list.count >= PendingRequests.capacity * 3 / 4
     if purpose == .copy, isNearlyFull {
       list.removeAll { request in
@@ -70,8 +71,9 @@ struct PendingRequests: Equatable, Sendable {
     if let index = index(of: nonce) { list[index].hash = Hash.of(bytes) }
   }
 
-  /// The address that we sent a `join` to, if these bytes are an incompatible peer's response to it. No other datagram
-  /// is this short. Another version may respond with a bare header, which identifies no `join`; then we use its source.
+  /// The address that we sent a `join` to, if these bytes are an incompatible peer's response to it. We recognise such
+  /// a response by its size, and find the `join` by the hash in it. Another version may respond with a bare header,
+  /// which has no hash. We then assume that the `join` went to `source`.
   func joinTarget(forResponse bytes: [UInt8], from source: Address) -> Address? {
     if bytes.count == Wire.headerSize { return source }
     guard let hash = Header.requestHash(inResponse: bytes) else { return nil }
@@ -87,6 +89,7 @@ struct PendingRequests: Equatable, Sendable {
     let isFromTarget = message.sender.address == request.target
     let isExpected: Bool
     switch (message.body, request.purpose) {
+    // Any node may respond to a `join`, whatever address it advertises.
     case (.ack, .join): isExpected = true
     case (.ack, .indirect), (.ack, .pull): isExpected = false
     // Any other purpose belongs to a ping.
@@ -122,7 +125,7 @@ struct PendingRequests: Equatable, Sendable {
     return true
   }
 
-  /// Waits for another response to the same request.
+  /// Lets the next response count as the first again. A helper's `nack` may still be followed by its indirect ack.
   mutating func reopen(_ nonce: UInt64) {
     if let index = index(of: nonce) { list[index].hasResponse = false }
   }

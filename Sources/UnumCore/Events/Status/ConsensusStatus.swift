@@ -6,7 +6,7 @@ package struct ConsensusStatus: Equatable, Sendable {
   package var voters: [VoterStatus]
   /// The voters' names that more than one active member has.
   package var duplicated: [String]
-  /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
+  /// The proposer's name; nil without a quorum. When a proposer stops, this stays nil until the next write.
   package var proposer: String?
   /// Why this node's operations would fail now; nil if it sees no reason.
   package var problem: ConsensusProblem?

@@ -21,7 +21,7 @@ package enum DetailedReadiness: Equatable, Sendable {
   case unreachable(AdvertisedAddressProblem, by: Address)
   /// An incompatible peer may hold the value, and nobody else has sent an authoritative stamp. Can move to: any other.
   case blockedByPeer(IncompatiblePeer)
-  /// The node has been in contact with too few others to be sure that none holds a later value. Can move to: any other.
+  /// The node has met too few nodes, so a node that it has not met may hold a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
   /// The node serves clients, but is a voter whose disk has no seat yet. Can move to: any other.
   case withoutSeat(Connectivity)

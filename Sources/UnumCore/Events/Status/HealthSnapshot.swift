@@ -1,4 +1,4 @@
-// What the protocol knows of this node's standing faults. The node's owner makes alarms from these facts and its own.
+// What the protocol knows of this node's standing faults. The agent combines them with its own to raise alarms.
 
 /// A node's faults at one moment. Making the snapshot does not scan the members.
 package struct HealthSnapshot: Equatable, Sendable {
@@ -12,7 +12,7 @@ package struct HealthSnapshot: Equatable, Sendable {
   /// A seed that has recently sent an incompatible response, or else the member that keeps this node from being ready.
   package var incompatiblePeer: IncompatiblePeer?
   package var consensus: ConsensusStatus?
-  /// Why a write could not be forced now; nil if it could, and with voters.
+  /// Why a write could not be forced now; nil if it could. Always nil in a cluster with voters.
   package var cannotForceReason: ForcedWrite.CannotForceError?
   /// The stamp that the next write would be made on.
   package var latest: Stamp
@@ -23,7 +23,7 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var otherInitialValue: InitialValue?
   package var blockedMember: BlockedMember?
 
-  /// The value that an active member started with, while nobody has written.
+  /// An active member's initial value, which differs from ours. It matters only until the first write.
   package struct InitialValue: Equatable, Sendable {
     package var name: String
     package var address: Address
@@ -34,7 +34,7 @@ package struct HealthSnapshot: Equatable, Sendable {
   package struct BlockedMember: Equatable, Sendable {
     package var name: String
     package var address: Address
-    /// A member whose datagrams do arrive, but with other keys.
+    /// A member whose datagrams arrive but are dropped, because its encryption keys differ from ours.
     package var unreadable: IncompatiblePeer?
   }
 }

@@ -23,7 +23,7 @@ package struct IncompatiblePeer: Equatable, Sendable {
     self.node = node
   }
 
-  /// Classifies the sender of a header; nil if it has our version and this cluster hash.
+  /// Says why the sender of a header is incompatible; nil if it has our version and our hash, `cluster`.
   init?(_ header: Header, from node: Address, to cluster: UInt64) {
     if header.version != Wire.version {
       self.init(.version(header.version), node)

@@ -1,5 +1,6 @@
-// Builds the `Member` values that users see. They add whether a member holds our stamp, and whether a dead member's
-// name is active at another address. Both are computed on demand, or each new stamp would have to update all entries.
+// Builds the `Member` values that users see. Beyond its entry in the list, each value says whether the member holds our
+// stamp, and whether a dead member's name is active at another address. We compute both on demand, so that a new stamp
+// need not update all entries.
 
 extension Member {
   /// All members in address order, compared with `stamp`, which this node has held since `changedAt`.
@@ -48,6 +49,7 @@ extension Convergence {
     } else if lastContact > changedAt {
       self = .behind
     } else {
+      // We have not heard from the member since our stamp changed, so it may have caught up.
       self = .unheard
     }
   }

@@ -19,7 +19,7 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var sets: UInt64
   /// How many of those writes were replaced by a stamp that was not written on top of them.
   package var overwrittenWrites: UInt64
-  /// How many of those writes were replaced by a stamp whose lineage does not show whether it was written on them.
+  /// How many of those writes may have been overwritten: the lineage of the stamp that replaced them does not tell.
   package var unknownWrites: UInt64
   /// How many of those writes were replaced by a later forced write.
   package var replacedWrites: UInt64 = 0

@@ -4,10 +4,10 @@
 // under two names. But it never runs as both at once. So members whose lifespans share an instant are different nodes.
 
 struct Lifespan: Equatable, Sendable {
-  /// When we listed the incarnation. It had begun by then.
+  /// When we listed the incarnation, which must have been running by then.
   let start: Instant
-  /// When we sent the latest request that it has responded to. The arrival of a datagram would prove nothing, because
-  /// the network may deliver it after its sender has moved.
+  /// When we sent the latest request that it has responded to. The member was running at or after that time. The
+  /// response's arrival time would prove nothing, because the network may deliver it after its sender has moved.
   private(set) var end: Instant
 
   init(from start: Instant) {

@@ -1,18 +1,19 @@
 // One member, as this node knows it: its record, which is gossiped, and our own observations, which are not.
 //
 // The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 152 bytes
-// instead of 192. The record's fields are stored without the accuser, in an order that wastes no space, and impossible
-// values stand for "not known yet", because an optional's flag would take eight bytes of padding.
+// instead of 192. To that end, we leave out the record's accuser, and order the fields to avoid padding. We also use
+// impossible values for "not known yet", because an optional would take eight more bytes.
 
 /// A member of the cluster in a node's list.
 struct MemberEntry: Equatable, Sendable {
   /// How we know that a member runs at its address (see `AddressVerifier`).
   enum Verification: Equatable, Sendable {
-    /// It was reported in a batch, of which one random member has responded to us. Can move to: `indirect`, `direct`.
+    /// It was reported together with other members. We pinged a random one of those, which responded. Can move to:
+    /// `indirect`, `direct`.
     case sampled
     /// Two members have named it, and our own ping is still to come. Can move to: `indirect`, `direct`.
     case corroborated
-    /// It has responded to a helper, but not us. Can move to: `direct`.
+    /// It has responded to a helper, but not to us. Can move to: `direct`.
     case indirect
     /// It has responded to our nonce, with the cookie that marks its datagrams to us (see `Cookies`). Can move to:
     /// `indirect`, if only a helper reaches a later incarnation.
@@ -93,7 +94,7 @@ struct MemberEntry: Equatable, Sendable {
   /// `AddressVerifier`).
   var isPresumed: Bool { verification == .sampled || verification == .corroborated }
 
-  /// Whether we presume an active member because two members have named it. Our own ping is then still to come.
+  /// Whether we list this active member only because two members have named it. Our own ping is then still to come.
   var isCorroborated: Bool { isActive && verification == .corroborated }
 
   /// Whether others reach the member, but it has not responded to us.
@@ -160,9 +161,10 @@ struct MemberEntry: Equatable, Sendable {
     if isReturning, now - since > MemberEntry.minimumAbsence { roundTrip.recordInterruption(at: now) }
     if state == .alive, record.state == .suspect { updateFlapping(at: now) }
     if !isActive { activeSince = now }
-    if state != record.state {
+    let previousState = state
+    if previousState != record.state {
       since = now
-      hasReturned = state == .dead
+      hasReturned = previousState == .dead
     }
     state = record.state
     name = record.name
@@ -190,8 +192,9 @@ struct MemberEntry: Equatable, Sendable {
   /// How long a member must stay alive to count as healthy again: two dozen probes.
   private static let minimumStableTime: Duration = .seconds(10)
 
-  /// How long a member must be inactive to count as really gone. A distant member that we declared dead before we knew
-  /// its round trip returns sooner, and its acks must count.
+  /// How long a member must be inactive to count as really gone. When such a member returns, we discard the round trips
+  /// of earlier pings. A member that returns sooner may just be far away, and declared dead by mistake. We need its
+  /// slow acks to learn its round trip.
   private static let minimumAbsence: Duration = .seconds(3)
 
   /// Stands for "no stamp". No node can hold this one: generations stay below 2^53 (see `GenerationCeiling`).
@@ -205,9 +208,9 @@ extension Instant {
 
 /// A smoothed round-trip time and how late acks tend to be, much as TCP keeps them (RFC 6298, section 2).
 ///
-/// Unlike TCP's, the estimate falls fast, and an early ack does not add to the deviation, because a late ack may only
-/// mean that a machine was busy. Among a hundred members we measure each every 40 s, so by TCP's rule the slow acks
-/// during its join would inflate its bound for a quarter of an hour.
+/// There are two differences from TCP: the estimate falls fast, and an early ack does not add to the deviation. The
+/// reason is that a late ack may only mean that a machine was busy, as it is during a join. Among a hundred members, we
+/// measure each one only every 40 s. By TCP's rules, a few slow acks would inflate `bound` for a quarter of an hour.
 struct RoundTrip: Equatable, Sendable {
   /// The round trip expected of an unknown member, in microseconds: the time between two pings of a probe.
   private static let expected: Int64 = 70_000
@@ -216,26 +219,28 @@ struct RoundTrip: Equatable, Sendable {
   /// The smoothed round trip in microseconds; 0 means "not measured".
   private var smoothed: Int32 = 0
   private var deviation: Int32 = 0
-  /// When the last delay ended. Requests sent before then may have been delayed together.
+  /// When the last unexpectedly slow ack arrived, or the member returned. Pings sent before then may all have been held
+  /// up by the same stall.
   private var delayedUntil = Instant.never
 
   /// The smoothed round trip; nil until it has been measured.
   var estimate: Duration? { smoothed == 0 ? nil : .microseconds(smoothed) }
 
-  /// The time within which all but a few acks come, in microseconds: the estimate plus four deviations; 0 when
-  /// nothing is known. On a steady link we add an eighth, or each ack would race with the next ping.
+  /// The time within which all but a few acks come, in microseconds: the estimate plus four deviations; 0 when nothing
+  /// is known. The margin is at least an eighth of the estimate. Otherwise, on a steady link, the next ping would be
+  /// due just as the ack arrives.
   var bound: Int64 {
     let margin = max(4 * Int64(deviation), Int64(smoothed) / 8)
     return Int64(smoothed) + margin
   }
 
-  /// Applies one measurement, and returns whether it counted. A slower one moves the estimate by an eighth, and its
-  /// lateness moves the deviation by a quarter; a faster one moves the estimate by half.
+  /// Applies one measurement, and returns whether it counted. A measurement above the estimate moves the estimate by an
+  /// eighth of the difference. A measurement below it moves the estimate by half.
   ///
   /// Acks that waited in the socket of a stopped process say nothing about the network, and would make us wait for
-  /// minutes. So a measurement counts for at most twice what was expected, and after a slow ack, another slow one
-  /// counts only if its ping was sent afterwards. If the network really is slow, the estimate reflects that after a few
-  /// requests.
+  /// minutes. So we cap a measurement at twice the expected time. We also count each stall only once: we ignore a slow
+  /// ack if its ping was sent before `delayedUntil`. If the network really is slow, the estimate reflects that after a
+  /// few requests.
   @discardableResult
   mutating func addMeasurement(_ duration: Duration, at now: Instant) -> Bool {
     let measured = min(duration.microseconds, RoundTrip.maximumMeasurement)

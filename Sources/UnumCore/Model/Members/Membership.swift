@@ -12,7 +12,7 @@ package struct Membership: Equatable, Sendable {
   private var list: [MemberEntry]
   private var tombstoneIndex = TombstoneIndex()
   /// How many buckets addresses are divided into: as many digests as fit into a pull with the longest header. With
-  /// fewer, pages would carry more records that both sides already hold.
+  /// fewer buckets, pages would carry more records that both sides already hold.
   package static let bucketCount = 128
   /// The digest of each bucket of addresses.
   private(set) var buckets = [UInt64](repeating: 0, count: Membership.bucketCount)
@@ -69,8 +69,8 @@ package struct Membership: Equatable, Sendable {
     return index
   }
 
-  /// Makes room for an eighth more members; an array that doubles would leave up to half unused. Each member is then
-  /// copied some eight times while the list grows, which is less than insertions move anyway.
+  /// Makes room for an eighth more members; an array that doubles would leave up to half unused. The price is that each
+  /// member is copied some eight times as the list grows. Sorted insertions move it more often anyway.
   mutating func makeRoom() { list.reserveCapacity(list.count + list.count / 8 + 4) }
 
   mutating func remove(at index: Int) {
@@ -168,7 +168,8 @@ extension Membership {
     return addresses
   }
 
-  /// The active, reached members other than `address` that may lack this stamp. Lossy ones appear `copies` times.
+  /// The active, reached members other than `address` that may lack this stamp. Members with a lossy link appear
+  /// `copies` times.
   func lacking(_ stamp: Stamp, except address: Address, copies: Int) -> [Address] {
     var receivers: [Address] = []
     var lossy: [Address] = []
@@ -186,14 +187,14 @@ extension Membership {
   /// Whether we may list one more indirect-only member: at most a quarter of the others, or a single one in
   /// a small cluster. So an attacker cannot fill the list with fake members.
   var mayListIndirectOnly: Bool {
-    // Our own entry is counted too, so this is the number that there would be with one more.
+    // Our own entry is never verified, so it counts as indirect-only. That extra one stands in for the new member.
     let indirectOnlyCount = list.indices.count { list[$0].isIndirectOnly }
     let limit = max(1, (activeCount - 1) / 4)
     return indirectOnlyCount <= limit
   }
 
-  /// Whether we may list one more corroborated member: at most an eighth of the active ones. So fakes cannot
-  /// outnumber the real members, of which a write may need a majority.
+  /// Whether we may list one more corroborated member: at most an eighth of the active ones. A write may need a
+  /// majority of the members, so fakes must never outnumber the real ones.
   var mayListCorroborated: Bool {
     let corroboratedCount = list.indices.count { list[$0].isCorroborated }
     return corroboratedCount < activeCount / 8
@@ -201,9 +202,10 @@ extension Membership {
 
   /// Up to `count` different active members that satisfy the condition, each choice equally likely.
   ///
-  /// It uses rejection sampling, which takes a few draws at any size as long as a third qualifies. If that finds too
-  /// few, one pass over the active members chooses the rest, in a few tenths of a millisecond at ten thousand. The pass
-  /// must not end once enough are found, or a member that follows many unqualified ones would be chosen more often.
+  /// We first draw members at random, and reject those that do not qualify. If at least a third qualify, a few draws
+  /// are enough for a list of any size. If the draws find too few, one pass over the active members chooses the rest.
+  /// With ten thousand members, that pass takes a few tenths of a millisecond. The pass must not end once enough are
+  /// found, or a member that follows many unqualified ones would be chosen more often.
   func random(_ count: Int, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool) -> [Address] {
     var chosen: [Address] = []
     let draws = count * Membership.drawsPerChoice
@@ -235,7 +237,8 @@ extension Membership {
     return chosen
   }
 
-  /// The most draws for each wanted member. If half qualify, six find none in 2 % of cases, and the pass takes over.
+  /// The most draws for each wanted member. If half of the members qualify, six draws all fail in 2 % of cases, and
+  /// `random` then scans the list.
   private static let drawsPerChoice = 6
 }
 

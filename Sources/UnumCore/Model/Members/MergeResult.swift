@@ -7,8 +7,9 @@
 // 1. A reported death only makes the member suspect, until our own pings confirm it (see `Suspicion`).
 // 2. A second-hand claim that an unlisted, dead or departed member is running is only a *hint*. We ping the address
 //    before we believe it (see `AddressVerifier`).
-// 3. Incarnations start at the wall clock. One that is far in the future counts only first-hand, so we ping the member.
-// 4. A sender that accuses a member that has left must have missed the announcement, so we send it our record.
+// 3. A member's first incarnation is its start time. If others report an incarnation far in the future, we do not
+//    believe them, and ask the member itself.
+// 4. If a sender accuses a departed member, we tell the sender that the member has left.
 // 5. We ignore a tombstone (a dead or left record) of an unlisted member. Otherwise each node that forgot the tombstone
 //    would learn it again from another, and it would never expire.
 
@@ -32,7 +33,7 @@ enum MergeResult: Equatable, Sendable {
   case alive
   /// The member tells us its name and its HTTP port, which we had only from an earlier incarnation.
   case introduced
-  /// The member becomes suspect, or suspect at a higher incarnation. `isConfirmed` means that it was reported dead.
+  /// The member becomes suspect, or suspect at a higher incarnation. See rule 1 for a reported death.
   case suspect(isConfirmed: Bool)
   /// One more member accuses a suspect.
   case confirmed(by: Address)
@@ -63,7 +64,7 @@ enum MergeResult: Equatable, Sendable {
   private static func mergeUnlisted(_ claim: Record, isFirstHand: Bool, isReachable: Bool) -> MergeResult {
     if claim.state.isTombstone { return .known }
     if isFirstHand { return .newcomer }
-    // A member may mention a neighbour that we can't reach, and which would never leave our list.
+    // Ignore an address that our socket cannot send to, such as an IPv6 address if we have only IPv4.
     return isReachable ? .hint : .unreachable
   }
 
@@ -71,7 +72,8 @@ enum MergeResult: Equatable, Sendable {
     if claim.incarnation < current.incarnation {
       return claim.state == .alive ? .outdatedButAlive : .outdated
     }
-    // Unless we tell it, a sender that missed the leave lists the member as dead until it forgets the member.
+    // A sender that accuses a departed member has missed the leave. Tell the sender, or it will list the member as
+    // dead.
     let hasLeft = current.state == .left && claim.incarnation == current.incarnation
     if hasLeft, claim.state.isAccusation { return .outdated }
 

@@ -28,7 +28,8 @@ struct Namesakes {
   /// was listed, the two ran at the same time, and are different nodes.
   func haveReplaced(_ member: MemberEntry) -> Bool {
     guard let index = index(of: member.name) else { return false }
-    let ranAlongside = member.lifespan.end > max(member.lifespan.start, entries[index].firstListed)
+    let bothListedAt = max(member.lifespan.start, entries[index].firstListed)
+    let ranAlongside = member.lifespan.end > bothListedAt
     return entries[index].highestIncarnation > member.incarnation && !ranAlongside
   }
 

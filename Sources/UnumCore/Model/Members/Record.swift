@@ -2,10 +2,11 @@
 //
 // An incarnation is a number that only the member itself raises, when it restarts or refutes a suspicion. The order is
 // SWIM's (section 4.2): a higher incarnation replaces a lower one, and within an incarnation the worse state replaces
-// the better one. The order ignores accusers, so `MergeResult` counts a further accuser separately, as a confirmation.
+// the better one. So "suspect in incarnation 5" replaces "alive in 5", and the member refutes it with "alive in 6".
 
 /// A claim about one member: the unit of gossip.
 package struct Record: Equatable, Sendable {
+  /// The member's UDP address, which identifies it.
   package var address: Address
   package var incarnation: UInt64
   package var state: State
@@ -13,10 +14,32 @@ package struct Record: Equatable, Sendable {
   package var httpPort: UInt16
   /// The release that the member runs in this incarnation.
   package var version: SoftwareVersion
-  /// The member that suspected this one or declared it dead; nil in the other states.
+  /// The node that suspected the member or declared it dead; nil in the other states. It plays no part in `outranks`.
+  /// `MergeResult` counts a second accuser as a confirmation of the suspicion.
   package var accuser: Address?
-  /// Whether a node lost its connection to this member, and was refused a new one (see `ConnectionMonitor`).
+  /// Whether there is evidence of a crash: a node lost its TCP connection to the member, and was refused a new one.
+  /// This is an addition to SWIM (see `ConnectionMonitor`).
   package var hasEvidence = false
+
+  /// The claimed state of a member, from best to worst. Only a higher incarnation leads back to a better state.
+  package enum State: UInt8, Comparable, CaseIterable, Sendable {
+    /// The member is running. Can move to: suspect, dead, left.
+    case alive = 0
+    /// The member has failed a probe. Can move to: dead, left, and alive by a higher incarnation.
+    case suspect
+    /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
+    case dead
+    /// The member left gracefully. Can move to: alive or dead, by a higher incarnation.
+    case left
+
+    package static func < (lhs: State, rhs: State) -> Bool { lhs.rawValue < rhs.rawValue }
+  }
+
+  /// Whether this claim replaces the other: by incarnation, and then by state.
+  package func outranks(_ other: Record) -> Bool {
+    if incarnation != other.incarnation { return incarnation > other.incarnation }
+    return state > other.state
+  }
 
   package init(
     address: Address, incarnation: UInt64, state: State, name: String, httpPort: UInt16,
@@ -38,25 +61,6 @@ package struct Record: Equatable, Sendable {
       httpPort: identity.httpPort, version: identity.version)
   }
 
-  /// The claimed state of a member, from best to worst. Only a higher incarnation leads back to a better state.
-  package enum State: UInt8, Comparable, CaseIterable, Sendable {
-    /// The member is running. Can move to: suspect, dead, left.
-    case alive = 0
-    /// The member has failed a probe. Can move to: dead, left, and alive by a higher incarnation.
-    case suspect
-    /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
-    case dead
-    /// The member left gracefully. Can move to: alive or dead, by a higher incarnation.
-    case left
-
-    package static func < (lhs: State, rhs: State) -> Bool { lhs.rawValue < rhs.rawValue }
-  }
-
-  /// Whether this claim replaces the other: by incarnation, and then by state.
-  package func outranks(_ other: Record) -> Bool {
-    if incarnation != other.incarnation { return incarnation > other.incarnation }
-    return state > other.state
-  }
 }
 
 extension Record.State {
@@ -78,7 +82,8 @@ extension Record.State {
 }
 
 extension Now {
-  /// The incarnation of a process that starts now. It is the wall clock, so it outranks those of earlier processes.
+  /// The incarnation of a process that starts now. It is the wall-clock time, so a restarted member begins with a
+  /// higher incarnation than it had before.
   var firstIncarnation: UInt64 { min(max(wall, 1), Now.maximumFirstIncarnation) }
 
   /// The year 2255, in microseconds since 1970. The range above it is left for refutations.

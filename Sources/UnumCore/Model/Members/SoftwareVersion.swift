@@ -1,5 +1,6 @@
 // Which release of Unum a member runs, for operators who watch an upgrade; no node decides anything by it. It is part
-// of a member's record, and changes only with the incarnation. Text would make every record and entry longer.
+// of a member's record, and changes only with the incarnation. It is stored as three bytes, because a string would make
+// every record and entry longer.
 
 /// The three numbers of a release.
 package struct SoftwareVersion: Equatable, Sendable {

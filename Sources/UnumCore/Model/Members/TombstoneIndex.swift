@@ -1,8 +1,9 @@
 // Finds active members quickly in a list that also holds tombstones, the entries of dead and departed members. After a
 // rollout, nine in ten entries may be tombstones.
 //
-// With the tombstones' sorted positions, the n-th active member is found in logarithmic time, and a list without any
-// has no overhead. Two separate lists would not do, because pages of anti-entropy are slices of one.
+// With the tombstones' sorted positions, the n-th active member is found in logarithmic time, and a list without
+// tombstones has no overhead. We cannot keep tombstones in a separate list, because a page of anti-entropy is a slice
+// of all members in address order.
 
 /// The positions of tombstones in a list, in order.
 struct TombstoneIndex: Equatable, Sendable {
@@ -16,7 +17,8 @@ struct TombstoneIndex: Equatable, Sendable {
   /// The position of the active member with this number, counted from zero.
   func position(ofActive number: Int) -> Int {
     // Tombstone n has n tombstones before it, and so `positions[n] - n` active members.
-    number + BinarySearch.first(below: positions.count) { positions[$0] - $0 > number }
+    let tombstonesBefore = BinarySearch.first(below: positions.count) { positions[$0] - $0 > number }
+    return number + tombstonesBefore
   }
 
   /// Shifts the positions after a member was added to the list.

@@ -42,7 +42,8 @@ struct TombstonePolicy {
   private func mayRemove(_ member: MemberEntry) -> Bool { !member.isActive && member.address != localAddress }
 
   private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
-    // The member's next process starts with a lower incarnation, which an implausibly high tombstone would keep out.
+    // A tombstone with an implausibly high incarnation expires early. It would outrank the member's next process, and
+    // keep that process out of the list.
     let isImplausible = member.incarnation > ceiling
     let age = now - member.since
     if isImplausible, age > TombstonePolicy.implausibleLifetime { return true }

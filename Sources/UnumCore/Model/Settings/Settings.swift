@@ -37,18 +37,22 @@ package struct Settings: Equatable, Sendable {
 
   /// The voters (`--voters`); nil if every node writes on its own.
   package var voters: VoterSet?
-  /// How long an operation waits for the voters by default: several takeovers, even across the world.
+  /// How long an operation waits for the voters by default. It leaves time for several takeovers by another voter, even
+  /// across the world.
   package var consensusTimeout: Duration = .seconds(2)
-  /// The longest timeout that a client may ask for: several takeovers on disks that take seconds for each sync.
+  /// The longest timeout that a client may ask for. It leaves time for several takeovers on disks that take seconds for
+  /// each sync.
   package static let maximumConsensusTimeout: Duration = .seconds(120)
-  /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
-  /// a short outage of shared storage would make all nodes unready at once.
+  /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With a
+  /// shorter timeout, a brief outage of shared storage would make all nodes unready at once.
   package var diskTimeout: Duration = .seconds(30)
-  /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
-  /// slow disks would be refused; with more, the other voters would not know within ten seconds.
+  /// How long a sync may take before the disk stops counting towards a quorum. A lower limit would refuse clients that
+  /// are willing to wait for slow disks. With a higher limit, the other voters would take over ten seconds to learn of
+  /// a stuck disk.
   package var maximumSyncTime: Duration = .seconds(8)
-  /// How long a voter's response counts: several polls, so that loss or a busy machine makes no client fail. With more,
-  /// an operator would wait longer than ten seconds to see an outage at a node that does not vote.
+  /// How long a voter counts as available after its last response. This spans several polls, so that a lost datagram or
+  /// a busy machine fails no client's request. With a longer window, an operator would wait longer than ten seconds to
+  /// see an outage at a node that does not vote.
   package var quorumWindow: Duration = .seconds(4)
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
@@ -66,17 +70,20 @@ package struct Settings: Equatable, Sendable {
   // MARK: Size
 
   /// The maximum size of a small cluster, counting active members. In a small cluster all members act at once, because
-  /// that is quickest: a write goes to all by direct mail (Demers et al. 1987), and all ping a suspect, which gets 630
-  /// pings a second. In a larger cluster members take turns, so that nobody's load grows with the cluster.
+  /// that is quickest: a writer sends its value straight to every member ("direct mail", Demers et al. 1987), and every
+  /// member pings a suspect. At this size, a suspect gets 630 pings a second. In a larger cluster members take turns,
+  /// so that nobody's load grows with the cluster.
   ///
   /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write
   /// is on all nodes after 1.0 ms instead of 2.6.
   package var smallCluster = 64
   /// How many members of a large cluster ping a suspect, on average, besides its accuser (see `Suspicion`). It takes
-  /// three witnesses to end a suspicion early, and one suspect in seventy has fewer.
+  /// three witnesses to end a suspicion early. With an average of eight, only one suspect in seventy has fewer than
+  /// three.
   package var witnesses = 8
-  /// The time per member over which a large cluster spreads its pings to one member. That member gets 500 pings a
-  /// second, and all of a thousand members know of a death two seconds after the first.
+  /// The average gap between pings when all members of a large cluster must ping the same member (see
+  /// `Context.spreadWindow`). That member gets 500 pings a second. Among a thousand members, the last one declares a
+  /// death two seconds after the first one.
   package var turnSpacing: Duration = .milliseconds(2)
 
   // MARK: Probing (SWIM, section 3.1)
@@ -89,12 +96,14 @@ package struct Settings: Equatable, Sendable {
   /// shuffled list (section 4.3). A crashed member is then first probed after 0.7 periods instead of 1.0 on average,
   /// and 2.3 instead of 4.4 at p99 (20 nodes). The p99 until all list it as dead falls from 2.3 s to 1.8 s, at no cost.
   package var probesInOrder = true
-  /// When within a probe the target is pinged. With four pings a running member rarely fails a probe (0.36^4, 1.7 %, at
-  /// 20 % loss each way; far less with the indirect ones), and the last three cost nothing when the first is
-  /// acknowledged. At 40 or 100 ms apart, detection is the same within chance, but false suspicions at 20 % loss rise
-  /// by 20 and 27 %.
+  /// When the target is pinged, counted from the probe's start. An ack cancels the remaining pings. At 20 % loss each
+  /// way, 36 % of pings get no ack, so a running member misses all four in 1.7 % of probes. Helpers save most of those
+  /// probes.
+  ///
+  /// A spacing of 40 or 100 ms detects crashes just as fast, but causes 20 or 27 % more false suspicions at that loss.
   package var directPings: [Duration] = [.zero, .milliseconds(70), .milliseconds(140), .milliseconds(210)]
-  /// When within a probe helpers are asked. Asking earlier would bother them about members that are only a little late.
+  /// When helpers are asked, counted from the probe's start. Asking earlier would bother them about members that are
+  /// only a little late.
   package var indirectPings: [Duration] = [.milliseconds(100), .milliseconds(200)]
   /// How many helpers are asked at each try. Three rarely all fail; more cost packets when machines are slow.
   package var helpers = 3
@@ -102,38 +111,40 @@ package struct Settings: Equatable, Sendable {
   package var probeTimeout: Duration = .milliseconds(350)
   /// The share of the requester's deadline after which a helper sends a nack (Lifeguard, section IV.A).
   package var nackShare = 0.8
-  /// The upper bound of the local health. At worst everything is slower by this factor plus one (Lifeguard's S is 8).
+  /// The worst local health score (Lifeguard's S). At a score of 8, a probe takes nine times as long.
   package var maximumLocalHealth = 8
 
   // MARK: Suspicion (SWIM, section 4.2; Lifeguard, section IV.B)
 
-  /// How long a fully confirmed suspect has to refute. Five of our pings fit in, one more than a death needs; at 0.4 s
-  /// and below, the time for those pings becomes the limit. 0.7 s would find a crash 0.2 s later in the median and 0.4
-  /// s later at p99 (2.18 s). Less would tolerate shorter pauses: now a member survives any pause below 0.85 s
-  /// (`probeTimeout` plus this).
+  /// How long a fully confirmed suspect has to refute. A member survives any pause shorter than `probeTimeout` plus
+  /// this time, 0.85 s in all.
+  ///
+  /// A value below 0.4 s would gain nothing, because the four pings that a death requires take that long. A value of
+  /// 0.7 s would detect a crash 0.2 s later in the median, and 0.4 s later at p99.
   package var suspicionMinimum: Duration = .milliseconds(500)
-  /// How long a suspect with a single accuser has to refute. Doubling or halving it changes nothing at n = 20, because
-  /// other members confirm with their own pings before it ends.
+  /// How long a suspect with a single accuser has to refute. Doubling or halving it changes nothing with 20 nodes,
+  /// because other members confirm with their own pings before it ends.
   package var suspicionMaximum: Duration = .milliseconds(1400)
   /// How many further accusers shrink the suspicion time to its minimum (Lifeguard's K; it uses 3, memberlist 2).
   package var confirmations = 2
   /// How often a member that heard of a suspicion pings the suspect itself.
   package var suspectPingInterval: Duration = .milliseconds(100)
   /// How many members of a small cluster ping a suspect at once, on average; the others start one interval later. Six
-  /// are enough to tell the accused within a round trip, and its refutation usually spares the rest.
+  /// are enough to tell the accused within a round trip, and its refutation usually arrives before the other members
+  /// ping.
   package var suspectPingers = 6
-  /// How many of our own pings must be missed before we declare a death. At 20 % loss each way a running member
-  /// misses four with probability 1.7 %, and it also has to fail to refute: none was declared dead in 720 simulated
-  /// node-hours.
+  /// How many of our own pings must be missed before we declare a death. At 20 % loss each way a running member misses
+  /// four with probability 1.7 %. Even then it survives if its refutation reaches us. No running member was declared
+  /// dead in 720 simulated node-hours.
   package var pingsBeforeDeath = 4
-  /// The maximum of missed pings that we require of a member whose port refuses: enough for 28 % loss each way. At 20
-  /// %, twelve are needed.
+  /// The most missed pings that we require of a member whose port refuses connections. Sixteen rule out chance at up to
+  /// 28 % loss each way; twelve do so at 20 % (see `Probe.pingsNeeded`).
   static let maximumPingsNeeded = 16
 
   // MARK: Evidence (see `ConnectionMonitor`)
 
-  /// How many members this node keeps a connection to; 0 for none. With three, detection falls back to probes only if
-  /// all three monitors of a killed member end with it, or have just lost their connections to it.
+  /// How many members this node keeps a connection to; 0 for none. Each member has as many monitors. Detection falls
+  /// back to probes only if all of a member's monitors crash with it, or have just lost their connections to it.
   package var monitoredMembers = 3
   /// The time between two pings to a member whose port refuses. Four missed pings prove a death, or more if datagrams
   /// get lost. So a machine whose port refuses connections may be busy for four times this long without being declared
@@ -142,50 +153,55 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Dissemination (SWIM, section 4.1)
 
-  /// Each rumour is piggybacked on `rumourFactor` * log2(n + 1) packets. Two reaches every member, with room to spare.
+  /// Each rumour is piggybacked on `rumourFactor` * log2(n + 1) packets. A factor of two reaches every member, with
+  /// room to spare.
   package var rumourFactor = 2
   /// The maximum number of members that one push goes to. At 200 writes a second on 50 nodes, 99 % of writes are on all
   /// nodes within 3.4 ms, and at 20 % loss 0.7 % are lost. A fan-out of three gives 4.3 ms and 4 %, for a quarter fewer
-  /// packets; two gives 6.7 ms and 27 % (`Tests/Benchmarks/results/streams.csv`). With more, most packets go to members
-  /// that know already.
+  /// packets; two gives 6.7 ms and 27 % (`Tests/Benchmarks/results/streams.csv`). With a larger fan-out, most packets
+  /// go to members that know already.
   package var fanout = 4
-  /// How many receivers of a push are neighbours in address order, alternately after and before us. Without any, one
-  /// first round in fifty misses a node: 99 % of writes are on 20 nodes after 13 ms instead of 2.7, and at 200 a second
-  /// 1 % are lost instead of none. With one it takes 0.2 ms longer. With four, a write would travel around the ring hop
-  /// by hop, and a few dead nodes side by side would stop it.
+  /// How many receivers of a push are neighbours in address order, alternately after and before us.
+  ///
+  /// With only random receivers, the first round of pushes would miss a node for one write in fifty. Reaching 20 nodes
+  /// would take 13 ms instead of 2.7 at p99, and at 200 writes a second 1 % would be lost. One neighbour is 0.2 ms
+  /// slower than two. If all four receivers were neighbours, a write would travel around the ring hop by hop, and a few
+  /// dead nodes side by side would stop it.
   package var ringNeighbours = 2
-  /// When the pushes of one change go out; a newer stamp replaces it and starts over. The repeats make up for loss:
-  /// without them, a node that missed a write would wait for the next probe, a few hundred milliseconds later.
+  /// When the pushes of one change go out; a newer stamp restarts the schedule. The repeats make up for loss: without
+  /// them, a node that missed a write would wait for the next probe, a few hundred milliseconds later.
   package var pushes: [Duration] = [.zero, .milliseconds(10), .milliseconds(30)]
   /// The minimum time from one round of pushes to the first round of a newer stamp. Of several stamps in that time,
-  /// only the newest is sent. It is about a datagram's latency. At ten times as long, half of all writes would wait at
-  /// 200 a second.
+  /// only the newest is sent. It is about a datagram's latency. With a spacing of 10 ms and 200 writes a second, half
+  /// of all writes would have to wait.
   package var pushSpacing: Duration = .milliseconds(1)
   /// The minimum time between a round and a repeat.
   package var pushInterval: Duration = .milliseconds(10)
-  /// Pushes a second in the long run: enough for the first rounds of 200 writes a second in the whole cluster. With
-  /// 100, eight writes a second would use all of it, and at 50 a second 19 % are lost at 5 nodes and 32 % at 20. It
-  /// bounds the cost of a storm of writes to 130 KB/s per node.
+  /// Pushes a second in the long run: enough for the first rounds of 200 writes a second in the whole cluster. The rate
+  /// limits a storm of writes to 130 KB/s per node.
+  ///
+  /// A rate of 100 would cover only eight writes a second. At 50 writes a second, a cluster of 5 would then lose 19 %
+  /// of them, and a cluster of 20 would lose 32 %.
   package var pushRate = 800
   /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes to a
-  /// hundred members, if none is lossy. With half as many, one in five of 200 writes a second on 50 nodes would go by
-  /// fan-out, which costs 50 % more datagrams.
+  /// hundred members, if none is lossy. With half this burst, 50 nodes at 200 writes a second would send every fifth
+  /// write by fan-out instead of direct mail. That costs 50 % more datagrams.
   package var pushBurst = 260
   /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
   /// repeat helps only one time in fifty, but a delayed first round loses a write.
   package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
   /// for one death with all its rounds. If more members change, each datagram carries more of them (see `RumourPush`).
-  /// At 50 a second, these datagrams alone keep two cores busy that 500 nodes share.
+  /// At a rate of 50, these datagrams alone would keep two cores busy in a cluster of 500 nodes.
   package var newsRate = 20
   package var newsBurst = 48
   /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
-  /// `replyBurst` after a quiet time. A reply helps only its receiver, and in a stream of writes pushes reach it just
-  /// as soon, so an eighth of the pushes is enough.
+  /// `replyBurst` after a quiet time. An eighth of `pushRate` is enough: a reply helps only one member, and during a
+  /// stream of writes the next push reaches that member just as soon.
   package var replyRate = 100
   package var replyBurst = 60
-  /// How often to notify over HTTP: a fallback for UDP, and the only message that the Go tutorial's program
-  /// understands.
+  /// How often to notify over HTTP. Notifies are a fallback for UDP. They also reach nodes that run the Go tutorial's
+  /// program, on which Unum is based (see `NotifyTicker`).
   package var notifyInterval: Duration = .seconds(2)
   /// How many members each notify goes to.
   package var notifyFanout = 2
@@ -203,8 +219,9 @@ package struct Settings: Equatable, Sendable {
   /// How many times we request one page before we ask another peer.
   package var pageTries = 3
 
-  /// How long datagrams stay small after a large page was lost and a small one arrived. If paths lose large datagrams,
-  /// one pull in this time is lost; if the page was lost by chance, long lists take three times the packets.
+  /// How long datagrams stay small after a large page was lost and a small one arrived. If the path really drops large
+  /// datagrams, we lose one pull each time this period ends. If the page was lost by chance, long lists needlessly take
+  /// three times the packets until then.
   package var smallPathLifetime: Duration = .seconds(60)
 
   // MARK: Joining, rejoining, forgetting
@@ -215,8 +232,9 @@ package struct Settings: Equatable, Sendable {
   package var addressBookSize = 64
   /// After how long a lost member is contacted only a tenth as often.
   package var longGoneAfter: Duration = .seconds(3600)
-  /// How long dead and left members stay listed. It must be longer than rumours live and other members stall, or a
-  /// forgotten member returns as alive for a moment. Its address stays in the address book all the same.
+  /// How long dead and left members stay listed. This must outlast any rumour, and any stall of another member.
+  /// Otherwise an old record could briefly bring a forgotten member back as alive. Its address stays in the address
+  /// book all the same.
   package var tombstoneLifetime: Duration = .seconds(3600)
   /// The maximum number of members that are listed, dead ones included. 10,000 take 2 MB: 152 bytes each, 24 for their
   /// place in the probe order, and spare room for an eighth more.
@@ -226,24 +244,28 @@ package struct Settings: Equatable, Sendable {
   package var unverifiedPeerRate = 100
   /// How many newcomers above that limit are challenged each second to prove their address. A challenge has 190 bytes,
   /// and a join 500. A flood of forged joins at this rate (2 MB/s) keeps no real node out; at ten times the rate, a
-  /// real node needs ten tries. More would send over 750 KB/s to forged addresses, and cost over 4 % of a core.
+  /// real node needs ten tries. A higher rate would send over 750 KB/s to forged addresses, and cost over 4 % of a
+  /// core.
   package var challengeRate = 4000
   /// How many newcomers that responded to a challenge are admitted each second, and how many pings of unverified peers
-  /// are acknowledged. The newcomers are real, and an ack is no longer than its ping, so both cost some microseconds
-  /// each. With 100, a thousand nodes that start with one seed take ten seconds longer to learn of each other.
+  /// are acknowledged. The rate can be high: these newcomers have proven their addresses, an ack is no larger than its
+  /// ping, and each takes only microseconds. At a rate of 100, a thousand nodes that start with one seed would take ten
+  /// seconds longer to learn of each other.
   package var newcomerRate = 1000
-  /// How late a call must be to count as a stall of this process. Schedulers of busy machines stay below 100 ms.
+  /// How late a call of `Node.handle` must be to count as a stall of this process. Schedulers of busy machines stay
+  /// below 100 ms.
   package var stallThreshold: Duration = .milliseconds(200)
 
   // MARK: Readiness and leaving
 
-  /// How long a node waits for the cluster's stamp after its seed look-ups: eight tries. More delays a new cluster.
+  /// How long a node waits for the cluster's stamp after its seed look-ups. This allows eight attempts to join. A
+  /// longer wait would delay the start of a new cluster.
   package var joinTimeout: Duration = .seconds(3)
   /// How long a node waits for look-ups that hang: the C library gives up on three name servers after this time.
   package var lookUpTimeout: Duration = .seconds(30)
   /// How long the writes of a node without seeds wait. Members that have lost this node contact it every second, so a
-  /// restarted node learns the generation before it writes. More would delay the first writes of a node that really is
-  /// alone.
+  /// restarted node learns the generation before it writes. A longer wait would delay the first writes of a node that
+  /// really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
   /// Whether to become ready after those waits even without a majority (`--alone`), at the risk of losing the value.
   package var startsAlone = false
@@ -275,7 +297,8 @@ package struct Settings: Equatable, Sendable {
 }
 
 extension Settings {
-  /// The text whose hash tells clusters apart, on the wire and on the disk. No name has a line break.
+  /// The text whose hash tells clusters apart, on the wire and on the disk. Names contain no line breaks, so the joined
+  /// text is unambiguous.
   package var clusterIdentity: String {
     guard let voters else { return cluster }
     return ([cluster, voters.initial.text] + voters.names).joined(separator: "\n")

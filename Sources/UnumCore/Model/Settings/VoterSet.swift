@@ -1,5 +1,6 @@
-// The voter set. The operator states it, and it never changes: another list is another cluster. Quorums cannot come
-// from the member list, because both sides of a partition would find one.
+// The voter set. The operator states it, and it never changes: nodes with different voter lists belong to different
+// clusters. Quorums cannot come from the member list, because both sides of a partition would find a majority among the
+// members that they still list.
 
 /// The voters of a cluster, and the stamp that they begin with.
 package struct VoterSet: Equatable, Sendable {

@@ -34,15 +34,15 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   case noMajority = 1
   /// The voters have not bootstrapped yet, which needs all of them at once.
   case notBootstrapped
-  /// This voter's disk is new, and has no seat yet. Getting one takes a quorum of the others, and waits while another
-  /// live member has the same name.
+  /// This voter's disk is new, and has no seat yet. A quorum of the other voters must grant the seat, and they wait
+  /// while another live member has the same name.
   case noSeat
   /// Too many voters have lost their disks, or one has lost its disk during the bootstrap. Waiting does not help.
   case disksLost
   /// The voters did not respond in time.
   case timeout
   /// The voters that respond hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
-  /// They wait for a voter that holds the newer one.
+  /// Operations resume when a voter with the newer stamp responds.
   case belowKnown
 
   /// The matching error code, whose raw value also names the problem in `/members`.

@@ -1,11 +1,13 @@
 // The file in which a node keeps its stamp, byte by byte. Reading and writing are pure, so that the simulation and the
 // tests can damage it in every way that a disk can.
 //
-// There are three slots, written in turn. A crash tears at most the one being written; the one before may be only in
-// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. A slot is a
-// block of 4 KiB, and the file has two copies of the slots, at 0 and at 64 KiB, with zeros between them. So losing one
-// block never brings back an older value, even where a page has 64 KiB, as on some arm64 systems. Integers are
-// little-endian.
+// There are three slots, written in turn. Two would not be enough: a crash may tear the slot that is being written,
+// while the previous slot is still only in the kernel's memory, because an earlier process was killed before its sync.
+// The third slot is then certainly on the disk.
+//
+// A slot is a block of 4 KiB, and the file has two copies of the slots, at 0 and at 64 KiB, with zeros between them. So
+// losing one block never brings back an older value, even where a page has 64 KiB, as on some arm64 systems. Integers
+// are little-endian.
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
@@ -36,7 +38,7 @@ package struct DiskFormat: Sendable {
     package var lineage: Lineage
     /// The time left on the stamp's timer; nil without one.
     package var timeLeft: Duration?
-    /// The voter's record. Its identity is the first half of the store's, with the lowest bit set.
+    /// The voter's record. Its identity is derived from `identityLow` (see `voterIdentity`).
     package var votes: VoterRecord
   }
 
@@ -124,8 +126,8 @@ package struct DiskFormat: Sendable {
     Array(copies.joined(separator: repeatElement(0, count: copyDistance - copySize)))
   }
 
-  /// Makes the next record's block, with its offset in each copy of the slots. By default the timer has all its time
-  /// left, and the votes stay.
+  /// Makes the next record's block, with its offset in each copy of the slots. Without `timeLeft`, the timer's whole
+  /// duration is stored. Without `votes`, the previous votes are kept.
   package mutating func next(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil
   ) -> (offset: Int, block: [UInt8]) {
@@ -145,9 +147,9 @@ package struct DiskFormat: Sendable {
   /// Repeats the last record. A new process writes and syncs it first, because the record may not be on the disk yet.
   ///
   /// A store that has neither promised nor accepted anything takes the given identity, which the caller draws at
-  /// random. It may be one of many copies, as from a machine image, and must not be mistaken for another copy that has
-  /// voted. Older slots cannot bring the old identity back: they have no votes either, so a start from them draws
-  /// again.
+  /// random. Such a store may be one of many copies of a machine image, and must not be mistaken for another copy that
+  /// has voted. The older slots keep the old identity, which is harmless: they have no votes either, so a start from
+  /// one of them would draw a new identity too.
   package mutating func repeatLast(identityLow: UInt64, identityHigh: UInt64) -> (offset: Int, block: [UInt8]) {
     let hasNeverVoted = last.votes == VoterRecord(identity: last.votes.identity)
     if hasNeverVoted {
@@ -192,6 +194,7 @@ package struct DiskFormat: Sendable {
       let highestByteFirst = bytes[start..<start + wordSize].reversed()
       return highestByteFirst.reduce(0) { value, byte in (value << 8) | UInt64(byte) }
     }
+    // A stamp without a timer has a duration of zero, for which the initialiser returns nil.
     func timer(at offset: Int) -> Stamp.Timer? {
       Stamp.Timer(duration: .milliseconds(word(at: offset)), then: Int64(bitPattern: word(at: offset + wordSize)))
     }

@@ -1,7 +1,7 @@
 // What depends on wall clocks, and how wrong they may be.
 //
-// Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value; and
-// the highest incarnation that we accept from others, because an absurd one would keep a member out. Wall clocks have
+// Two limits follow the wall clock. We limit generations, because no write could ever exceed an absurdly high one. We
+// limit the incarnations that others report, because a member could not refute an absurdly high one. Wall clocks have
 // only two other uses: they order half of the probes, and they order forced writes. Forced writes win in their true
 // order only if the clocks are right. Apart from that, this is what happens if each clock is wrong by up to:
 //
@@ -10,9 +10,11 @@
 //   more     nodes may refuse each other's generations, and report it (`SkewReporter`); once the clocks are set
 //            right, they continue without a restart (`Replica.retractStampIfAboveCeiling`)
 //
-// A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
-// what a node holds (one message could make nodes disagree for ever about what to accept), and an effective clock that
-// never goes back (after one wrong reading, all others would refuse a node until it restarts).
+// A clock before the day of the release counts as that day: many machines start in 1970.
+//
+// Rejected: limits relative to what a node holds. One message could then make nodes disagree for ever about what to
+// accept. Also rejected: an effective clock that never goes back. After one reading far in the future, all other nodes
+// would refuse this node until it restarts.
 
 /// The highest generations and incarnations that a node accepts now. They rise with the clock by a million a second,
 /// faster than anyone can write, so the value stays writable. They stay below 2^53, so JSON readers get them exactly.
@@ -28,13 +30,15 @@ package struct GenerationCeiling: Equatable, Sendable {
   /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never reach it.
   package var forUnverifiedPeers: UInt64 { effectiveClock + GenerationCeiling.day }
 
-  /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
-  /// that a client gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
-  /// top of it. A high ceiling does no harm: it rises with the clock, so even a stamp at it cannot block writes.
+  /// The ceiling for stamps from members and for our own writes. The two years allow for our clock being a year behind
+  /// while the sender's is a year ahead. One day allows for a stamp that the sender accepted at its
+  /// `forUnverifiedPeers`. The other day leaves room for 86 billion writes on top of that stamp.
+  ///
+  /// A high ceiling does no harm: it rises with the clock, so even a stamp at the ceiling cannot block writes.
   package var forMembers: UInt64 { effectiveClock + 2 * GenerationCeiling.year + 2 * GenerationCeiling.day }
 
-  /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the
-  /// member, and then accept what others say about the incarnation in its ack.
+  /// The highest incarnation that we accept from anyone but the member itself. If a higher incarnation is reported, we
+  /// ping the member. Once its ack confirms the incarnation, we accept reports about it.
   package var forSecondHandIncarnations: UInt64 { effectiveClock + GenerationCeiling.day }
 
   /// The highest incarnation that a member can start with while both its clock and ours are within a day of the truth.

@@ -3,13 +3,14 @@
 // If both sides of a partition write, one side's value wins. With the lineage, the other side finds the generation
 // where the two diverged, and so knows which of its writes were overwritten.
 //
-// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten; a concurrent stamp
-// matches once in 65,535 times and is then missed. Whole stamps would add 128 bytes to a 100-byte ping, and fewer,
-// longer hashes would not cover an ordinary partition with eight writes a side.
+// Each hash has 16 bits. An ancestor always matches its hash, so it is never wrongly reported as overwritten. An
+// overwritten stamp matches by chance once in 65,535 times, and then goes unreported. Whole stamps would add 128 bytes
+// to a 100-byte ping. Fewer, longer hashes would not cover an ordinary partition, with eight writes on each side.
 //
-// A forced write skips generations, so its parent takes five entries: a zero, its hash, and three for its generation.
-// No other lineage has an entry after a zero. Each write on top shifts these entries along: the parent is still named
-// after three writes, and the forced write can be recognised after six.
+// Normally an entry's position gives its generation. A forced write skips generations, so its parent takes five
+// entries: a zero as a marker, the parent's hash, and three entries for the parent's generation. The marker is
+// unambiguous, because otherwise only zeros follow a zero. Each later write shifts all entries by one. So the parent's
+// generation survives three more writes, and the marker with the hash survives six.
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
@@ -57,8 +58,8 @@ package struct Lineage: Equatable, Hashable, Sendable {
     return Lineage(recent: (recent << 16) | parentHash, older: (older << 16) | fourthEntry)
   }
 
-  /// Like `child(of:)`, for a forced write. The parent is at most a second ahead of a clock, so its generation fits
-  /// into three entries.
+  /// Like `child(of:)`, for a forced write. The parent's generation is at most a second above the clock in milliseconds
+  /// (see `ForcedWrite`), so it fits into the 48 bits of three entries.
   func forcedChild(of stamp: Stamp) -> Lineage {
     // Entry 1 stays zero, which marks the forced write.
     let parentHash = UInt64(Lineage.hash(of: stamp)) << 16  // entry 2
@@ -108,11 +109,12 @@ package struct Lineage: Equatable, Hashable, Sendable {
     return Ancestor(generation: generation, hash: entry(position + 1))
   }
 
-  /// The hash of the stamp this many generations before, unless a forced write came since; 0 where it is unknown.
-  func entry(_ generations: UInt64) -> UInt16 {
-    switch generations {
-    case 1...4: UInt16(truncatingIfNeeded: recent >> (16 * (generations - 1)))
-    case 5...Lineage.reach: UInt16(truncatingIfNeeded: older >> (16 * (generations - 5)))
+  /// The entry at this position, counted from 1; 0 if it is unknown. In a lineage without forced writes, entry n is the
+  /// hash of the stamp n generations back.
+  func entry(_ position: UInt64) -> UInt16 {
+    switch position {
+    case 1...4: UInt16(truncatingIfNeeded: recent >> (16 * (position - 1)))
+    case 5...Lineage.reach: UInt16(truncatingIfNeeded: older >> (16 * (position - 5)))
     default: 0
     }
   }

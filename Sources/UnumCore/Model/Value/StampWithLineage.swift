@@ -17,8 +17,8 @@ package struct StampWithLineage: Equatable, Sendable {
   /// What replaces this write when its time is up; nil without a timer.
   var end: StampWithLineage? { stamp.end.map { StampWithLineage($0, lineage.child(of: stamp)) } }
 
-  /// The next write on top of this one. After a timed write it skips one generation: a partitioned node uses that one
-  /// for the timer's `end`, and the new write must win against it.
+  /// The next write on top of this one. After a timed write it skips one generation. A partitioned node gives the
+  /// skipped generation to the timer's `end`, and the new write must win against that end.
   func next(_ value: Int64, timer: Stamp.Timer? = nil) -> StampWithLineage {
     let base = end ?? self
     let nextStamp = Stamp(generation: base.generation + 1, value: value, timer: timer)
@@ -26,7 +26,8 @@ package struct StampWithLineage: Equatable, Sendable {
   }
 
   /// A forced write on top of this one. Forcing the same value again overwrites nothing, so the lineage stays as it is.
-  /// When many hosts force one value at once, each of their stamps then shows what came before them all.
+  /// If many hosts force one value at once, each of their lineages thus still names the stamp before the first forced
+  /// write.
   func forcing(_ new: Stamp) -> StampWithLineage {
     let hasSameContent = new.value == stamp.value && new.timer == stamp.timer
     if lineage.isForced, hasSameContent { return StampWithLineage(new, lineage) }

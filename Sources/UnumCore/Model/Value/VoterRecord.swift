@@ -4,8 +4,8 @@
 /// A Paxos ballot. Ballots are ordered by counter, then by seat, then by a random number.
 package struct Ballot: Comparable, Sendable {
   package var counter: UInt64
-  /// The proposer's seat in the highest byte, and below it a random number: two processes may have the same name, and
-  /// one that restarts does not remember all ballots that it began.
+  /// The proposer's seat in the highest byte, and a random number in the other bytes. The random number keeps ballots
+  /// unique: two processes may have the same name, and a restarted process may reuse a counter.
   package var proposer: UInt64
 
   package init(counter: UInt64, proposer: UInt64) {
@@ -50,6 +50,9 @@ package struct Seat: Equatable, Sendable {
   }
 
   package static let vacant: UInt64 = 0
+
+  /// Whether the seat's last change was a batch, rather than a change of holder.
+  var hasReceipt: Bool { batch != 0 }
 }
 
 /// What a round decides.
@@ -74,8 +77,8 @@ package struct ConsensusState: Equatable, Sendable {
   var isBootstrap: Bool { round == 1 }
   var isPastBootstrap: Bool { round > 1 }
 
-  /// How many of this state's seats must vote for it. The bootstrap needs all, or two new disks could bootstrap a
-  /// second cluster beside one that they know nothing of.
+  /// How many of this state's seats must vote for it. The bootstrap needs all seats. Otherwise, if two of three voters
+  /// lost their disks, they could bootstrap a second cluster while the third still held the first.
   package var quorum: Int {
     if isBootstrap { return seats.count }
     return seats.count / 2 + 1
@@ -112,8 +115,8 @@ package struct SeatSet: Equatable, Sendable {
 
 /// What a voter has on its disk, and sends as its vote.
 package struct VoterRecord: Equatable, Sendable {
-  /// A random number, drawn at each start until the disk has voted, and never `Seat.vacant`. An emptied disk has
-  /// forgotten its promises, and must not be mistaken for the old one.
+  /// The disk's identity: a random number, never `Seat.vacant`. It is drawn anew at each start until the disk has
+  /// voted. So an emptied disk, which has forgotten its promises, is never mistaken for the disk that made them.
   package var identity: UInt64
   /// The highest ballot that the voter has promised. It accepts no lower one.
   package var promised = Ballot.zero
@@ -155,7 +158,7 @@ extension ConsensusState {
     return words
   }
 
-  /// Reads at least three words. Zeros after the last seat are padding: every seat has a round.
+  /// Reads at least three words. A real seat never has round 0, so such a seat marks the start of the padding.
   init(words: [UInt64]) {
     func stamp(at index: Int) -> Stamp { Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
 

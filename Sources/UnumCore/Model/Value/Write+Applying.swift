@@ -9,12 +9,13 @@ extension Write.Change {
     case timerRunning
   }
 
-  /// The value and the timer after this change, which must be valid.
+  /// The value and the timer after this change. The caller must have validated the change.
   func applied(to stamp: Stamp) throws(ApplyError) -> (value: Int64, timer: Stamp.Timer?) {
     switch self {
     case .set(let value): return (value, nil)
     case .setTimed(let value, let duration, let then):
-      // By default, go back to the value that the stamp would have had in the end.
+      // Without `then`, the timer restores the present value. If that value is itself timed, the timer restores the
+      // value that was to follow it.
       let lastingValue = stamp.timer?.then ?? stamp.value
       return (value, Stamp.Timer(duration: duration, then: then ?? lastingValue))
     case .setBit(let bit, let isOn):

@@ -4,28 +4,29 @@
 // attacker could fill every list with fake members and have the whole cluster send to a third party. So we ping the
 // address first, and the ack, which carries the member's own record, makes it a member here.
 //
-// An address that has never responded gets as little as possible: a ping just as long as the ack that we want. Pings
-// to an address that an unverified peer claims are limited by the size of its claim, to prevent amplification. An
-// address that a member mentions gets two pings, followed by a pause. Each kind of address has its own capacity, so
-// that no kind crowds out another.
+// An address that has never responded gets as little as possible: a ping, padded only to the size of the ack that we
+// want (see `AmplificationLimit`). If an unverified peer claims an address, our pings to that address total no more
+// bytes than the peer sent. An address that a member mentions gets two pings, followed by a pause. Each kind of address
+// has its own capacity, so that no kind crowds out another.
 //
-// Two nodes verify each other in three datagrams: the ack of a ping carries a challenge, which is acknowledged in turn.
-// In a large cluster even that is too much for all pairs. So in two cases we *presume* a member: we list it before it
-// has responded to us.
+// Two nodes verify each other in three datagrams: A pings B, B's ack carries a nonce of its own (a *challenge*), and A
+// acknowledges that nonce. In a large cluster, even three datagrams for each pair of members are too many. So in two
+// cases we *presume* a member: we list it before it has responded to us.
 //
 // - *Sampled*: of the new members that a datagram mentions, we ping a random one, the sample. If the sample responds,
 //   we list the others, and our first ordinary ping to each verifies it. If not, we ping them all. So fake members are
-//   listed only together with real newcomers, which an attacker would have to run. Fakes fail their first probe,
-//   although newcomers may learn of them from us until then.
-// - *Corroborated*: all members hear of a newcomer at once, so they spread their pings over seconds (`Context.turn`).
-//   Meanwhile we list the newcomer if a second member names it. If it then misses our ping, we suspect it. Two liars
-//   can list fakes in this way, but only an eighth of the list, and each only until it has missed our own and indirect
-//   pings.
+//   listed only together with real newcomers, which an attacker would have to run. A fake stays listed until it fails
+//   its first probe, and meanwhile we may pass it on to newcomers.
+// - *Corroborated*: all members hear of a newcomer at once, so they spread their pings over seconds
+//   (`Context.spreadDelay`). Meanwhile we list the newcomer if a second member names it. If it then misses our ping, we
+//   suspect it. Two liars can list fakes in this way, but fakes can fill at most an eighth of the list. Each fake is
+//   declared dead once it has missed our direct and indirect pings.
 
 struct AddressVerifier: Equatable, Sendable {
   /// Why we verify an address.
   enum Reason: Equatable, Sendable {
-    /// The member is listed, or has just responded, and something about it is in doubt.
+    /// The member is listed, or has just responded, but we need its own record, for example to check its incarnation or
+    /// port.
     case known
     /// A datagram with an unknown cookie uses a member's address: the member may have restarted.
     case unrecognised
@@ -62,7 +63,8 @@ struct AddressVerifier: Equatable, Sendable {
   struct Claim: Equatable, Sendable {
     var incarnation: UInt64
     var source: Address
-    /// The nonce of the newcomer's `join`, which a notice must repeat; nil if it sent no `join`, or too short a one.
+    /// The nonce of the newcomer's `join`. A *notice*, which tells the newcomer that its address is wrong, must repeat
+    /// this nonce. Nil if the newcomer sent no `join` that is large enough to cover a notice.
     var join: UInt64?
     /// How many more bytes we may send for this claim.
     var credit = 0
@@ -104,6 +106,9 @@ struct AddressVerifier: Equatable, Sendable {
 
     /// Whether we verify the address because a member has mentioned it.
     var isHint: Bool { reason.pool == .hints }
+
+    /// Whether this is a hint that has missed its pings, so that the next step is to ask helpers.
+    var needsHelpers: Bool { isHint && attempts == AddressVerifier.pingsPerHint }
 
     /// Whether to ping once more.
     var mayPing: Bool {
@@ -163,8 +168,8 @@ struct AddressVerifier: Equatable, Sendable {
     return isWaitingForTurn && AddressVerifier.mayPresume(hint, context)
   }
 
-  /// Goes on pinging a member that only helpers reach, as after a failed verification. Its next probe may be minutes
-  /// away. Half of the capacity stays free for newcomers.
+  /// Keeps pinging a member that only helpers reach, because its next probe may be minutes away. Such retries leave
+  /// half of the capacity free for newcomers.
   mutating func retry(_ member: Address, reachedBy helper: Address, _ context: Context) {
     let reason = Reason.reported(by: helper)
     let pause = max(AddressVerifier.pause, context.spreadWindow)
@@ -188,7 +193,8 @@ struct AddressVerifier: Equatable, Sendable {
   }
 
   /// In a large cluster, pings one of these newly reported members first. If it responds, the others are listed
-  /// unverified. The cluster must already have half the size of a large one, or an attacker could add fakes to any.
+  /// unverified. We sample only if we already list more than half of `Settings.smallCluster` members. Otherwise an
+  /// attacker could make any cluster look large by reporting enough fakes.
   mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
     let activeCount = context.members.activeCount
     let smallClusterSize = context.settings.smallCluster
@@ -227,6 +233,7 @@ struct AddressVerifier: Equatable, Sendable {
     entries[index].reason = reason
     entries[index].recordSize = recordSize
     entries[index].attempts = 0
+    // Ping at once, unless the next ping of a series is scheduled already.
     if !isBetweenPings { entries[index].deadline = now }
     deadline = min(deadline, entries[index].deadline)
   }
@@ -247,7 +254,7 @@ struct AddressVerifier: Equatable, Sendable {
         var interval = AddressVerifier.interval(context)
         if entries[index].takesTurns { interval = max(interval, context.spreadWindow) }
         entries[index].deadline = now + interval
-      } else if entries[index].isHint, entries[index].attempts == AddressVerifier.pingsPerHint {
+      } else if entries[index].needsHelpers {
         // Keep the entry during a pause, so that repeated hints cannot make us ping the address all the time.
         entries[index].attempts += 1
         entries[index].deadline = now + AddressVerifier.pause
@@ -279,7 +286,8 @@ struct AddressVerifier: Equatable, Sendable {
     case .known: request.introducesUs = true
     // The datagram that caused this ping leaves no budget for a record.
     case .unrecognised: request.expectedRecordSize = 0
-    // The claim's budget covers only this size. If we hold a tombstone of the address, it goes in our ack instead.
+    // The claim's credit covers only `pingSize`. So the ping has no room for a tombstone that we may hold of the
+    // address; our ack to the claimant carries that tombstone.
     case .claimed:
       request.expectedRecordSize = entry.recordSize
       request.limit = entry.pingSize
@@ -288,8 +296,9 @@ struct AddressVerifier: Equatable, Sendable {
     outbox.send(request)
   }
 
-  /// Handles the ack to a verifying ping. If it had the member's record, the member is listed by now; otherwise we
-  /// send a longer ping, now that the address is proven. If another node claimed the address, that node gets a notice.
+  /// Handles the ack to a verifying ping. If the ack carried the member's record, the member is listed by now. If the
+  /// record was missing, we ask again with a larger ping, which is safe now that the address has responded. If another
+  /// node claimed the address, that node gets a notice.
   /// - Returns: the member that told us of the address, if one did.
   mutating func ackReceived(from sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
     guard let index = entries.firstIndex(where: { $0.address == sender.address }) else { return nil }
@@ -308,8 +317,9 @@ struct AddressVerifier: Equatable, Sendable {
     return entry.reason.reporter
   }
 
-  /// Removes the hints that a verified address settles: the hint about the address itself, which may have passed a
-  /// challenge before our ping, and the hints whose sample it is. Returns the reporter of each.
+  /// Removes the hints that need no ping now that this address is verified, and returns the reporter of each. These are
+  /// the hints whose sample is this address, and any hint about the address itself. The latter is still pending if the
+  /// address acknowledged a challenge before we pinged it.
   mutating func settleHints(by address: Address, _ context: Context, into outbox: inout Outbox) -> [Address] {
     var reporters: [Address] = []
     entries.removeAll { entry in
@@ -352,9 +362,9 @@ struct AddressVerifier: Equatable, Sendable {
   fileprivate enum Pool {
     case members, claims, hints
 
-    /// How many verifications may be under way. A claim takes one round trip, or three intervals without an ack, and a
-    /// newcomer that finds no room tries again. `SourceRateLimiter` limits hints, and one without an ack stays a
-    /// second.
+    /// How many verifications may be under way. A claim holds its place for one round trip, or for three ping intervals
+    /// if no ack comes. A newcomer that finds no room tries again. A hint that gets no ack holds its place for about a
+    /// second, and `SourceRateLimiter` limits how fast hints arrive.
     var capacity: Int {
       switch self {
       case .members: 192
@@ -379,12 +389,13 @@ struct AddressVerifier: Equatable, Sendable {
     return max(minimumInterval, min(roundTrip, pause))
   }
 
-  /// The pause after an address has missed its pings. A new member that responds late is found a second later, and an
-  /// unused address gets two pings in that time.
+  /// The pause after an address has missed its pings. It delays a slow newcomer by a second, and limits an unused
+  /// address to two pings a second.
   private static let pause: Duration = .seconds(1)
   /// The longest pause between two pings of a member that only others reach, as a multiple of `pause`. At 20 % loss,
   /// both of the first two pings go unacknowledged one time in eight, and the next ones find the member within seconds.
   private static let maximumPauseFactor = 10
-  /// How many datagrams one event sends for verifications: a full list takes some thirty events.
+  /// How many datagrams one event sends for verifications. If all pools are full, pinging every address takes some
+  /// thirty events.
   private static let datagramsPerEvent = 32
 }

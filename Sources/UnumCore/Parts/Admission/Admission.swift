@@ -32,8 +32,8 @@ struct Admission: Equatable, Sendable {
     let message: Message
     let source: Address
     let budget: AmplificationLimit
-    /// Where responses go: the source, or the active member that the peer claims to be, since that member may have
-    /// restarted behind a port mapping.
+    /// Where responses go: usually the source. If the peer claims to be an active member, they go to that member's
+    /// address, because the member may have restarted behind a port mapping.
     let replyAddress: Address
   }
 
@@ -71,8 +71,9 @@ struct Admission: Equatable, Sendable {
     let sender = message.sender.address
     if sender == context.localAddress { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request =
-      requests.find(forResponse: message, from: source) ?? challenge(acknowledgedBy: message, context, &outbox)
+      requests.find(forResponse: message, from: source) ?? challengeRequest(acknowledgedBy: message, context, &outbox)
     if request == nil, message.body.isResponse {
+      // An ack to one of our challenges is not unsolicited, even if it was redundant or rate-limited.
       let matchesChallenge = rateLimiter.isChallenge(message.nonce, to: sender, at: context.time)
       if !matchesChallenge { outbox.counters.drop(.unsolicited) }
     }
@@ -95,7 +96,8 @@ struct Admission: Equatable, Sendable {
     return .member(incoming)
   }
 
-  /// Whether a datagram with this cookie comes from the member itself, which gave us the cookie from its address.
+  /// Whether a datagram with this cookie comes from the member itself. We learnt the member's cookie when it responded
+  /// at its advertised address.
   static func recognizes(_ cookie: UInt64, of address: Address, _ context: Context) -> Bool {
     guard let index = context.members.index(of: address) else { return false }
     return context.members[index].verification == .direct(cookie: cookie)
@@ -103,7 +105,8 @@ struct Admission: Equatable, Sendable {
 
   /// Responds to a node of another version or cluster with our header, so that it learns of the mismatch too. This
   /// applies even to a member's address: the member may just have been upgraded, and a node that understands us ignores
-  /// the header. We never respond to such a header, or two nodes would exchange them for ever.
+  /// the header. We never respond to a datagram that is as short as this response. Otherwise two nodes would exchange
+  /// headers for ever.
   private mutating func screenIncompatible(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
@@ -152,7 +155,8 @@ struct Admission: Equatable, Sendable {
     _ message: Message, _ source: Address, size: Int, isKnown: Bool, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
     guard !message.body.isResponse else { return .nothing }
-    // A long ping may make us verify its sender, and that has its own rate limit.
+    // Only short pings use the generous share for pings. A padded ping also makes us verify its sender, so it is
+    // limited like a `join`.
     let isShortPing = message.body.kind == .ping && size < Wire.introductionSize
     guard rateLimiter.admits(source, isKnown: isKnown, isPing: isShortPing, at: context.time) else {
       return sendChallenge(after: message, from: source, size: size, context, into: &outbox)
@@ -169,8 +173,8 @@ struct Admission: Equatable, Sendable {
   /// Responds to an unverified peer, and spends what is left of its budget on verifying the address that it claims.
   /// - Parameters:
   ///   - page: the response, if the peer has sent a pull.
-  ///   - accusation: our record of the member that the peer claims to be, unless that is alive. Any response carries
-  ///     it.
+  ///   - accusation: our record of the member that the peer claims to be; nil if we list it as alive. Every response
+  ///     carries this record, so that the member can refute it.
   mutating func serve(
     _ peer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
     into outbox: inout Outbox
@@ -228,7 +232,8 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Whether to put a challenge into our ack: the peer is verifying us, and its ping is too short to pay for ours.
+  /// Whether to put a challenge into our ack. We do so if the peer is verifying us, and its ping is so short that
+  /// `AmplificationLimit` allows no separate ping in return.
   private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
     let sender = peer.message.sender
     guard sender.wantsIntroduction, peer.budget.expectedRecordSize == nil else { return false }
@@ -240,7 +245,8 @@ struct Admission: Equatable, Sendable {
     !context.isActive(address) || context.isPresumed(address)
   }
 
-  /// Challenges a rate-limited newcomer to prove its address. Its `join` is longer than the challenge.
+  /// Challenges a rate-limited newcomer to prove its address. The challenge is smaller than the `join`, so it amplifies
+  /// nothing.
   private mutating func sendChallenge(
     after message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
@@ -252,14 +258,15 @@ struct Admission: Equatable, Sendable {
     guard let nonce else { return drop(.flood, into: &outbox) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
     ping.isBrief = true
-    // Do not trust the size in the `join`: a forger could use a short name and leave no room for the response.
+    // Allow for the largest record, whatever the `join` says. Otherwise a forger could send a short name, and the
+    // address's real owner could not fit its record into the ack.
     ping.expectedRecordSize = Wire.maximumRecordSize
     outbox.send(ping)
     return .nothing
   }
 
   /// Rebuilds the challenge that this message acknowledges; nil if there is none, or if the rate limit is reached.
-  private mutating func challenge(
+  private mutating func challengeRequest(
     acknowledgedBy message: Message, _ context: Context, _ outbox: inout Outbox
   ) -> PendingRequests.Request? {
     let address = message.sender.address
@@ -296,7 +303,8 @@ struct Admission: Equatable, Sendable {
       let reporter = verifications.ackReceived(from: incoming.message.sender, context, into: &outbox)
       if let reporter { rateLimiter.refundHint(to: reporter, at: context.time) }
     case (.misdirected, .verification): verifications.pingMisdirected(to: request.target, context, into: &outbox)
-    // Either we contacted that node under an alias, or we list it as dead and it is about to refute.
+    // The ack names a sender that is not an active member. Either the node advertises another address than the one we
+    // contacted, or we list it as dead and it is about to refute.
     case (.ack, .join) where !context.isActive(incoming.sender):
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
       let isListed = context.members.contains(incoming.sender)
@@ -321,7 +329,8 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
-  /// - Parameter isPulled: whether we asked for the hints. If not, all members hear them now, so we wait for our turn.
+  /// - Parameter isPulled: whether we asked for the hints. Hints that arrive by gossip reach all members at once, so we
+  ///   ping after a random delay.
   mutating func verify(
     _ hints: [Record], reportedBy reporter: Address, isPulled: Bool, _ context: Context,
     using generator: inout Generator,
@@ -349,7 +358,8 @@ struct Admission: Equatable, Sendable {
       return false
     }
     let isNew = verifications.verify(
-      hint.address, because: .reported(by: reporter), expecting: Admission.room(for: hint), after: delay, context)
+      hint.address, because: .reported(by: reporter), expecting: Admission.bytesNeeded(for: hint), after: delay, context
+    )
     if isNew { return true }
     rateLimiter.refundHint(to: reporter, at: context.time)
     if verifications.isCorroborated(hint, by: reporter, context) { outbox.tell(.corroborated(hint, by: reporter)) }
@@ -357,14 +367,14 @@ struct Admission: Equatable, Sendable {
   }
 
   /// The bytes that a member needs to respond with this record and a challenge.
-  private static func room(for record: Record) -> Int {
+  private static func bytesNeeded(for record: Record) -> Int {
     var record = record
     record.accuser = nil
     return Wire.size(of: record) + Wire.challengeSize
   }
 
-  /// Verifies a listed member again. If another member's report is the reason, this waits for our turn and uses the
-  /// reporter's share.
+  /// Verifies a listed member again. If another member's report is the reason, we ping after a random delay, and charge
+  /// the reporter's rate limit for hints.
   mutating func reverify(
     _ member: Address, becauseOf reporter: Address?, _ context: Context, using generator: inout Generator
   ) {
@@ -376,8 +386,8 @@ struct Admission: Equatable, Sendable {
     verifications.verify(member, because: .known, after: delay, context)
   }
 
-  /// Stops verifying a corroborated member that has become suspect. The suspicion pings it now, and otherwise it would
-  /// get both kinds of ping from every member.
+  /// Stops verifying a corroborated member that has become suspect. `Suspicions` pings the member from now on, so
+  /// verifying pings would only add to its load.
   mutating func memberChanged(_ member: Address, _ context: Context) {
     if context.isCorroborated(member) { verifications.cancel(member) }
   }
@@ -405,11 +415,12 @@ struct Admission: Equatable, Sendable {
     }
     guard case .ping(let target) = datagram.body, !datagram.isBrief else { return }
     guard let index = context.members.index(of: target), context.members[index].isPresumed else { return }
-    datagram.expectedRecordSize = Admission.room(for: context.members[index].record)
+    datagram.expectedRecordSize = Admission.bytesNeeded(for: context.members[index].record)
     datagram.isBrief = true
   }
 
-  /// Records the bytes of a `join`: a node that does not understand us repeats their hash.
+  /// Records the bytes of a `join`. An incompatible node cannot read our nonce, so its response repeats a hash of these
+  /// bytes instead.
   mutating func joinSent(_ bytes: [UInt8], nonce: UInt64) { requests.joinSent(bytes, nonce: nonce) }
 
   /// Ends all verifications, because we have moved to another address.

@@ -1,9 +1,11 @@
 // The anti-amplification limit: divides the bytes of an unverified peer's datagram among the datagrams that it causes.
 //
 // Anybody can forge a source, so a node that sent more than it received would amplify an attack on a third party (RFC
-// 9000, section 8, has the same rule). Such a datagram can cause a response, pings that verify the address that it
-// claims, and a notice if that address is wrong. We reserve the first ping and the notice, give the response the rest,
-// and spend what the response leaves on more pings.
+// 9000, section 8, has the same rule).
+//
+// An unverified peer's datagram can make us send three things: a response, pings to verify the claimed address, and a
+// notice if that address is wrong. We first reserve bytes for one ping and the notice. The response may use the rest,
+// and any bytes left over pay for more pings.
 
 struct AmplificationLimit: Equatable {
   /// The size limit of the response. It may be too small for any response.
@@ -43,7 +45,8 @@ struct AmplificationLimit: Equatable {
       expectedRecordSize = nil
       maximumResponseSize = spendable - barePingSize
     } else {
-      // Either there is no member to ping, or it has restarted and needs our response more urgently than our ping.
+      // Reserve no ping. Either the address is not listed, or the member has restarted and needs our response more
+      // urgently than our ping.
       expectedRecordSize = nil
       maximumResponseSize = spendable
     }

@@ -2,9 +2,9 @@
 //
 // A source address proves nothing: anybody can forge one, and honest datagrams may come from another address than the
 // advertised one (port mappings, hosts with several addresses, temporary IPv6 addresses). So each process marks its
-// datagrams with a cookie, a keyed hash of the destination. A receiver learns a member's cookie when the member echoes
-// our nonce from its advertised address, and from then on attributes datagrams with that cookie to the member. The
-// cookie for an address travels only to that address, so an impostor gets a different one. It costs eight bytes per
+// datagrams with a cookie, a keyed hash of the destination. We learn a member's cookie when the member echoes our nonce
+// from its advertised address. From then on, we attribute datagrams with that cookie to the member. The member sends
+// this cookie only to us, so an impostor cannot learn it by contacting the member. Cookies cost eight bytes per
 // datagram and no state. The model is QUIC's address validation and connection IDs (RFC 9000, sections 5.1 and 8.1).
 
 /// The cookies that this process puts into its datagrams.

@@ -9,15 +9,17 @@
 //   incompatible  nodes of another version or another cluster, to which we send only our header
 //
 // Responses to our nonces need no share. Sources can be forged, so a flood that seems to come from everywhere can
-// exhaust the share for unknown senders. But a forger cannot respond at the address that it forges. So we challenge a
-// newcomer whose share is used up: for its `join` of 500 bytes we send a ping of 190 bytes to the address that it
-// claims, with a keyed hash of that address and the time as its nonce. That takes no memory, so we can send many. A
-// newcomer that responds with its record becomes a member. SYN cookies do the same for TCP (Bernstein 1996).
+// exhaust the share for unknown senders. But a forger cannot respond at the address that it forges. So if that share is
+// used up, we *challenge* a newcomer: we ping the address that it claims (190 bytes, in return for a `join` of 500).
+// The ping's nonce is a keyed hash of the address and the time. We can check that nonce without storing it, so we can
+// send many challenges. A newcomer that responds with its record becomes a member. SYN cookies do the same for TCP
+// (Bernstein 1996).
 //
 // A member that mentions others uses up its share only for those that do not respond. So an honest member can introduce
 // a thousand others in a moment, and a malicious one is cut off after about a hundred.
 //
-// Rejected: one share for all, with which 3,000 small datagrams a second keep newcomers out for minutes.
+// Rejected: a single limit for all senders. A flood of 3,000 small datagrams a second would then keep newcomers out for
+// minutes.
 
 struct SourceRateLimiter: Equatable, Sendable {
   private var known: FairShareLimiter
@@ -48,7 +50,7 @@ struct SourceRateLimiter: Equatable, Sendable {
   }
 
   /// Whether to process a datagram from this address. Each known address has its own share, and so has each unknown
-  /// machine: forging one known address crowds out no other.
+  /// machine. So a flood that forges one known address cannot lock out the other known addresses.
   mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
     if isKnown, known.take(for: FairShareLimiter.Source(exactly: source), at: now) { return true }
     let machine = FairShareLimiter.Source(machineAt: source)
@@ -84,7 +86,7 @@ struct SourceRateLimiter: Equatable, Sendable {
     // Only challenges that are sent count.
     guard challengeCounts.hasRoom(for: nonce, in: slot) else { return nil }
     guard challenges.take(for: FairShareLimiter.Source(machineAt: source), at: now) else { return nil }
-    challengeCounts.count(nonce)
+    challengeCounts.increment(for: nonce)
     return nonce
   }
 
@@ -110,24 +112,27 @@ struct SourceRateLimiter: Equatable, Sendable {
 
   private static let microsecondsPerSlot: Int64 = 4_000_000
 
-  /// How many times more slowly the share for hints refills than the others. The rate is low because the kernel holds
-  /// datagrams to an unused address in our subnet for three seconds, in buffer space that members need.
+  /// How many times more slowly the share for hints refills than the others. The rate is low because a false hint may
+  /// name an unused address in our subnet. The kernel holds a ping to such an address for three seconds, and so uses up
+  /// buffer space that our datagrams to members need.
   private static let hintRateDivisor = 8
 }
 
 /// How many times each address was challenged in the current time slot.
 ///
 /// Without a limit, an attacker that claims a third party's address could have it pinged thousands of times a second.
-/// All challenges to one address in a slot are the same, so a few are enough, and a forged claim keeps nobody out. An
-/// address's place in the table depends on its unguessable nonce, so a flood that fills the table hits one newcomer in
-/// four at most, and a different one four seconds later. Ports count separately, because members may share a machine.
+/// All challenges to one address in a slot have the same nonce, so a few are enough. If a forger uses them up, the
+/// address's real owner still receives them, and can respond.
+///
+/// Addresses may share a counter, which is chosen by the unguessable nonce. So a flood blocks at most one newcomer in
+/// four, and blocks different newcomers in the next slot. Ports count separately, because members may share a machine.
 private struct ChallengeCounts: Equatable, Sendable {
   private var slot: UInt64 = 0
   /// Empty until the first challenge.
   private var counts: [UInt8] = []
 
-  /// The most challenges to one address in a slot: one a second on average, of 190 bytes each. With fewer, a newcomer
-  /// would be kept out where half of them get lost.
+  /// The most challenges to one address in a slot: one a second on average, of 190 bytes each. A lower limit would keep
+  /// newcomers out on a network that loses half of the challenges.
   private static let maximumPerSlot: UInt8 = 4
   /// The size of the table, a power of two: about the number of challenges in a slot (`Settings.challengeRate`).
   private static let tableSize = 16_384
@@ -140,7 +145,7 @@ private struct ChallengeCounts: Equatable, Sendable {
     return counts[index(of: nonce)] < ChallengeCounts.maximumPerSlot
   }
 
-  mutating func count(_ nonce: UInt64) { counts[index(of: nonce)] += 1 }
+  mutating func increment(for nonce: UInt64) { counts[index(of: nonce)] += 1 }
 
   private func index(of nonce: UInt64) -> Int { Int(nonce % UInt64(ChallengeCounts.tableSize)) }
 }

@@ -80,7 +80,7 @@ struct Acceptor: Equatable, Sendable {
     precondition(record.identity == synced.identity, "a running voter keeps its disk")
     precondition(record.promised >= synced.promised, "a promise never falls")
     precondition(!synced.isNewer(than: record), "the accepted ballot and round never fall")
-    // Only an assertion: both ballots may come from the disk, and reading a record does not compare them.
+    // Not a precondition, because a record that was read from the disk has not been checked for this.
     assert(record.accepted <= record.promised, "to accept a ballot is to promise it")
     inFlight = record
     storedStamp = shown
@@ -102,6 +102,7 @@ struct Acceptor: Equatable, Sendable {
     inFlight = nil
     diskDeadline = .distantFuture
     for seat in seatsAwaitingVote { output.send(.vote(synced), to: seat) }
+    // If the record changed during the sync, the same seats get another vote after the next sync.
     if record == synced { seatsAwaitingVote.removeAll(keepingCapacity: true) }
   }
 
@@ -113,10 +114,11 @@ struct Acceptor: Equatable, Sendable {
     diskDeadline = .distantFuture
   }
 
-  /// How many syncs we allow for a round. Besides its own sync, a batch may have to wait for the previous round and for
-  /// a stored stamp, and the other disks may be a little slower.
+  /// How many syncs we allow for a round. A batch may wait for three: the previous round's, a shown stamp's, and its
+  /// own. The fourth is a margin, because the other disks may be a little slower.
   private static let syncsPerRound = 4
-  /// How long a new shown stamp waits to share the next round's sync. It is short, because a restarted voter shows its
-  /// stored stamp until it hears from another. A client that writes in a loop always starts the next round sooner.
+  /// How long we defer storing a new shown stamp, so that it can share the next round's sync. A client that writes in a
+  /// loop starts the next round within this time. A longer delay would leave the stored stamp stale for longer, and a
+  /// restarted voter shows that stamp until it hears from another voter.
   private static let stampDelay: Duration = .milliseconds(100)
 }

@@ -44,9 +44,11 @@ struct ActiveVoters: Equatable, Sendable {
     return addresses != previousAddresses
   }
 
-  /// Verifies the names of members that share a voter's name, and of all members in turn while no majority is listed.
-  /// If we heard of a member from others and our pings were lost, we may list it under an earlier process's name, or
-  /// under none. Without this check, a voter might never get its seat, or we might never find that voter.
+  /// Rechecks members' names when the list of voters looks wrong. If we heard of a member from others and our pings
+  /// were lost, we may list it under an earlier process's name, or without a name.
+  ///
+  /// A false duplicate would keep a voter from getting its seat, so we verify members that share a voter's name. A
+  /// wrong name could also hide a voter, so while we list no majority, we verify all members in turn.
   mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
     let hasDuplicates = addresses.contains { $0.count > 1 }
     if hasMajority, !hasDuplicates {
@@ -87,8 +89,8 @@ struct ActiveVoters: Equatable, Sendable {
   private static let nameCheckInterval: Duration = .seconds(2)
   /// How many members are rechecked at a time. That covers most clusters in one or two turns, and costs 2 kB/s.
   private static let membersPerCheck = 8
-  /// The most addresses for one seat: a voter, its predecessor that is not yet known to be dead, and two mistakes. If a
-  /// whole fleet has been given one name, a round must not go to all of it.
+  /// The most addresses for one seat: a voter, its predecessor that is not yet known to be dead, and two misnamed
+  /// nodes. If a whole fleet has been given one name, a round must not go to all of it.
   private static let maximumDuplicates = 4
 }
 

@@ -1,12 +1,13 @@
-// Submits a voter's operations, each at most once. One batch is in flight at a time. Its result is the receipt in the
-// voter's `Seat` of the committed state.
+// Submits a voter's operations, each at most once. One batch is in flight at a time. We learn its result from the
+// committed state, in which the voter's `Seat` records the last batch that was applied (the receipt).
 //
-// There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
-// it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
-// disks are, some ballot lasts long enough. A voter waits longer in two cases:
+// There is no election. A voter sends its batch to whoever has begun the highest ballot. If the batch is not decided
+// within the takeover timeout, the voter begins a higher ballot, and so becomes the proposer. That timeout doubles with
+// each new ballot until the batch is decided, so however slow the disks are, some ballot lasts long enough. A voter
+// waits longer in two cases:
 //
 //   - Its own disk is slow. Otherwise voters whose disks all turn slow would keep taking over from each other.
-//   - It is far from the proposer. Otherwise it would take the role from the site that has the quorum.
+// - It is far from the proposer. Otherwise it would take the proposer's role from the site that has the quorum.
 //
 // Rejected: letting the failure detector choose the proposer. It takes a second to declare a vanished machine dead, and
 // never notices a hung disk.
@@ -19,14 +20,15 @@ struct BatchSubmitter: Equatable, Sendable {
   /// The last state that we know to be decided.
   private(set) var committed = ConsensusState.blank
   private var takeoverTimeout = BatchSubmitter.minimumTimeout
-  /// The latency of the slowest recent batch, which on a busy machine is many times that of the last one.
+  /// The latency of the slowest recent batch. On a busy machine latencies vary widely, so the last batch is a poor
+  /// guide.
   private var peakLatency = Duration.zero
   /// When a batch last took more than half of `peakLatency`.
   private var peakLatencyAt = Instant(microseconds: 0)
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
   private var jitter = 1.0
-  /// When we began to wait for a round from the present proposer. It outlasts a batch whose clients have given up:
-  /// under load, batches expire quickly, and if each began the wait anew, we would never take over.
+  /// When we began to wait for a round from the present proposer. It is not reset when a batch expires. Under load,
+  /// batches expire quickly, and if each new batch restarted the wait, we would never take over.
   private var waitingSince: Instant?
   private var firstSentAt = Instant.distantFuture
   private var sendAt = Instant.distantFuture
@@ -41,11 +43,12 @@ struct BatchSubmitter: Equatable, Sendable {
   var isSeated: Bool { committed.holder(of: seat) == identity }
   var deadline: Instant { min(pending.deadline, sendAt) }
 
-  /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
+  /// Begins a batch with the waiting operations. An empty batch is useful too: it causes a round, or claims our seat if
+  /// we have none.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
     precondition(isIdle, "one batch at a time, because a seat holds one receipt")
     let nonzeroID = generator.next() | 1
-    // A batch after round 0 is never applied, and only claims our seat.
+    // Without a seat we send round 0, which makes the batch a mere claim (see `Batch.onlyClaimsSeat`).
     let lastRound = isSeated ? committed.round : 0
     batch = Batch(id: nonzeroID, after: lastRound, operations: pending.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
@@ -81,15 +84,16 @@ struct BatchSubmitter: Equatable, Sendable {
     let uncappedTimeout = max(takeoverTimeout, networkTime * 2)
     let timeout = min(uncappedTimeout, Self.maximumTimeout)
     let timeoutUnderLoad = max(timeout, peakLatency * Self.latencyMultiplier)
-    let withProposer = max(waitingSince + timeoutUnderLoad * jitter, expectedRoundEnd(waitingSince))
-    let withoutProposer = waitingSince + min(timeout, Self.timeoutWithoutProposer) * jitter
-    if withoutProposer < withProposer, !mayHaveProposer() { return withoutProposer }
-    return withProposer
+    let deadlineWithProposer = max(waitingSince + timeoutUnderLoad * jitter, expectedRoundEnd(waitingSince))
+    let deadlineWithoutProposer = waitingSince + min(timeout, Self.timeoutWithoutProposer) * jitter
+    if deadlineWithoutProposer < deadlineWithProposer, !mayHaveProposer() { return deadlineWithoutProposer }
+    return deadlineWithProposer
   }
 
   mutating func send(to proposer: Int, at now: Instant, into output: inout ConsensusOutput) {
     guard let batch, sendAt <= now else { return }
     let elapsed = now - firstSentAt
+    // Resend halfway to the takeover, and ever more rarely if the batch takes longer than that.
     let resendDelay = max(takeoverTimeout, elapsed) / 2
     sendAt = now + min(resendDelay, Self.maximumResendDelay)
     output.send(.submit(identity: identity, batch), to: proposer)
@@ -99,13 +103,15 @@ struct BatchSubmitter: Equatable, Sendable {
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
     precondition(state.round > committed.round, "the committed round never falls")
     let previousRound = batch?.after ?? committed.round
-    let receipt = state.seats[seat]
+    let ownSeat = state.seats[seat]
     committed = state
-    guard isSeated, receipt.round > previousRound else { return }
-    if let batch { decide(batch, by: receipt, into: &output) }
+    guard isSeated, ownSeat.round > previousRound else { return }
+    if let batch { decide(batch, by: ownSeat, into: &output) }
     if let waitingSince {
-      // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
-      let isUntypical = previousRound == 0 || endsImpasse
+      // If we waited for a seat, or for an impasse to end (see `Voter.impasse`), the wait says nothing about how long a
+      // round takes.
+      let waitedForSeat = previousRound == 0
+      let isUntypical = waitedForSeat || endsImpasse
       let latency = isUntypical ? .zero : now - waitingSince
       let uncappedTimeout = max(latency * Self.latencyMultiplier, Self.minimumTimeout)
       takeoverTimeout = min(uncappedTimeout, Self.maximumTimeout)
@@ -124,10 +130,10 @@ struct BatchSubmitter: Equatable, Sendable {
     peakLatencyAt = now
   }
 
-  private mutating func decide(_ batch: Batch, by receipt: Seat, into output: inout ConsensusOutput) {
-    if receipt.batch == batch.id {
-      pending.endBatch(.applied(before: receipt.before), into: &output)
-    } else if receipt.batch != 0 || batch.after == 0 {
+  private mutating func decide(_ batch: Batch, by ownSeat: Seat, into output: inout ConsensusOutput) {
+    if ownSeat.batch == batch.id {
+      pending.endBatch(.applied(before: ownSeat.before), into: &output)
+    } else if ownSeat.hasReceipt || batch.onlyClaimsSeat {
       // Either the receipt is for another batch, or ours only claimed the seat. So ours can never be applied.
       pending.retryBatch()
     } else {
@@ -137,11 +143,12 @@ struct BatchSubmitter: Equatable, Sendable {
   }
 
   mutating func expire(at now: Instant, because problem: ConsensusProblem, into output: inout ConsensusOutput) {
-    let onlyClaimsSeat = batch?.after == 0
+    let onlyClaimsSeat = batch?.onlyClaimsSeat == true
     pending.expire(at: now, because: problem, mayBeApplied: !onlyClaimsSeat, into: &output)
   }
 
-  /// Gives up on a batch that no client waits for, unless it is an empty one that can still get its round.
+  /// Drops the batch if no client waits for it. An empty batch never had a client, and exists only to cause a round, so
+  /// it stays as long as a round is possible.
   mutating func dropUnwantedBatch(canBeginRound: Bool) {
     guard !pending.isInFlight else { return }
     if !canBeginRound {
@@ -163,7 +170,8 @@ struct BatchSubmitter: Equatable, Sendable {
   private static let minimumTimeout: Duration = .milliseconds(20)
   /// How long a slow batch is remembered: on a machine that stays busy, the next slow batch comes within this time.
   private static let peakLifetime: Duration = .seconds(30)
-  /// The cap on `peakLatency`, so that a hung proposer delays a takeover by a third of a second at most.
+  /// The cap on `peakLatency`, so that a hung proposer is soon replaced: with `latencyMultiplier` and `jitter`, the
+  /// peak delays a takeover by 300 ms at most.
   private static let maximumPeakLatency: Duration = .milliseconds(50)
   /// The longest takeover timeout: a new ballot may take four syncs, each of which may take the usual 30 s of
   /// `Settings.diskTimeout`.

@@ -11,7 +11,8 @@
 //
 // `QuorumMonitor` at a voter, and `VoterSurvey` at other nodes, measure whether any of that can work now.
 //
-// Events only record their input. Work begins in `advance`, after the last queued event, so that they share a round.
+// Events only record their input. Work begins in `advance`, after the last queued event, so that operations that arrive
+// together share a round.
 //
 // Throughout this folder, `shown` is the stamp that the node shows to its readers. It is always a committed one, but
 // may have come by gossip. A seat is a voter's position in `--voters`, and is held by one disk (see `Seat`).
@@ -50,7 +51,8 @@ struct Consensus: Equatable, Sendable {
   /// Whether the cluster is bootstrapped, but this voter's disk has no seat yet. An orchestrator must not mistake such
   /// a node for a working voter, and go on to replace the next one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
-    guard voter?.hasHeldSeat == false else { return false }
+    let isUnseatedVoter = voter?.hasHeldSeat == false
+    guard isUnseatedVoter else { return false }
     // Just after the start, we assume that the cluster is bootstrapped.
     if now < gracePeriodEnd { return true }
     return voter?.isBootstrapped(activeVoters, shown: shown) == true
@@ -102,8 +104,8 @@ struct Consensus: Equatable, Sendable {
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: deadline), context)
   }
 
-  /// Submits the end of a timed write. Every voter submits it as a conditional write, so only the first is applied, and
-  /// none if another write came before.
+  /// Submits the end of a timed write. Every voter submits it, on the condition that the timed stamp is still the
+  /// present one. So the end is applied at most once, and never overwrites a later write.
   mutating func submitEnd(of stamp: Stamp, _ context: Context) {
     guard voter.exists, !isEndingTimer, let timer = stamp.timer else { return }
     isEndingTimer = true
@@ -128,8 +130,8 @@ struct Consensus: Equatable, Sendable {
     _ message: ConsensusMessage, _ incoming: Incoming, shown: Stamp, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    // Ignore an incarnation that we do not list, because it may have another name. We are already verifying it, and it
-    // will resend the message.
+    // An incarnation that we do not list may be a new process with another name, so we cannot tell its seat. Ignoring
+    // the message is harmless: we are already verifying the sender, and the sender will resend.
     guard let senderIndex = incoming.listedProcess(in: context) else { return }
     updateActiveVoters(context)
     var output = ConsensusOutput()
@@ -143,7 +145,8 @@ struct Consensus: Equatable, Sendable {
       receiveForwarded(forward, from: incoming.sender, context, into: &output)
     default:
       guard let seat = senderSeat else { return refuse(incoming, as: .notMember, into: &outbox) }
-      // An inactive member does not count as a duplicate name, so its batch could take the seat from a running voter.
+      // A batch from a new disk claims its sender's seat. The proposer refuses claims while a name is duplicated, but
+      // counts only active members for that. So an inactive member could take the seat from a running voter.
       if case .submit = message, !context.members[senderIndex].isActive { return }
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
@@ -173,8 +176,8 @@ struct Consensus: Equatable, Sendable {
     }
   }
 
-  /// Whether a message fits our list of voters. Ballots and rounds must be within the ceiling of generations, so that a
-  /// higher one is always possible.
+  /// Whether a message fits our list of voters. Ballots and rounds must also stay within the `GenerationCeiling`.
+  /// Otherwise one message could use up the range, and leave no higher ballot or round for us.
   private func isPlausible(_ message: ConsensusMessage, from seat: Int, _ context: Context) -> Bool {
     let seatCount = activeVoters.voters.names.count
     let ceiling = context.ceiling.forMembers
@@ -205,12 +208,14 @@ struct Consensus: Equatable, Sendable {
   }
 
   private mutating func updateActiveVoters(_ context: Context) {
-    guard activeVoters.update(context) else { return }
+    let haveAddressesChanged = activeVoters.update(context)
+    guard haveAddressesChanged else { return }
     voter?.addressesChanged(at: context.time)
     forwarder?.addressesChanged(context)
     nextAdvance = context.time
   }
 
+  /// Makes forwarders choose other voters, because this voter is about to leave.
   mutating func drain() { voter?.deduplicator.isClosing = true }
 
   mutating func storeFailed(at now: Instant) {

@@ -1,7 +1,7 @@
 // The distance to another voter: the shortest of the recent round trips of our polls.
 //
-// A poll needs no sync, so disks play no part in a distance. A busy machine delays some responses but seldom all, so it
-// changes the shortest round trip far less than a mean.
+// A poll needs no sync, so disks play no part in a distance. A busy machine delays some responses but seldom all, so
+// the shortest round trip is far steadier than the mean.
 
 struct Distance: Equatable, Sendable {
   /// The shortest round trip of the current period, and of the period before.
@@ -18,7 +18,8 @@ struct Distance: Equatable, Sendable {
 
   /// Records the round trip of a poll. An implausible send time is ignored.
   mutating func addRoundTrip(sentAt: Instant, receivedAt now: Instant) {
-    guard sentAt <= now, now - Distance.period < sentAt else { return }
+    let isWithinLastPeriod = sentAt <= now && sentAt > now - Distance.period
+    guard isWithinLastPeriod else { return }
     if periodEnd <= now {
       previousMinimum = currentMinimum
       currentMinimum = nil
@@ -29,7 +30,7 @@ struct Distance: Equatable, Sendable {
     currentMinimum = roundTrip
   }
 
-  /// A distance is the shortest round trip of one or two periods. With a shorter period, a few late responses would
-  /// move the proposer; with a longer one, a path that has become slow would count as near for longer.
+  /// A distance covers the current period and the previous one. If periods were shorter, a few late responses could
+  /// cause a takeover. If they were longer, we would be slow to notice that a path has become slow.
   private static let period: Duration = .seconds(4)
 }

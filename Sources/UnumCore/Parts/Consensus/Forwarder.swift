@@ -1,13 +1,16 @@
 // Forwards the operations of a node that does not vote to the voters, each at most once.
 //
-// A datagram may arrive twice, or arbitrarily late, and a voter cannot remember every batch for ever. So a batch needs
-// a forwarding token, which names one process of one voter and expires by that voter's own clock; the voter remembers
-// the batch until then. A batch keeps its first token, so it never reaches a second voter. Asking for a token has no
-// side effects, so we ask all voters and take the first response, which is the nearest voter's. Each verdict (a batch's
-// result) brings the next token, but every few seconds we ask all again, because a nearer voter may have come back.
+// A datagram may arrive twice, or arbitrarily late, and a voter cannot remember every batch for ever. So each batch
+// must carry a forwarding token. A token is valid only at the voter process that issued it, and expires by that voter's
+// clock. The voter remembers the batch until the token expires, and refuses it afterwards. A batch keeps its first
+// token, so it never reaches a second voter.
 //
-// Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock
-// that is set back would let a batch in twice).
+// Asking for a token has no side effects, so we ask all voters and take the first response, which is the nearest
+// voter's. Each verdict (a batch's result) brings the next token. Every few seconds we ask all voters again, because a
+// nearer one may have come back.
+//
+// Rejected: a seat for every node, because the state would not fit into a datagram. Also rejected: expiry by the wall
+// clock, because setting a clock back would let a batch in twice.
 
 /// The forwarding side, at a node that does not vote.
 struct Forwarder: Equatable, Sendable {
@@ -26,9 +29,10 @@ struct Forwarder: Equatable, Sendable {
   private var batch: ForwardedBatch?
   private var voter: Address?
   private var resendBackoff = Forwarder.initialBackoff
+  /// When to resend the batch or the request for a token; `distantFuture` before the first attempt.
   private var sendAt = Instant.distantFuture
-  /// When we began to ask for a token. Responses to earlier requests are ignored, because they may arrive first
-  /// although their voter is far away.
+  /// When we began to ask for a token; `distantFuture` while we need none. Tokens from earlier requests are ignored:
+  /// with that head start, a distant voter could respond first.
   private var tokenWantedSince = Instant.distantFuture
   /// Until when we stay with the voter that responded first.
   private var keepVoterUntil = Instant.distantFuture
@@ -87,7 +91,14 @@ struct Forwarder: Equatable, Sendable {
       pending.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
     abandonBatchIfUseless(into: &output)
-    let wantsToken = send(context, into: &output)
+    var wantsToken = false
+    if beginAttemptIfDue(context) {
+      if let batch, let voter {
+        output.send(.forward(batch), toNode: voter)
+      } else {
+        wantsToken = true
+      }
+    }
     if wantsToken { tokenWantedSince = min(tokenWantedSince, context.time) }
     if wantsToken || survey.isDue(at: context.time) {
       survey.requestSent(context)
@@ -108,6 +119,7 @@ struct Forwarder: Equatable, Sendable {
     guard let voter else { return }
     if pending.isInFlight, survey.isWorthWaiting(for: voter) { return }
     if let batch, batch.operations.areReads { pending.retryBatch() }
+    // Retried reads are back in the queue, so they do not get this verdict.
     endBatch(.unknown(.timeout), into: &output)
   }
 
@@ -120,8 +132,9 @@ struct Forwarder: Equatable, Sendable {
     pending.refuseWaiting(because: problem, into: &output)
   }
 
-  /// Begins a batch if there is a token for it, and sends it when due. Returns whether to ask for a token now.
-  private mutating func send(_ context: Context, into output: inout ConsensusOutput) -> Bool {
+  /// Begins a batch if there is a token for it. Returns whether it is time to send the batch, or to ask for a token if
+  /// there is no batch. If so, it also schedules the next attempt.
+  private mutating func beginAttemptIfDue(_ context: Context) -> Bool {
     let now = context.time
     if isIdle { return false }
     if batch == nil, let offer {
@@ -135,16 +148,15 @@ struct Forwarder: Equatable, Sendable {
     }
     guard sendAt <= now else { return false }
     sendAt = now + resendBackoff.nextDelay()
-    guard let batch, let voter else { return true }
-    output.send(.forward(batch), toNode: voter)
-    return false
+    return true
   }
 
   private mutating func beginBatch(with offer: Offer, at now: Instant) {
     let operations = pending.beginBatch()
     let clientDeadline = pending.batchDeadline ?? now
     let timeLeft = clientDeadline - now
-    // The voter times out a little before we do, because it may be able to give a definite result.
+    // The voter times out a little before we do, so that its verdict still reaches us. It may know that the batch was
+    // not applied, whereas our own timeout could only report an unknown outcome.
     let margin = min(timeLeft / 10, Forwarder.maximumMargin)
     let wholeMilliseconds = (timeLeft - margin).microseconds / 1000
     let timeout = Duration.milliseconds(wholeMilliseconds)
@@ -160,7 +172,8 @@ struct Forwarder: Equatable, Sendable {
   private static let choiceInterval: Duration = .seconds(2)
   /// The largest margin that we subtract from a forwarded deadline: a round trip around the world.
   private static let maximumMargin: Duration = .milliseconds(300)
-  /// How long we use a forwarding token. It is short, because a batch sent to a dead voter has an unknown outcome.
+  /// How long we keep an unused token. The older the token, the likelier that its voter has died, and a batch that is
+  /// sent to a dead voter has an unknown outcome.
   private static let offerLifetime: Duration = .milliseconds(20)
   /// The waits between resends. A voter responds within milliseconds; a dozen tries fit into a client's deadline.
   private static let initialBackoff = Backoff(from: .milliseconds(20), to: .milliseconds(250))

@@ -1,7 +1,8 @@
 // The queue of operations that wait for the voters, at a voter or at a forwarder.
 //
-// One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
-// queue has certainly not been applied; for one in flight, only the batch's result (`BatchVerdict`) can tell.
+// One batch is in flight at a time, and the operations that arrive meanwhile form the next batch. An operation that
+// never left the queue has certainly not been applied. Whether an operation in flight was applied is known only from
+// the batch's result (`BatchVerdict`).
 
 /// Operations of one owner, which stay together in a batch.
 struct OperationGroup: Equatable, Sendable {
@@ -53,7 +54,7 @@ struct PendingOperations: Equatable, Sendable {
     return inFlight.flatMap(\.operations)
   }
 
-  /// Gives each group in flight its share of the batch's verdict.
+  /// Derives each group's verdict from the batch's verdict, and ends the batch.
   mutating func endBatch(_ verdict: BatchVerdict, into output: inout ConsensusOutput) {
     var verdict = verdict
     for group in inFlight {

@@ -5,11 +5,11 @@
 // whatever their voters are called. Seats change as in Schultz et al. 2021 ("Design and analysis of a logless dynamic
 // reconfiguration protocol", section 3): one at a time, so that old and new majorities overlap, and only after this
 // ballot has committed a round. A new disk claims its seat by submitting a batch (see `processClaims`). `Tests/Models`
-// shows what goes wrong with each shortcut.
+// shows what goes wrong if any of these rules is dropped.
 //
 // Paxos assumes that a disk never forgets. A disk that was restored from a backup has forgotten, and a majority may
-// then offer a state that is older than what clients have seen. So we build on no state whose stamp is below the one
-// that the node shows: we stop rather than issue a generation twice.
+// then offer a state that is older than what clients have seen. So we refuse to build on a state whose stamp is below
+// the shown stamp. That stops all writes, but going on would give one generation to two different writes.
 
 /// Turns batches into rounds, until somebody begins a higher ballot.
 struct Proposer: Equatable, Sendable {
@@ -40,10 +40,11 @@ struct Proposer: Equatable, Sendable {
   /// The state that is being voted on, and the seats that have stored it.
   private var proposal: ConsensusState?
   private var votes = SeatSet()
-  /// The seats that another disk had claimed when that proposal was made.
+  /// The seats that another disk had claimed when we made `proposal` (see `processClaims`).
   private var claimedSeats = SeatSet()
-  /// The claimed seats whose votes the last round did not need. Only the very next round may vacate them: a state
-  /// that the remaining disks cannot commit would stop all writes, even when the old disk comes back.
+  /// The claimed seats that are safe to vacate, because the last round committed without their votes. This evidence is
+  /// valid only for the very next round. If we vacated a seat and the remaining disks could not commit, all writes
+  /// would stop, even after the old disk came back.
   private var vacatableSeats = SeatSet()
   /// The last state that this ballot has decided.
   private(set) var committed: ConsensusState?
@@ -98,7 +99,7 @@ struct Proposer: Equatable, Sendable {
   // MARK: Rounds
 
   /// Begins a round if there is a reason, and resends if a response is late. `shown` is the stamp that the node shows.
-  /// - Parameter hasQuorum: whether a quorum responds now. If not, no seat may be vacated: those who voted early in a
+  /// - Parameter hasQuorum: whether a quorum responds now. If not, no seat may be vacated: voters that voted early in a
   ///   slow round may have gone since.
   mutating func advance(
     _ activeVoters: ActiveVoters, shown: Stamp, hasQuorum: Bool, at now: Instant, into output: inout ConsensusOutput
@@ -135,6 +136,7 @@ struct Proposer: Equatable, Sendable {
     votes = SeatSet()
     promises = []
     sentAt = now
+    // `advance` sends the proposal, because it is due at once.
     deadline = now
     resendBackoff.reset()
   }
@@ -148,14 +150,18 @@ struct Proposer: Equatable, Sendable {
     if newest.isBlank {
       // If all disks are blank although a value was written, then all disks have been lost.
       let hasBeenWritten = shown > activeVoters.voters.initial
-      if hasBeenWritten, bootstrapState(activeVoters) != nil { return .impasse(.disksLost) }
+      guard hasBeenWritten else { return nil }
+      let haveAllPromised = bootstrapState(activeVoters) != nil
+      if haveAllPromised { return .impasse(.disksLost) }
       return nil
     }
     guard hasQuorumOfPromises(for: newest) else {
       if mayGetPromises(for: newest, activeVoters) { return nil }
       return .impasse(.disksLost)
     }
+    // A quorum must know every stamp that was committed before this ballot began, unless a disk has forgotten it.
     if newest.stamp < shownAtStart { return .impasse(.belowKnown) }
+    // A stamp that we learnt of later may come from a higher ballot.
     if newest.stamp < shown { return .overtaken }
     return nil
   }
@@ -172,7 +178,8 @@ struct Proposer: Equatable, Sendable {
     state.seats.count { hasPromised($0.holder) } >= state.quorum
   }
 
-  /// Whether a quorum of this state can still promise: false if too many voters have responded from other disks.
+  /// Whether a quorum of this state can still promise: false if too many voters have responded from disks that do not
+  /// hold their seats.
   private func mayGetPromises(for state: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
     let possiblePromises = state.seats.enumerated().count { index, seat in
       if hasPromised(seat.holder) { return true }
@@ -190,9 +197,10 @@ struct Proposer: Equatable, Sendable {
     let newest = newestAcceptedState
     if newest.isBlank { return bootstrapState(activeVoters) }
     guard hasQuorumOfPromises(for: newest) else { return nil }
-    // A bootstrap may be unfinished, and nothing may be built on it before all have stored it.
+    // A bootstrap may be unfinished, and nothing may be built on it until all voters have stored it. So we propose it
+    // again, unchanged.
     if newest.isBootstrap { return newest }
-    return makeState(after: newest, activeVoters, mayReconfigure: false)
+    return makeState(after: newest, activeVoters, mayChangeHolder: false)
   }
 
   /// The state of round 1, which seats every voter's disk; nil until all have promised, or while a name is duplicated.
@@ -211,11 +219,12 @@ struct Proposer: Equatable, Sendable {
     -> ConsensusState?
   {
     guard let committed else { return nil }
-    // The bootstrap always gets a second round, even an empty one, so that later ballots need only a majority.
+    // Building on the bootstrap's state takes all voters. So a second round follows at once, even an empty one, after
+    // which a majority is enough.
     let needsSecondRound = committed.isBootstrap
     guard needsSecondRound || !inbox.isEmpty else { return nil }
     let submissions = inbox
-    let state = makeState(after: committed, activeVoters, mayReconfigure: committed.isPastBootstrap)
+    let state = makeState(after: committed, activeVoters, mayChangeHolder: committed.isPastBootstrap)
     let makesProgress = state.seats != committed.seats || claimedSeats.count > 0
     if needsSecondRound || makesProgress { return state }
     // The submissions change nothing, so their senders have missed a commit.
@@ -224,11 +233,12 @@ struct Proposer: Equatable, Sendable {
   }
 
   /// The state after this one: at most one batch for each seat, and at most one seat vacated or filled.
-  private mutating func makeState(after old: ConsensusState, _ activeVoters: ActiveVoters, mayReconfigure: Bool)
+  private mutating func makeState(after old: ConsensusState, _ activeVoters: ActiveVoters, mayChangeHolder: Bool)
     -> ConsensusState
   {
     var new = old
-    // After a restored disk, a submitter may know a higher round than ours. The new round must be above that too.
+    // If a disk was restored from a backup, a submitter may know a higher round than we do. The new round must be
+    // higher still, or that submitter would ignore its commit.
     let highestKnownRound = inbox.reduce(old.round) { max($0, $1.batch.after) }
     new.round = highestKnownRound + 1
     var claims: [Submission] = []
@@ -241,13 +251,14 @@ struct Proposer: Equatable, Sendable {
           holder: seat.holder, round: new.round, batch: submission.batch.id, before: new.stamp)
         for operation in submission.batch.operations { _ = operation.apply(to: &new.stamp) }
       } else if new.seat(heldBy: submission.identity) == nil, !activeVoters.isDuplicated(submission.seat) {
+        // A disk without a seat claims the seat of its name, provided that no other member has that name.
         claims.append(submission)
       }
     }
     inbox.removeAll(keepingCapacity: true)
-    processClaims(claims, in: &new, mayReconfigure: mayReconfigure)
+    processClaims(claims, in: &new, mayChangeHolder: mayChangeHolder)
     let changedSeats = zip(old.seats, new.seats).count { $0.holder != $1.holder }
-    let maximumChangedSeats = mayReconfigure ? 1 : 0
+    let maximumChangedSeats = mayChangeHolder ? 1 : 0
     precondition(
       changedSeats <= maximumChangedSeats,
       "at most one seat changes, and none in a ballot's first round, so that old and new quorums overlap")
@@ -256,8 +267,8 @@ struct Proposer: Equatable, Sendable {
 
   /// Fills or vacates one seat that a new disk claims. Replacing a disk takes three rounds: the first shows that a
   /// quorum can commit without the seat, the second vacates the seat, and the third fills it.
-  private mutating func processClaims(_ claims: [Submission], in state: inout ConsensusState, mayReconfigure: Bool) {
-    var mayReconfigure = mayReconfigure
+  private mutating func processClaims(_ claims: [Submission], in state: inout ConsensusState, mayChangeHolder: Bool) {
+    var mayChangeHolder = mayChangeHolder
     let previouslyClaimed = claimedSeats
     claimedSeats = SeatSet()
     for claim in claims {
@@ -265,13 +276,13 @@ struct Proposer: Equatable, Sendable {
       if hasChangedInThisRound { continue }
       if state.seats[claim.seat].holder == Seat.vacant {
         // The third round: fill the seat.
-        guard mayReconfigure else { continue }
+        guard mayChangeHolder else { continue }
         state.seats[claim.seat] = Seat(holder: claim.identity, round: state.round)
-        mayReconfigure = false
-      } else if mayReconfigure, vacatableSeats.contains(claim.seat) {
+        mayChangeHolder = false
+      } else if mayChangeHolder, vacatableSeats.contains(claim.seat) {
         // The second round: vacate the seat.
         state.seats[claim.seat] = Seat(holder: Seat.vacant, round: state.round)
-        mayReconfigure = false
+        mayChangeHolder = false
         inbox.append(claim)
       } else if !previouslyClaimed.contains(claim.seat), state.holderCount > state.quorum {
         // The first round: the other holders are enough for a quorum, so see whether they can commit.

@@ -1,8 +1,8 @@
-// A voter's measurement of which voters can vote now, and of their round trips (`Distance`), from the responses to its
-// polls.
+// Measures, at a voter, which voters can vote now and how far away they are (`Distance`). It uses the responses to this
+// voter's polls.
 //
-// The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
-// voters; or it runs, but its disk hangs or is not the one that holds the seat.
+// The member list is not enough for that. A voter stays a live member if a firewall separates it only from the other
+// voters. It also stays live if its disk hangs, or has been replaced by a disk without a seat.
 
 struct QuorumMonitor: Equatable, Sendable {
   private struct Entry: Equatable, Sendable {
@@ -25,7 +25,7 @@ struct QuorumMonitor: Equatable, Sendable {
     entries = voters.names.map { _ in nil }
   }
 
-  /// Stores a response. Of two members with one name, the one that holds the seat counts.
+  /// Stores a response. If two members share a voter's name, we prefer the response of the member that holds the seat.
   mutating func recordResponse(_ response: PollResponse, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant)
   {
     if activeVoters.isDuplicated(seat), let previous = entries[seat]?.response, previous.holdsSeat {
@@ -65,7 +65,8 @@ struct QuorumMonitor: Equatable, Sendable {
   var hasSeenBootstrapped: Bool {
     entries.contains { entry in
       guard let round = entry?.response.round else { return false }
-      return round > 1
+      let bootstrapRound: UInt64 = 1
+      return round > bootstrapRound
     }
   }
 
@@ -82,8 +83,9 @@ struct QuorumMonitor: Equatable, Sendable {
     entries.indices.count { state(of: $0, in: latestState, activeVoters) == .voting } >= majority
   }
 
-  /// Whether a majority of the voters respond with disks that do not hold their seats. A proposer learns this from its
-  /// promises, but a seated voter begins no round without a quorum, and so needs this check.
+  /// Whether a majority of the voters respond with disks that do not hold their seats. A proposer would learn this from
+  /// the promises that it receives. But a seated voter begins no round without a quorum, so it must learn this from its
+  /// polls.
   func hasLostDisks(of latestState: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
     let lostDisks = entries.indices.count { seat in
       let state = state(of: seat, in: latestState, activeVoters)
@@ -110,25 +112,28 @@ struct QuorumMonitor: Equatable, Sendable {
       let votersWithThisDisk = entries.count { $0?.response.identity == response.identity }
       return votersWithThisDisk > 1 ? .diskCopied : .noSeat
     }
-    // The voter is cut off if a majority is running, but neither we nor the voter reach one.
+    // If most voters are not running, this voter's network is not to blame. Otherwise the voter is cut off, unless it
+    // reaches a majority or we do.
     guard activeVoters.hasMajority else { return .voting }
     let eitherReachesMajority = responsiveSeats.count >= majority || response.responsiveSeats.count >= majority
     return eitherReachesMajority ? .voting : .cutOff
   }
 
-  /// Whether this ballot may still have a proposer: false if the voter that began it has stopped proposing, or if no
-  /// voter reaches that one.
+  /// Whether the voter that began this ballot may still be proposing. False if it says that it has stopped, or if no
+  /// voter reaches it.
   func mayHaveProposer(in ballot: Ballot, _ activeVoters: ActiveVoters) -> Bool {
     guard ballot != .zero, !activeVoters.isAway(ballot.seat) else { return false }
     if let response = entries[ballot.seat]?.response {
+      // A response from before the ballot began says nothing about it.
       let predatesBallot = response.highestBallot < ballot
       return response.isProposing || predatesBallot
     }
+    // We do not reach the proposer, but another voter may.
     return entries.contains { $0?.response.responsiveSeats.contains(ballot.seat) == true }
   }
 
-  /// The impasse that this ballot's proposer has reported, if any: why no round can commit although enough voters
-  /// respond. Finding that out with a ballot of our own might take minutes.
+  /// The impasse (see `Voter.impasse`) that this ballot's proposer has reported, if any. We rely on its report, because
+  /// finding the impasse with a ballot of our own might take minutes.
   func impasse(in ballot: Ballot) -> ConsensusProblem? {
     guard ballot.seat != ownSeat, let response = entries[ballot.seat]?.response else { return nil }
     guard response.isProposing, response.highestBallot == ballot else { return nil }
@@ -140,7 +145,8 @@ struct QuorumMonitor: Equatable, Sendable {
     for seat in entries.indices { entries[seat]?.response.impasse = nil }
   }
 
-  /// Our distance to the farthest member of our nearest quorum: the latency of our rounds without the sync.
+  /// The round trip in which we reach a quorum: with five voters, the third shortest distance, counting our own. A
+  /// round that we propose would take this long, plus a sync. Nil if we know of no quorum.
   func quorumDistance(of latestState: ConsensusState, _ activeVoters: ActiveVoters) -> Duration? {
     let distances = entries.indices.compactMap { seat -> Duration? in
       guard state(of: seat, in: latestState, activeVoters) == .voting else { return nil }

@@ -14,9 +14,10 @@ struct Voter: Equatable, Sendable {
   private(set) var highestBallot: Ballot
   /// Whether we have seen a round after the bootstrap in which our disk held our seat.
   private var wasSeated: Bool
-  /// Why no round can commit although enough voters respond, as our last attempt has shown.
+  /// An impasse is a reason why no round can commit although enough voters respond, such as lost disks. This is the
+  /// impasse that our last ballot or poll found, if any.
   private var impasse: ConsensusProblem?
-  /// The earliest time for the next takeover from a distant proposer.
+  /// The earliest time at which we may preempt again, that is, take over from a proposer that works but is far away.
   private var mayPreemptAt: Instant
 
   init(
@@ -46,7 +47,8 @@ struct Voter: Equatable, Sendable {
 
   private var holdsSeat: Bool { latestState.holder(of: seat) == identity }
 
-  /// Whether our disk has a state. A commit may give us the seat before that, and a restart could then lose it.
+  /// Whether our disk has synced any state. A commit may give us the seat while our disk is still blank, and a restart
+  /// could then cost us the seat (see `VoterRecord.identity`).
   private var hasSyncedState: Bool { !acceptor.synced.state.isBlank }
 
   /// Whether our disk has had our seat, and would still have it after a restart.
@@ -60,6 +62,7 @@ struct Voter: Equatable, Sendable {
   /// Why operations would fail now; nil if they should succeed.
   func problem(_ activeVoters: ActiveVoters, shown: Stamp) -> ConsensusProblem? {
     let knownImpasse = impasse ?? monitor.impasse(in: highestBallot)
+    // An impasse is the cause only while enough voters respond.
     if let knownImpasse, monitor.canBeginRound { return knownImpasse }
     guard isBootstrapped(activeVoters, shown: shown) else { return .notBootstrapped }
     guard monitor.hasQuorum(of: latestState, activeVoters) else {
@@ -73,7 +76,8 @@ struct Voter: Equatable, Sendable {
   /// A token for a forwarder (see `Forwarder`).
   func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
     var problem = problem(activeVoters, shown: shown)
-    // Send forwarders elsewhere while our own disk does not work, because each read would then need a round.
+    // While our disk does not work, it falls behind, so polls cannot confirm its state and each read would need a
+    // round. A token that names a problem makes forwarders choose another voter.
     if problem == nil, acceptor.health(at: context.time) != .working { problem = .timeout }
     return deduplicator.forwardingToken(problem, context)
   }
@@ -117,12 +121,12 @@ struct Voter: Equatable, Sendable {
     }
   }
 
-  /// Refuses the waiting operations at once, if with this problem they would wait in vain.
+  /// Refuses the waiting operations at once, if the problem is unlikely to end before they time out.
   mutating func refuseWaitingIfLasting(_ problem: ConsensusProblem, into output: inout ConsensusOutput) {
     let isBootstrapStalled = problem == .notBootstrapped && !monitor.canBeginRound
     guard problem.isLasting || isBootstrapStalled else { return }
     submitter.pending.refuseWaiting(because: problem, into: &output)
-    // A poll has no side effects, so its reads can be refused while it is still in flight.
+    // A poll has no side effects, so we may refuse its reads too. Move them back to the queue first.
     poller.reads.retryBatch()
     poller.reads.refuseWaiting(because: problem, into: &output)
   }
@@ -204,11 +208,13 @@ struct Voter: Equatable, Sendable {
     // A round shows whether an impasse has ended.
     if impasse != nil { return true }
     if isBehind(shown: shown) {
-      // Catch up, but do not take over from a proposer that only other voters reach.
+      // A round would bring us up to date. But if only other voters reach the proposer, our batch would time out, and
+      // we would take over needlessly.
       let reachesProposer = monitor.responsiveSeats.contains(highestBallot.seat)
       return reachesProposer || !mayHaveProposer(activeVoters)
     }
-    // Publish a stamp that we have accepted but nobody shows. Its proposer may have confirmed it to a client and died.
+    // We may have accepted a stamp without seeing its commit. The proposer may have confirmed that stamp to a client
+    // and then died, so a new round must publish it.
     let hasUnpublishedStamp = acceptor.record.state.stamp > shown
     return hasUnpublishedStamp && !mayHaveProposer(activeVoters)
   }
@@ -224,13 +230,13 @@ struct Voter: Equatable, Sendable {
   }
 
   private func mayBeginBallot(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Bool {
-    // Until the node is authoritative, it does not know which stamp its proposals must stay above.
+    // A proposal must not fall below the cluster's stamp, and only an authoritative node has learnt that stamp.
     guard isAuthoritative else { return false }
     guard !proposer.exists, monitor.canBeginRound else { return false }
     let isFirstBallot = highestBallot.counter == 0
     guard isFirstBallot else { return true }
-    // The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
-    // it is still safe to copy a disk.
+    // The very first ballot waits for all voters, as the bootstrap does. So no disk promises anything while the cluster
+    // is being set up, and an operator can still copy one safely (see `DiskFormat.repeatLast`).
     let reachesAllVoters = monitor.responsiveSeats.count == activeVoters.addresses.count
     return reachesAllVoters || isBootstrapped(activeVoters, shown: shown)
   }
@@ -291,7 +297,8 @@ struct Voter: Equatable, Sendable {
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
     if shouldBeginBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
     if takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative) <= now {
-      if mayPreemptAt <= now, wantsToPreempt(activeVoters) { mayPreemptAt = now + Voter.preemptionInterval }
+      let isPreempting = mayPreemptAt <= now && wantsToPreempt(activeVoters)
+      if isPreempting { mayPreemptAt = now + Voter.preemptionInterval }
       beginBallot(shown: shown, at: now, using: &generator, into: &output)
     }
     submitter.send(to: highestBallot.seat, at: now, into: &output)

@@ -1,9 +1,10 @@
 // Polls: a voter asks all voters what their disks have synced. That takes one round trip and no sync.
 //
 // If a quorum responds with the very state that our own disk has, then that state is committed, and no later one was
-// committed before the poll began. So its stamp is the result of the reads that were waiting then. A read never joins a
-// poll that has begun, and each poll has a nonce of its own, because an older response may be out of date. Reads that a
-// poll cannot confirm go through a round, like writes.
+// committed before the poll began. So the state's stamp is the result of all reads that arrived before the poll began.
+// Later reads wait for the next poll, because a write may have been committed meanwhile. For the same reason each poll
+// has a nonce of its own, which keeps out older responses. Reads that a poll cannot confirm go through a round, like
+// writes.
 //
 // A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote, and how far away each voter
 // is.
@@ -105,7 +106,8 @@ struct VoterPoller: Equatable, Sendable {
     }
     self.poll = poll
     if poll.respondedSeats.count == seats { resendAt = .distantFuture }
-    guard poll.isConfirmed, !wasConfirmed else { return nil }
+    let isNewlyConfirmed = poll.isConfirmed && !wasConfirmed
+    guard isNewlyConfirmed else { return nil }
     guard state.stamp >= poll.shown else { return .belowKnown }
     let roundTrip = now - poll.start
     firstResendDelay = min(max(roundTrip * 2, VoterPoller.minimumResendDelay), VoterPoller.maximumResendDelay)
@@ -124,6 +126,7 @@ struct VoterPoller: Equatable, Sendable {
     guard hasMismatch else { return [] }
     let outstandingSeats = expected().subtracting(poll.respondedSeats)
     let canReachQuorum = poll.matchingSeats.count + outstandingSeats.count >= state.quorum
+    // Wait for the outstanding seats if they could complete a quorum, but only until the first resend.
     if canReachQuorum, !poll.hasResent { return [] }
     return reads.takeBatch()
   }
@@ -132,7 +135,7 @@ struct VoterPoller: Equatable, Sendable {
   static let interval: Duration = .seconds(1)
   /// The shortest wait before a resend: a lost datagram should cost a read no more than it costs a write.
   private static let minimumResendDelay: Duration = .milliseconds(10)
-  /// The longest wait before a resend: a dozen tries must fail before a voter counts as cut off.
+  /// The longest wait before a resend: short enough that a dozen tries fail before a voter counts as cut off.
   private static let maximumResendDelay: Duration = .milliseconds(250)
   private static let idleBackoff = Backoff(from: maximumResendDelay, to: maximumResendDelay)
 }

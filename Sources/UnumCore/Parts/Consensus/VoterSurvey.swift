@@ -15,14 +15,14 @@ struct VoterSurvey: Equatable, Sendable {
       return votingCount + Report.healthyBonus
     }
 
-    /// More than the number of voters can ever be.
+    /// Greater than any number of voters, so that a report without a problem always ranks higher.
     private static let healthyBonus = 10
   }
 
   /// The latest report of each voter that we reach, in order of arrival.
   private var reports: [Report] = []
   private var nextSurvey: Instant
-  /// When the last response expires, even if its voter is gone by then.
+  /// When the voters count as silent, unless another response comes. Unlike a report, this outlives its voter.
   private var silentAt: Instant
 
   init(at now: Instant) {
@@ -59,7 +59,8 @@ struct VoterSurvey: Equatable, Sendable {
     return VoterView(states: states, proposer: proposer)
   }
 
-  /// Whether to keep waiting for this voter: false if it is silent, or has lost its quorum while another has one.
+  /// Whether to keep waiting for this voter: false if it is silent, or has lost its quorum while another voter still
+  /// has a quorum.
   func isWorthWaiting(for voter: Address) -> Bool {
     guard let report = reports.first(where: { $0.voter == voter }) else { return false }
     guard let reportedProblem = report.problem, reportedProblem.isLasting else { return true }

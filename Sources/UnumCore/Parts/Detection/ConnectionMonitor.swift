@@ -1,9 +1,11 @@
 // Fast crash detection by idle TCP connections.
 //
-// When a process ends, its machine closes its TCP connections and refuses new ones. So a node that has a connection to
-// a member learns within a round trip what a probe finds out after a second. Each node keeps a connection to the next
-// few members in a ring, ordered by a hash of their addresses. So every member has the same number of monitors (with
-// rendezvous hashing, one in twenty has none), they are seldom on one machine, and a change affects only neighbours.
+// When a process ends, its machine closes its TCP connections and refuses new ones. So a node that is connected to a
+// member learns of its crash within a round trip, whereas a probe takes a second. Each node keeps a connection to the
+// next few members in a ring, ordered by a hash of their addresses.
+//
+// The ring gives every member the same number of monitors, whereas rendezvous hashing would leave one member in twenty
+// with none. A member's monitors seldom share a machine, and a join or leave affects only ring neighbours.
 //
 // The end of a connection proves nothing, because servers, proxies and firewalls end connections too. So an *inquiry*
 // pings the member and dials its HTTP port. If no ack comes and the port refuses, we accuse the member with evidence.
@@ -38,7 +40,7 @@ struct ConnectionMonitor: Equatable, Sendable {
   /// When to choose the monitored members again.
   private var nextChoice = Instant.distantFuture
   /// The latest time to which that choice may be put off.
-  private var latestChoice = Instant.distantFuture
+  private var choiceDeadline = Instant.distantFuture
   private var isStopped = false
 
   /// How long the member list must stay unchanged before we choose again. When a hundred nodes start at once, the list
@@ -46,9 +48,10 @@ struct ConnectionMonitor: Equatable, Sendable {
   private static let choiceDelay: Duration = .milliseconds(100)
   /// How long changes may put off the choice. Until we choose, a newcomer may have no monitor.
   private static let maximumChoiceDelay: Duration = .seconds(1)
-  /// Ample, even if all three monitored members end at once.
+  /// The limit on concurrent inquiries. It is ample, because by default we monitor only three members.
   private static let maximumInquiries = 16
-  /// An inquiry gives up after about half a second. The machine may be gone, which the usual probe finds out.
+  /// The pings after which an inquiry gives up, which takes about half a second. If the whole machine is gone, its port
+  /// never refuses us, and we leave the detection to the usual probe.
   private static let maximumInquiryPings = Settings.maximumPingsNeeded + 4
 
   var monitored: [Address] { connections.map(\.address) }
@@ -82,8 +85,9 @@ struct ConnectionMonitor: Equatable, Sendable {
   /// Schedules a new choice of members, because the member list changed.
   mutating func listChanged(_ context: Context) {
     guard context.settings.monitoredMembers > 0, !isStopped else { return }
-    if nextChoice == .distantFuture { latestChoice = context.time + Self.maximumChoiceDelay }
-    nextChoice = min(latestChoice, context.time + Self.choiceDelay)
+    let isChoiceScheduled = nextChoice != .distantFuture
+    if !isChoiceScheduled { choiceDeadline = context.time + Self.maximumChoiceDelay }
+    nextChoice = min(choiceDeadline, context.time + Self.choiceDelay)
   }
 
   private mutating func chooseAgain(_ context: Context, into outbox: inout Outbox) {
@@ -100,8 +104,9 @@ struct ConnectionMonitor: Equatable, Sendable {
     for index in connections.indices { connections[index].reconnectIfEnded(at: context.time) }
   }
 
-  /// Pings the candidates that are only presumed, and schedules another choice: we connect only to a member that has
-  /// sent us an ack. Pushes have the same rule, so our ring neighbours for pushes are pinged too.
+  /// Pings the candidates that we know only from reports, because we connect only to members that have sent us an ack.
+  /// Then schedules another choice, to pick up those that respond. Pushes also require an ack, so we ping the
+  /// neighbours that we push to (`Context.ringNeighbour`) as well.
   private mutating func verifyPresumedMembers(
     among candidates: [Address], _ context: Context, into outbox: inout Outbox
   ) {
@@ -109,8 +114,8 @@ struct ConnectionMonitor: Equatable, Sendable {
     let presumed = (candidates + neighbours).filter(context.isPresumed)
     guard !presumed.isEmpty else { return }
     for address in presumed { outbox.ask(.ping(target: address), address, for: .suspicion) }
-    latestChoice = context.time + Self.maximumChoiceDelay
-    nextChoice = latestChoice
+    choiceDeadline = context.time + Self.maximumChoiceDelay
+    nextChoice = choiceDeadline
   }
 
   /// The members to monitor: the next ones after us in the ring, the nearest first.
@@ -187,10 +192,12 @@ struct ConnectionMonitor: Equatable, Sendable {
   }
 
   private mutating func advanceInquiries(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Decisions {
-    // If another process runs there now, the inquiry was about its predecessor.
+    // Drop an inquiry if the member's incarnation has changed: the inquiry may be about a process that has been
+    // replaced.
     inquiries.removeAll { context.members[$0.address]?.incarnation != $0.incarnation }
 
-    // A quarter fewer pings than a death takes: a wrong accusation costs a little traffic, a late one delays everybody.
+    // We accuse after three quarters of the pings that a death requires. A wrong accusation costs only a little
+    // traffic, whereas a late accusation delays detection on every node.
     let pingsToAccuse = pingsNeeded - pingsNeeded / 4
     var decisions = Decisions()
     for (index, inquiry) in inquiries.enumerated() where inquiry.deadline <= context.time {

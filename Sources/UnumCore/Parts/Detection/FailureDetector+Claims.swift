@@ -44,20 +44,22 @@ extension FailureDetector {
     return (corrections, listChanged)
   }
 
-  /// Whether our record of the sender outranks the sender's own, which it may not know.
+  /// Whether our record of the sender outranks the sender's own. If so, the sender must see our record to refute it.
   @inline(__always)
   private static func needsToRefute(_ sender: Message.Sender, listedAs member: MemberEntry) -> Bool {
     if member.incarnation == sender.incarnation { return member.state != .alive }
     return member.incarnation > sender.incarnation
   }
 
-  /// Whether to ignore this member's accusations of others, because it has just returned to a large cluster. After a
-  /// partition, each side lists the other as dead until it has pinged them all, which takes a few windows. If we
-  /// believed the other side meanwhile, we would suspect our own. The accused refute as soon as that side pings them.
+  /// Whether to ignore this member's accusations of others, because it has just returned to a large cluster.
+  ///
+  /// After a partition, the returning member still lists our whole side as dead, until it has pinged each of us. If we
+  /// believed its accusations meanwhile, we would suspect healthy members on our side. Ignoring them is safe, because
+  /// each accused member refutes as soon as it gets that ping.
   private static func hasOutdatedView(_ member: Address, _ context: Context) -> Bool {
     guard context.isLarge, let entry = context.members[member] else { return false }
-    // Allow `mismatchGrace` and one `Context.window` for the member to pull, two windows for its pings, and one as a
-    // margin.
+    // The member needs `mismatchGrace` and one window to pull our list, and two windows for its pings. The fourth
+    // window is a margin.
     let healingTime = context.settings.mismatchGrace + context.spreadWindow * 4
     return entry.wasDead(after: context.time - healingTime)
   }
@@ -69,8 +71,8 @@ extension FailureDetector {
     return current.state == .alive && claim.outranks(current)
   }
 
-  /// Records the cookie of a member that has responded to us, and has the member verified again if it may be another
-  /// process.
+  /// Records the cookie of a member that has responded to us. If the member may have restarted, asks `Admission` to
+  /// verify it again.
   func updateIdentity(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     guard let index = incoming.member else { return }
     let sender = incoming.message.sender
@@ -84,7 +86,8 @@ extension FailureDetector {
       let confirmsPort = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
       // Anybody could send the cookie zero, so it identifies nobody.
       let verification: MemberEntry.Verification = sender.cookie == 0 ? .indirect : .direct(cookie: sender.cookie)
-      // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
+      // A new cookie means a process that has not responded to us before. The name and port that we list may then be
+      // wrong, unless this datagram confirms the port.
       let hasNewCookie = context.members[index].verification != verification
       if hasNewCookie, !confirmsPort { needsVerification = true }
       context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: confirmsPort) }
@@ -144,8 +147,9 @@ extension FailureDetector {
     defer { if context.members.changes != changesBefore { listChanged = true } }
     let current = context.record(of: claim.address)
     let isFirstHand = claim.address == sender
-    // A second-hand refutation for a corroborated member only makes us ask more helpers. Otherwise a liar could keep an
-    // invented member listed.
+    // A corroborated member is listed only because two members named it, so it may be invented. If we accepted
+    // second-hand refutations for it, a liar could keep it listed for ever. Such a refutation only makes us try longer
+    // to reach the member.
     if !isFirstHand, let current {
       let isNewIncarnation = claim.incarnation > current.incarnation
       if isNewIncarnation, context.isCorroborated(current.address) {
@@ -163,6 +167,7 @@ extension FailureDetector {
     case .outdated: return current.map(suspicions.withAccuser)
     case .implausible:
       outbox.counters.drop(.incarnation)
+      // Ask the member itself for its incarnation.
       if current == nil {
         hints.append(claim)
       } else if isReachable {
@@ -196,9 +201,9 @@ extension FailureDetector {
     var record = isFirstHand ? claim : keepingKnownName(claim, from: sender, context, into: &outbox)
     record.accuser = nil
     switch result {
-    case .suspect(let isConfirmed):
+    case .suspect(let isReportedDead):
       let accusation = Suspicions.Accusation(
-        accuser: claim.accuser, isConfirmed: isConfirmed, hasEvidence: claim.hasEvidence)
+        accuser: claim.accuser, isReportedDead: isReportedDead, hasEvidence: claim.hasEvidence)
       suspect(
         record, accusation, because: .reported(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
     case .alive:
@@ -220,9 +225,11 @@ extension FailureDetector {
     }
   }
 
-  /// Returns the claim with the name and HTTP port that we know. We take those only from the member itself, or an
-  /// attacker could make others post to any port. If the claim has different ones, the member may have restarted, so we
-  /// ask it. We also ask if the claim lacks the version of a new incarnation.
+  /// Returns the claim with the name and HTTP port that we know. We accept a new name or port only from the member
+  /// itself. Otherwise an attacker could make nodes post to any port.
+  ///
+  /// If the claim's name or port differs, the member may have restarted, so we ask it for its record. We also ask if
+  /// the claim has a new incarnation but no software version.
   private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
@@ -240,7 +247,7 @@ extension FailureDetector {
     return record
   }
 
-  /// Lists a node that responds to a helper but not us, on that helper's report. We never send it anything but pings.
+  /// Lists a node that a helper has reached, although the node does not respond to us. We send it nothing but pings.
   mutating func admitIndirectOnly(
     _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -270,8 +277,8 @@ extension FailureDetector {
     outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
   }
 
-  /// Suspects a corroborated member that has missed its verification. We tell no other member yet: all of them verify
-  /// it, with two pings each, so where datagrams get lost some are bound to fail.
+  /// Suspects a corroborated member that has missed its verification. We do not gossip the suspicion yet. Every member
+  /// verifies the newcomer with just two pings, so on a lossy network some of these verifications are bound to fail.
   mutating func suspectCorroborated(
     _ address: Address, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
@@ -308,7 +315,7 @@ extension FailureDetector {
     let previous = context.members[index].record
     context.members.update(at: index, to: record, since: context.time)
     if record.state != .suspect { suspicions.remove(record.address) }
-    // Our earlier pings may have been lost in the partition from which the member is returning.
+    // The member may be returning from a partition that swallowed our pings. That probe must not make it suspect again.
     if record.state == .alive { probe.cancel(record.address) }
     if record.state.isTombstone {
       monitor.listChanged(context)
@@ -331,29 +338,9 @@ extension FailureDetector {
     probe.memberAdded(address, using: &generator)
     monitor.listChanged(context)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
+      // The cluster has just outgrown its configured size.
       outbox.report(.note(.sizeTooSmall(size: size)))
     }
-  }
-
-  /// Marks an active member as suspect, or as suspect in a higher incarnation.
-  mutating func suspect(
-    _ claim: Record, _ accusation: Suspicions.Accusation, because reason: StatusChangeReason, _ context: inout Context,
-    using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    // After a move, our address may be that of a member that is still being probed or monitored.
-    guard claim.address != context.localAddress, let member = context.members[claim.address] else { return }
-    suspicions.begin(of: member, incarnation: claim.incarnation, accusation, context, using: &generator)
-    outbox.counters.suspicions += 1
-    var record = claim
-    record.state = .suspect
-    change(to: record, because: reason, &context, using: &generator, into: &outbox)
-    guard accusation.shouldGossip else { return }
-    spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
-  }
-
-  /// Adds an accuser to a suspicion, and gossips that if it is news.
-  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context, into outbox: inout Outbox) {
-    if let rumour = suspicions.confirm(address, by: accuser, context) { spread(rumour, context, into: &outbox) }
   }
 
   /// Queues a claim for gossip. While no member reaches us, we drop our own accusations: they would stay queued until

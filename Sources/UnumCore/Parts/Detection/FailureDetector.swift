@@ -1,18 +1,24 @@
-// SWIM's failure detector with Lifeguard: it probes members, suspects those that do not respond, and declares them
-// dead.
+// SWIM's failure detector with Lifeguard. A member that fails goes through these steps:
 //
-// It is the only part that changes the member list. This file handles our own observations, and
-// `FailureDetector+Claims.swift` the claims of others.
+//   1. It sends no ack during our `Probe`, so we *accuse* it: we mark it as suspect, and gossip that (`suspect`).
+//   2. Other members that get no ack accuse it too, which shortens its time to refute the suspicion (`confirm`).
+//   3. If that time runs out and the member still misses our pings, we mark it as dead (`declareDead`).
+//
+// SWIM comes first in this file, up to the end of "Pings and their acks". The later sections are Unum's additions.
+//
+// Only the failure detector changes the member list. This file acts on our own observations.
+// `FailureDetector+Claims.swift` acts on what other members gossip.
 
 struct FailureDetector: Equatable, Sendable {
   var probe: Probe
   var suspicions: Suspicions
   var monitor = ConnectionMonitor()
   var refutation: Refutation
-  private var relays = IndirectPings()
+  private var indirectPings = IndirectPings()
   private var forgetAt: Instant
 
-  /// How often we look for tombstones to forget. They last an hour, so a few seconds do not matter.
+  /// How often we look for expired tombstones (the entries of dead and departed members). A tombstone lasts an hour, so
+  /// a few seconds more do not matter.
   static let forgetInterval: Duration = .seconds(6)
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
@@ -28,7 +34,7 @@ struct FailureDetector: Equatable, Sendable {
 
   @inline(__always)
   func deadline(_ settings: Settings) -> Instant {
-    var deadline = min(refutation.deadline, relays.deadline)
+    var deadline = min(refutation.deadline, indirectPings.deadline)
     deadline = min(deadline, monitor.deadline)
     deadline = min(deadline, suspicions.deadline)
     deadline = min(deadline, probe.deadline(settings))
@@ -38,9 +44,9 @@ struct FailureDetector: Equatable, Sendable {
   /// Does what is due. Refuting comes first, because it changes how others see us.
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
-    let silentTargets = relays.advance(at: context.time, into: &outbox)
-    // Only a small cluster probes these targets next. In a large one, each helper's probe would ask three more helpers,
-    // until all members probe one address.
+    let silentTargets = indirectPings.advance(at: context.time, into: &outbox)
+    // These targets missed a ping that we sent as a helper, so we probe them next. A large cluster skips this step:
+    // each helper's probe would ask three more helpers, and so on, until all members probe one address.
     if !context.isLarge {
       for target in silentTargets { probe.prioritize(target, context) }
     }
@@ -49,48 +55,17 @@ struct FailureDetector: Equatable, Sendable {
     if let failure = probe.advance(context, using: &generator, into: &outbox) {
       accuse(after: failure, &context, using: &generator, into: &outbox)
     }
-    guard forgetAt <= context.time else { return }
+    if forgetAt <= context.time { forgetExpiredTombstones(&context, into: &outbox) }
+  }
+
+  private mutating func forgetExpiredTombstones(_ context: inout Context, into outbox: inout Outbox) {
     forgetAt = context.time + FailureDetector.forgetInterval
     for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
       outbox.report(.memberForgotten(name: member.name, member.address))
     }
   }
 
-  /// Chooses the members to keep connections to, and accuses those that do not respond and whose port refuses.
-  private mutating func advanceMonitor(
-    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    let decisions = monitor.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    for address in decisions.silent { probe.prioritize(address, context) }
-    let accusation = Suspicions.Accusation(accuser: context.localAddress, isOurs: true, hasEvidence: true)
-    for address in decisions.accused {
-      guard let record = context.record(of: address), record.state == .alive else { continue }
-      suspect(record, accusation, because: .connectionLost, &context, using: &generator, into: &outbox)
-    }
-  }
-
-  /// Pings suspects, and declares dead those whose suspicion has expired.
-  private mutating func advanceSuspicions(
-    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    // We also accuse a suspect that keeps missing our pings, as if it had failed our probe. Without this confirmation,
-    // most suspicions would run for twice the minimum.
-    for address in results.unresponsive { confirm(address, by: context.localAddress, context, into: &outbox) }
-    for address in results.needingHelpers {
-      let helpers = context.randomPeers(context.settings.helpers, using: &generator)
-      outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
-    }
-    for address in results.expired {
-      guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
-      assert(record.state == .suspect, "a suspicion ends when its member's state changes")
-      record.state = .dead
-      outbox.counters.deaths += 1
-      change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
-      let rumour = Rumour(record, accuser: context.localAddress, hasEvidence: suspicion.evidence == .refused)
-      spread(rumour, context, into: &outbox)
-    }
-  }
+  // MARK: From alive to suspect to dead
 
   /// Suspects a member that has failed our probe, or confirms the suspicion if there is one.
   private mutating func accuse(
@@ -106,10 +81,61 @@ struct FailureDetector: Equatable, Sendable {
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
+  /// Marks a member as suspect, and gossips the accusation. If we already suspect an earlier incarnation of the member,
+  /// the new suspicion replaces the old one.
+  mutating func suspect(
+    _ claim: Record, _ accusation: Suspicions.Accusation, because reason: StatusChangeReason, _ context: inout Context,
+    using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    // Never suspect ourselves. This node may have moved to the address of a member that it was still probing or
+    // monitoring.
+    guard claim.address != context.localAddress, let member = context.members[claim.address] else { return }
+    suspicions.begin(of: member, incarnation: claim.incarnation, accusation, context, using: &generator)
+    outbox.counters.suspicions += 1
+    var record = claim
+    record.state = .suspect
+    change(to: record, because: reason, &context, using: &generator, into: &outbox)
+    guard accusation.shouldGossip else { return }
+    spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
+  }
+
+  /// Adds an accuser to a suspicion, and gossips the confirmation if it shortens the suspicion.
+  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context, into outbox: inout Outbox) {
+    if let rumour = suspicions.confirm(address, by: accuser, context) { spread(rumour, context, into: &outbox) }
+  }
+
+  /// Pings suspects, and declares dead those whose suspicion has expired.
+  private mutating func advanceSuspicions(
+    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    // We also accuse a suspect that keeps missing our pings, as if it had failed our probe. Without this confirmation,
+    // most suspicions would have too few accusers, and last twice as long as `Settings.suspicionMinimum`.
+    for address in results.unresponsive { confirm(address, by: context.localAddress, context, into: &outbox) }
+    for address in results.needingHelpers {
+      let helpers = context.randomPeers(context.settings.helpers, using: &generator)
+      outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
+    }
+    for address in results.expired { declareDead(address, &context, using: &generator, into: &outbox) }
+  }
+
+  /// Marks a suspect as dead, and gossips the death.
+  private mutating func declareDead(
+    _ address: Address, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard var record = context.record(of: address), let suspicion = suspicions[address] else { return }
+    assert(record.state == .suspect, "a suspicion ends when its member's state changes")
+    record.state = .dead
+    outbox.counters.deaths += 1
+    change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
+    let rumour = Rumour(record, accuser: context.localAddress, hasEvidence: suspicion.evidence == .refused)
+    spread(rumour, context, into: &outbox)
+  }
+
   // MARK: Pings and their acks
 
   /// Handles a member's datagram: merges its claims, updates its sender's entry, and acknowledges a ping or `join`.
-  /// - Returns: the result of `merge`.
+  /// - Returns: the records that the sender lacks, and whether the member list has changed.
   mutating func receive(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (corrections: [Record], listChanged: Bool) {
@@ -121,9 +147,9 @@ struct FailureDetector: Equatable, Sendable {
       responseReceived(to: request, message, &context, using: &generator, into: &outbox)
     } else if let ack = Outgoing(acknowledging: message, at: incoming.replyAddress, with: corrections, context) {
       outbox.send(ack)
-    } else if case .pingRequest(let target, let deadline) = message.body {
-      let dropReason = relays.accept(
-        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, isSilent: suspicions.isSilent(target),
+    } else if case .pingRequest(let target, let timeout) = message.body {
+      let dropReason = indirectPings.accept(
+        target, for: incoming.sender, deadline: timeout, nonce: message.nonce, isSilent: suspicions.isSilent(target),
         context, into: &outbox)
       if let dropReason { outbox.counters.drop(dropReason) }
     }
@@ -146,9 +172,10 @@ struct FailureDetector: Equatable, Sendable {
       monitor.ackReceived(from: sender)
       probe.ackReceived(from: sender, sentAt: request.sentAt, context.settings)
       if case .relay(let number) = request.purpose {
-        relays.ackReceived(forRelay: number, from: message.sender, into: &outbox)
+        indirectPings.ackReceived(forRelay: number, from: message.sender, into: &outbox)
       }
     case .indirectAck(let target, let incarnation):
+      // The target was still running when we asked the helper (see `Lifespan`).
       if let index = context.members.index(of: target), context.members[index].incarnation == incarnation {
         context.members.observe(at: index) { $0.extendLifespan(to: request.sentAt) }
       }
@@ -157,11 +184,14 @@ struct FailureDetector: Equatable, Sendable {
       helperReached(target, incarnation: incarnation, &context, using: &generator, into: &outbox)
     case .nack: probe.helperResponded(sender)
     case .misdirected where request.purpose == .probe:
+      // Our ping reached a process other than the target.
       guard let failure = probe.pingMisdirected(to: request.target, context) else { return }
       accuse(after: failure, &context, using: &generator, into: &outbox)
     default: break
     }
   }
+
+  // MARK: Members that have never responded to us (see `MemberEntry.Verification`)
 
   /// Handles a helper's report that a member has acknowledged its ping, with this incarnation.
   private mutating func helperReached(
@@ -170,7 +200,8 @@ struct FailureDetector: Equatable, Sendable {
   ) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isPresumed {
-      // The member has missed our own pings by now, so list it as reachable only through helpers.
+      // We knew this member only from reports. We ask helpers only after it has missed our own pings, so it is now
+      // *indirect-only*: helpers reach it, but we do not.
       guard context.members.mayListIndirectOnly else { return }
       context.members.observe(at: index) { $0.markVerified(.indirect) }
     }
@@ -184,14 +215,28 @@ struct FailureDetector: Equatable, Sendable {
       record.version = .unknown
       change(to: record, because: .refuted, &context, using: &generator, into: &outbox)
     } else if let suspicion = suspicions[address] {
-      // The member can refute only if others tell it of the suspicion.
+      // The member has not refuted yet. We cannot reach it, so we gossip the suspicion for others to pass on.
       spread(Rumour(record, accuser: suspicion.accusers.first), context, into: &outbox)
     }
   }
 
   // MARK: Evidence from connections
 
-  /// Handles a response to our notify: the connection is open, and a dead member keeps its tombstone.
+  /// Runs the `ConnectionMonitor`. Suspects each member that sends no ack and whose HTTP port refuses connections.
+  private mutating func advanceMonitor(
+    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let decisions = monitor.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    for address in decisions.silent { probe.prioritize(address, context) }
+    let accusation = Suspicions.Accusation(accuser: context.localAddress, isOurs: true, hasEvidence: true)
+    for address in decisions.accused {
+      guard let record = context.record(of: address), record.state == .alive else { continue }
+      suspect(record, accusation, because: .connectionLost, &context, using: &generator, into: &outbox)
+    }
+  }
+
+  /// Handles a response to our notify, which shows that the connection is open. If we list the member as dead, we renew
+  /// its tombstone, so that the member keeps getting notifies.
   mutating func notifyDelivered(to address: Address, _ context: inout Context) {
     monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
@@ -217,7 +262,8 @@ struct FailureDetector: Equatable, Sendable {
     refutation.shortenWaits(by: stall)
   }
 
-  /// Forgets the members' stamps that are above the ceiling, because our clock has been set back.
+  /// Handles our clock being set back. That lowers the `GenerationCeiling`, so we forget members' stamps that now
+  /// exceed it.
   func clockWasWrong(_ context: inout Context) { context.members.forgetStamps(above: context.ceiling.forMembers) }
 
   /// Stops probing, and lists this node as left.
@@ -236,11 +282,11 @@ struct FailureDetector: Equatable, Sendable {
       context.members.remove(at: index)
     }
     suspicions.removeAll()
-    relays.removeAll()
+    indirectPings.removeAll()
     probe.cancel()
   }
 
-  /// Lists this node, which knows nobody, as a new member at another address.
+  /// Lists this node as a new member at another address. The list must hold no other members (see `restart`).
   mutating func move(to identity: Identity, _ context: inout Context) {
     assert(context.members.count == 1)
     let nextIncarnation = max(context.now.firstIncarnation, context.ownIncarnation + 1)

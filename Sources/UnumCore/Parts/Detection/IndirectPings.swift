@@ -25,16 +25,19 @@ struct IndirectPings: Equatable, Sendable {
   /// When the next nack is due.
   var deadline: Instant { relays.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
-  /// Pings the target for a requester that waits `deadline` milliseconds. Returns the reason if we drop the request.
-  /// - Parameter isSilent: whether the target is a suspect that has missed our last ping.
+  /// Handles a ping request: pings the target, and schedules a nack for shortly before the requester's timeout. Returns
+  /// nil, or the reason if we drop the request.
+  /// - Parameter hasMissedPing: whether the target is a suspect that has missed our last ping.
   mutating func accept(
-    _ target: Address, for requester: Address, deadline: UInt16, nonce: UInt64, isSilent: Bool = false,
-    _ context: Context,
-    into outbox: inout Outbox
+    _ target: Address, for requester: Address, deadline timeoutMilliseconds: UInt16, nonce: UInt64,
+    isSilent hasMissedPing: Bool = false,
+    _ context: Context, into outbox: inout Outbox
   ) -> DropReason? {
-    guard target != context.localAddress, target != requester, context.isActive(requester) else { return .notMember }
-    guard mayPing(target, isSilent: isSilent, context), outbox.allowPing(to: target, context) else {
-      // Send a nack at once, because the requester would count a missing response against its local health.
+    guard target != context.localAddress, target != requester else { return .notMember }
+    guard context.isActive(requester) else { return .notMember }
+    guard isEligibleTarget(target, hasMissedPing: hasMissedPing, context), outbox.allowPing(to: target, context) else {
+      // We will not ping this target. Send a nack at once, because without a response the requester would conclude that
+      // its own network is at fault.
       outbox.send(Outgoing(body: .nack, destination: requester, nonce: nonce))
       return nil
     }
@@ -43,7 +46,7 @@ struct IndirectPings: Equatable, Sendable {
 
     lastNumber += 1
     outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(lastNumber)))
-    let nackDelay = Duration.milliseconds(deadline).scaled(by: context.settings.nackShare)
+    let nackDelay = Duration.milliseconds(timeoutMilliseconds).scaled(by: context.settings.nackShare)
     let relay = Relay(
       number: lastNumber, target: target, requester: requester, requestNonce: nonce, nackAt: context.time + nackDelay,
       sentAt: context.time)
@@ -60,8 +63,9 @@ struct IndirectPings: Equatable, Sendable {
   }
 
   /// Sends a nack to each requester whose deadline is near. The relay stays, so that a late ack is still forwarded.
-  /// - Returns: the targets that sent no ack, so that we can probe them ourselves. That matters for a process that ends
-  ///   right after its start: only one or two members know it, and they might not probe it for seconds.
+  /// - Returns: the targets that sent no ack, so that we can probe them ourselves. Our probe speeds up detection if a
+  ///   process crashes right after it starts: only one or two members know of it, and they might not probe it for
+  ///   seconds.
   @discardableResult
   mutating func advance(at now: Instant, into outbox: inout Outbox) -> [Address] {
     var silentTargets: [Address] = []
@@ -79,11 +83,12 @@ struct IndirectPings: Equatable, Sendable {
 
   /// Whether we may ping this target for another member. An address that has never responded to us may belong to a
   /// third party, so such a target gets few pings or none.
-  private func mayPing(_ target: Address, isSilent: Bool, _ context: Context) -> Bool {
+  private func isEligibleTarget(_ target: Address, hasMissedPing: Bool, _ context: Context) -> Bool {
     guard let member = context.members[target], member.isActive else { return false }
+    // We cannot reach this member ourselves.
     if member.isIndirectOnly { return false }
-    // We know a presumed member only from others' reports. `Outbox.allowPing` limits its pings further.
-    if member.isPresumed, isSilent { return false }
+    // A presumed member is known only from reports, and may not exist. So we stop once it has missed a ping.
+    if member.isPresumed, hasMissedPing { return false }
     return true
   }
 
@@ -95,7 +100,8 @@ struct IndirectPings: Equatable, Sendable {
 
   /// How long we keep a relay: as long as `PendingRequests` waits for the ack.
   private static let relayLifetime: Duration = .seconds(5)
-  /// The maximum number of relays. A member asks twice a period, and only when acks are missing, so more is a flood.
+  /// The maximum number of relays. An honest member asks at most twice per probe, and only when acks are missing. So
+  /// only a flood should fill the list.
   static let capacity = 256
   /// The maximum number of relays for one requester, to leave room for the others. A member that gets no acks at all
   /// asks twice a period, which makes some twenty requests in `relayLifetime`.

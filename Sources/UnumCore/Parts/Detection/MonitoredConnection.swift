@@ -1,7 +1,7 @@
 // The TCP connection to one monitored member, and when it needs the next post.
 //
-// Posting a notify is the only way to open a connection, or to keep it from going idle. The ticker's posts count, but
-// the ticker chooses at random, so in a large cluster it seldom comes to this member.
+// Posting a notify is the only way to open a connection, or to keep it from going idle. The posts of `NotifyTicker` do
+// that too, but it chooses members at random, so in a large cluster it seldom posts to this one.
 
 struct MonitoredConnection: Equatable, Sendable {
   private enum State: Equatable, Sendable {
@@ -16,7 +16,8 @@ struct MonitoredConnection: Equatable, Sendable {
   private(set) var nextPost: Instant
   private var state = State.connecting
   /// The wait before reconnecting. It doubles because some proxies close a connection after each response, and each
-  /// end costs a ping and a dial. With a higher limit, a member whose proxy was fixed would go unmonitored for longer.
+  /// closed connection makes us ping the member and dial its port. With a higher limit, a member whose proxy was fixed
+  /// would go unmonitored for longer.
   private var reconnectBackoff = Backoff(from: .seconds(1), to: .seconds(64))
 
   /// How long a connection may be idle: well below the minute after which servers and balancers close one.

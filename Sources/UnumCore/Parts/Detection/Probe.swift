@@ -7,6 +7,8 @@
 // Fixed timeouts would cause constant false alarms on a slow network or a busy machine. So all times grow with the
 // target's measured round-trip time, and with our local health score, which rises when this node seems to be the slow
 // one (Lifeguard, section IV.A).
+//
+// Start reading at `advance`, which takes the three steps.
 
 /// Probes one member after another, and estimates packet loss from their acks.
 struct Probe: Equatable, Sendable {
@@ -16,7 +18,8 @@ struct Probe: Equatable, Sendable {
     let started: Instant
     /// Multiplies all times of this probe, to allow for our local health and the target's round-trip time.
     let stretch: Double
-    /// The part of `stretch` that applies to the whole cluster (see `Context.slowdown`).
+    /// The factor by which we slow down because all members respond late (see `Context.slowdown`). `stretch` already
+    /// includes it.
     let slowdown: Double
     /// The most pings that we send to the target ourselves.
     let maximumPings: Int
@@ -27,7 +30,7 @@ struct Probe: Equatable, Sendable {
     /// Whether any member has reached us since the probe began.
     fileprivate var hasReceivedDatagram = false
 
-    /// When this point of the probe's schedule is reached.
+    /// Converts an offset from the probe's start into an instant, applying `stretch`.
     func time(of offset: Duration) -> Instant {
       started + offset.scaled(by: stretch)
     }
@@ -68,32 +71,21 @@ struct Probe: Equatable, Sendable {
   }
 
   private(set) var attempt: Attempt?
-  /// Lifeguard's local health multiplier: 0 is healthy, and times stretch by this plus one.
+  /// Lifeguard's local health score. 0 is healthy, 1 doubles all times of a probe, 2 triples them, and so on.
   private(set) var localHealth = 0
-  /// Whether a probe failed without a datagram from any member, not even a nack, and none has come since. Then this
-  /// node may be cut off. We still suspect members, because they may all be gone, but do not gossip those suspicions.
+  /// Whether we have heard from nobody since a failed probe began. If so, this node may be cut off. It still suspects
+  /// members, because they may really be gone, but it does not gossip those suspicions.
   private(set) var isIsolated = false
   private var nextProbeAt: Instant
   private var order = ProbeOrder()
   private var isStopped = false
-  /// How many pings it takes to get an ack from a running member, smoothed: 1 if none get lost. Until we have measured
-  /// it, we assume that a few do.
+  /// The average number of pings that we send until an ack arrives; ideally 1. Both lost and late acks raise it. The
+  /// initial value assumes a little loss.
   private var pingsPerAck = 1.2
-  /// The number of samples that `pingsPerAck` and `loss` average. Their initial values count as one.
+  /// The number of samples that `pingsPerAck` and `loss` average. The initial value of each is its first sample.
   private var sampleCount = 1
-  /// The share of probes whose first ping got lost, smoothed. A late ack is not a loss here, but `pingsPerAck`
-  /// counts it as one, because a busy member needs more time.
+  /// The share of probes whose first ping got lost, smoothed. A late ack is not a loss.
   private(set) var loss = 0.2
-
-  /// Whether our datagrams, in or out, get lost so often that a new value should be sent more than once. In a cluster
-  /// of ten or more, a single lossy member rarely makes us look lossy, because we seldom probe it.
-  var isLossy: Bool { loss >= Probe.lossyThreshold }
-
-  private static let lossyThreshold = 0.05
-  /// The window of the moving averages. With 16, one node in a hundred would at times measure 20 % loss as 30 %.
-  private static let maximumSampleCount = 32
-  /// The accepted probability that a running member misses all of `pingsNeeded` by chance.
-  private static let falsePositiveRate = 0.000_01
 
   init(at start: Instant) { nextProbeAt = start }
 
@@ -106,23 +98,10 @@ struct Probe: Equatable, Sendable {
     return deadline
   }
 
-  /// How many pings in a row a member must miss before packet loss is too unlikely an explanation. Returns `Int.max` if
-  /// the loss is so high that even `Settings.maximumPingsNeeded` would not be enough.
-  func pingsNeeded(_ settings: Settings) -> Int {
-    let chanceToMissOne = 1 - 1 / pingsPerAck
-    var chanceToMissAll = chanceToMissOne
-    var pings = 1
-    while chanceToMissAll > Probe.falsePositiveRate {
-      guard pings < Settings.maximumPingsNeeded else { return .max }
-      pings += 1
-      chanceToMissAll *= chanceToMissOne
-    }
-    return max(pings, settings.pingsBeforeDeath)
-  }
+  // MARK: The steps of a probe
 
-  // MARK: Events
-
-  /// Takes the next step: pings, asks helpers, ends the probe or starts the next one. Returns a probe that has failed.
+  /// Takes the next step: pings, asks helpers, ends the probe or starts the next one. Returns the failure, if the probe
+  /// has just failed.
   mutating func advance(
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> Failure? {
@@ -147,12 +126,76 @@ struct Probe: Equatable, Sendable {
   mutating func ackReceived(from address: Address, sentAt: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
     updateLossEstimates(after: attempt, pingSentAt: sentAt, settings)
-    // `begin` lengthened this period if the target is slow. With its ack here, the usual period is enough.
-    let usualPeriod = Double(settings.period.microseconds * Int64(1 + localHealth)) * attempt.slowdown
-    nextProbeAt = min(nextProbeAt, attempt.started + .microseconds(Int64(usualPeriod)))
+    // `begin` may have postponed the next probe to give a slow target more time. The target has responded, so the next
+    // probe can start after the usual period.
+    let healthMultiplier = Int64(1 + localHealth)
+    let localPeriod = Duration.microseconds(settings.period.microseconds * healthMultiplier)
+    let usualPeriod = localPeriod.scaled(by: attempt.slowdown)
+    nextProbeAt = min(nextProbeAt, attempt.started + usualPeriod)
     self.attempt = nil
     localHealth = max(localHealth - 1, 0)
   }
+
+  /// Chooses the next target, and starts its probe.
+  private mutating func begin(_ context: Context, using generator: inout Generator) {
+    let healthMultiplier = Double(1 + localHealth)
+    // If there is nobody to probe, we try again after one period.
+    nextProbeAt = context.time + context.settings.period.scaled(by: healthMultiplier)
+    guard !isStopped else { return }
+    let target = order.next(context, localHealth: localHealth, using: &generator)
+    guard let target, let member = context.members[target] else { return }
+    let stretch = healthMultiplier * context.timeoutMultiplier(for: member)
+    // Helpers could lie about reaching an address, to make us flood a third party. So a member that only helpers have
+    // reached gets a single ping.
+    let maximumPings = member.isIndirectOnly ? 1 : context.settings.directPings.count
+    let attempt = Attempt(
+      target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, maximumPings: maximumPings)
+    self.attempt = attempt
+    nextProbeAt = attempt.time(of: context.settings.period)
+  }
+
+  /// Sends SWIM's ping-req to the helpers, which are chosen at random once per probe.
+  private mutating func askHelpers(
+    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard var attempt else { return }
+    if attempt.helpers.isEmpty {
+      let addresses = context.randomPeers(context.settings.helpers, except: attempt.target, using: &generator)
+      attempt.helpers = addresses.map { Helper(address: $0, hadRecentContact: hadRecentContact(with: $0, context)) }
+      self.attempt = attempt
+    }
+    let timeLeft = attempt.time(of: context.settings.probeTimeout) - context.time
+    outbox.ask(attempt.helpers.map(\.address), toPing: attempt.target, within: timeLeft)
+  }
+
+  private func hadRecentContact(with address: Address, _ context: Context) -> Bool {
+    guard let lastContact = context.members[address]?.lastContact else { return false }
+    return context.time - lastContact <= context.settings.period
+  }
+
+  /// Fails the probe, and worsens our local health if the fault may be ours.
+  private mutating func failAtTimeout(_ context: Context) -> Failure? {
+    guard let attempt else { return nil }
+    if context.members[attempt.target]?.state == .alive {
+      // A helper sends a nack even if the target is gone, so each missing nack suggests a problem at our end.
+      let missedNacks = attempt.helpers.count { $0.hadRecentContact && !$0.hasResponded }
+      // Without helpers we cannot tell whose fault it is, and the failed probe costs one point.
+      let penalty = attempt.helpers.isEmpty ? 1 : missedNacks
+      worsenHealth(by: penalty, context.settings)
+    }
+    if !attempt.hasReceivedDatagram { isIsolated = true }
+    return fail(context)
+  }
+
+  /// Ends the probe. Returns nil if its target has died or left meanwhile.
+  private mutating func fail(_ context: Context) -> Failure? {
+    guard let attempt else { return nil }
+    self.attempt = nil
+    guard context.isActive(attempt.target) else { return nil }
+    return Failure(target: attempt.target, pings: attempt.pingsSent)
+  }
+
+  // MARK: Other events
 
   /// Records that a member's datagram has reached us.
   mutating func memberDatagramReceived() {
@@ -203,42 +246,17 @@ struct Probe: Equatable, Sendable {
     localHealth = min(localHealth + points, settings.maximumLocalHealth)
   }
 
-  // MARK: Progress
+  // MARK: Estimating packet loss (not in SWIM)
 
-  private mutating func begin(_ context: Context, using generator: inout Generator) {
-    let healthMultiplier = Double(1 + localHealth)
-    // If there is nobody to probe, we try again after one period.
-    nextProbeAt = context.time + context.settings.period.scaled(by: healthMultiplier)
-    guard !isStopped else { return }
-    let target = order.next(context, localHealth: localHealth, using: &generator)
-    guard let target, let member = context.members[target] else { return }
-    let stretch = healthMultiplier * context.timeoutMultiplier(for: member)
-    // An address that only helpers have reached gets one ping, because it may belong to an uninvolved third party.
-    let maximumPings = member.isIndirectOnly ? 1 : context.settings.directPings.count
-    let attempt = Attempt(
-      target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, maximumPings: maximumPings)
-    self.attempt = attempt
-    nextProbeAt = attempt.time(of: context.settings.period)
-  }
+  /// Whether our datagrams, in or out, get lost so often that a new value should be sent more than once. In a cluster
+  /// of ten or more, a single lossy member rarely makes us look lossy, because we seldom probe it.
+  var isLossy: Bool { loss >= Probe.lossyThreshold }
 
-  /// Sends SWIM's ping-req to the helpers, which are chosen at random once per probe.
-  private mutating func askHelpers(
-    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    guard var attempt else { return }
-    if attempt.helpers.isEmpty {
-      let addresses = context.randomPeers(context.settings.helpers, except: attempt.target, using: &generator)
-      attempt.helpers = addresses.map { Helper(address: $0, hadRecentContact: hadRecentContact(with: $0, context)) }
-      self.attempt = attempt
-    }
-    let timeLeft = attempt.time(of: context.settings.probeTimeout) - context.time
-    outbox.ask(attempt.helpers.map(\.address), toPing: attempt.target, within: timeLeft)
-  }
-
-  private func hadRecentContact(with address: Address, _ context: Context) -> Bool {
-    guard let lastContact = context.members[address]?.lastContact else { return false }
-    return context.time - lastContact <= context.settings.period
-  }
+  private static let lossyThreshold = 0.05
+  /// How many probes the moving averages cover. A window of 16 would be too noisy.
+  private static let maximumSampleCount = 32
+  /// The accepted probability that a running member misses all of `pingsNeeded` by chance.
+  private static let falsePositiveRate = 0.000_01
 
   /// Adds a successful probe to the moving averages `pingsPerAck` and `loss`.
   private mutating func updateLossEstimates(after attempt: Attempt, pingSentAt: Instant?, _ settings: Settings) {
@@ -251,24 +269,17 @@ struct Probe: Equatable, Sendable {
     loss += (lossSample - loss) / Double(sampleCount)
   }
 
-  /// Fails the probe, and worsens our local health if the fault may be ours.
-  private mutating func failAtTimeout(_ context: Context) -> Failure? {
-    guard let attempt else { return nil }
-    if context.members[attempt.target]?.state == .alive {
-      // A helper sends a nack even if the target is gone, so each missing nack suggests a problem at our end.
-      let missedNacks = attempt.helpers.count { $0.hadRecentContact && !$0.hasResponded }
-      let penalty = attempt.helpers.isEmpty ? 1 : missedNacks
-      worsenHealth(by: penalty, context.settings)
+  /// How many pings in a row a member must miss before packet loss is too unlikely an explanation. Returns `Int.max` if
+  /// the loss is so high that even `Settings.maximumPingsNeeded` would not be enough.
+  func pingsNeeded(_ settings: Settings) -> Int {
+    let chanceToMissOne = 1 - 1 / pingsPerAck
+    var chanceToMissAll = chanceToMissOne
+    var pings = 1
+    while chanceToMissAll > Probe.falsePositiveRate {
+      guard pings < Settings.maximumPingsNeeded else { return .max }
+      pings += 1
+      chanceToMissAll *= chanceToMissOne
     }
-    if !attempt.hasReceivedDatagram { isIsolated = true }
-    return fail(context)
-  }
-
-  /// Ends the probe. Returns nil if its target has died or left meanwhile.
-  private mutating func fail(_ context: Context) -> Failure? {
-    guard let attempt else { return nil }
-    self.attempt = nil
-    guard context.isActive(attempt.target) else { return nil }
-    return Failure(target: attempt.target, pings: attempt.pingsSent)
+    return max(pings, settings.pingsBeforeDeath)
   }
 }

@@ -7,8 +7,9 @@
 //   address order. All nodes compute the same k, so together they probe every member once in that period. If their
 //   clocks differ by more than a period, the targets are as random as with the list.
 //
-// The shuffled list alone sometimes leaves a member unprobed for 2 s. In the ordered walk alone, the turns of failed
-// members are lost, and neighbours probe the same targets one after the other.
+// The shuffled list alone sometimes leaves a member unprobed for 2 s. The ordered walk alone copes badly with several
+// failures. A failed member does not probe its target, and the next step gives that target to the member's neighbour,
+// which may have failed too.
 
 struct ProbeOrder: Equatable, Sendable {
   /// A member that may be gone, so we probe it next, out of turn.
@@ -16,7 +17,7 @@ struct ProbeOrder: Equatable, Sendable {
   private var shuffled: [Address] = []
   private var position = 0
 
-  /// Probes this member next, if we still consider it alive then.
+  /// Makes this member the next target, provided that it is still listed as alive when the next probe begins.
   mutating func prioritize(_ address: Address) { urgent = address }
 
   /// Inserts a new member at random into the rest of this round.

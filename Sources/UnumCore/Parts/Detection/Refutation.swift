@@ -1,56 +1,58 @@
 // Refutes records of ourselves that we did not make, by raising our incarnation above theirs.
 //
-// Only we raise our incarnation, so our record with a higher one outranks any accusation (SWIM, section 4.2), and any
-// record left over from an earlier process at our address, whatever either clock showed.
+// Only we may raise our incarnation. Our record then outranks any accusation (SWIM, section 4.2). It also outranks any
+// record left over from an earlier process at our address, even if that process's clock was ahead of ours.
 //
-// An *accusation* repeats our own incarnation, and we refute it within a period. A *claim* has a higher incarnation, so
-// it was made by another process. If that happens once, it was an earlier process. If it keeps happening, another
-// process or an attacker is in conflict with us over the address, and each refutation doubles the wait for the next.
+// An *accusation* repeats our own incarnation, and we refute it within a period. A *rival* record has a higher
+// incarnation than ours, so another process made it. A single rival record stems from an earlier process. If they keep
+// coming, a running process or an attacker is competing for our address. In such a conflict, each refutation doubles
+// the wait for the next.
 
 /// The records that we still have to refute, and when we may.
 struct Refutation: Equatable, Sendable {
   /// The worst accusation at our own incarnation, and when we may refute it.
   private var accusation: Record?
   private var refuteAccusationAt: Instant
-  /// The highest record of us with an incarnation that is not ours, and when we may refute it.
-  private var claim: Record?
-  private var refuteClaimAt: Instant
+  /// The highest rival record, and when we may refute it.
+  private var rival: Record?
+  private var refuteRivalAt: Instant
   /// When the next record has to be refuted. Stored, because it is read after each event.
   private(set) var deadline = Instant.distantFuture
-  /// The wait between two refutations of claims; zero until we have refuted the first.
-  private var claimWait = Duration.zero
+  /// The wait between two refutations of rival records; zero until we have refuted the first.
+  private var rivalWait = Duration.zero
 
-  /// The longest wait in a conflict: one rumour a minute. The conflict ends if no claim comes this long after a wait.
+  /// The longest wait in a conflict: one rumour a minute. A conflict is over when, after the end of a wait, this much
+  /// time passes without a rival record.
   private static let maximumWait: Duration = .seconds(60)
 
-  /// The incarnation from which a claim is ignored as forged: no process starts so high, and exceeding it would use up
-  /// the range that refuting needs. Others accept such a claim only from us. The remaining range lasts for 2^61
-  /// refutations.
+  /// We ignore a rival record with this incarnation or more as forged, because no process starts so high. That is safe:
+  /// other members accept such an incarnation only from us. Refuting the record could use up our incarnations, whereas
+  /// the range above this limit lasts for 2^61 refutations.
   private static let forgedIncarnation = Wire.maximumIncarnation / 2
 
   init(at now: Instant) {
     refuteAccusationAt = now
-    refuteClaimAt = now
+    refuteRivalAt = now
   }
 
   private mutating func updateDeadline() {
     deadline = .distantFuture
     if accusation != nil { deadline = min(deadline, refuteAccusationAt) }
-    if claim != nil { deadline = min(deadline, refuteClaimAt) }
+    if rival != nil { deadline = min(deadline, refuteRivalAt) }
   }
 
   /// Counts a stall of this process towards the waits, so that a node that was declared dead meanwhile refutes at once.
-  /// The waits limit the load on other members, whose clocks ran on.
+  /// The waits exist only to protect other members from load, and for those members the time has passed.
   mutating func shortenWaits(by stall: Duration) {
     refuteAccusationAt = refuteAccusationAt - stall
-    refuteClaimAt = refuteClaimAt - stall
+    refuteRivalAt = refuteRivalAt - stall
     updateDeadline()
   }
 
   enum Reaction: Equatable, Sendable {
     /// The record agrees with our own.
     case agrees
-    /// Our own record outranks the record, and its sender should be told.
+    /// The received record is older than our own, so its sender should be told.
     case outdated
     /// We did not make the record, and will refute it after the wait, unless it is implausibly high.
     case disputed
@@ -75,8 +77,8 @@ struct Refutation: Equatable, Sendable {
     defer { updateDeadline() }
     if record.incarnation > incarnation {
       guard record.incarnation < Refutation.forgedIncarnation else { return }
-      if let claim, !record.outranks(claim) { return }
-      claim = record
+      if let rival, !record.outranks(rival) { return }
+      rival = record
     } else {
       if let accusation, !record.outranks(accusation) { return }
       accusation = record
@@ -91,17 +93,17 @@ struct Refutation: Equatable, Sendable {
     return record
   }
 
-  /// Removes the queued record whose wait is over, and starts the next wait. Refuting a claim refutes an accusation
-  /// too.
+  /// Removes the queued record whose wait is over, and starts the next wait. A rival record goes first, because the
+  /// incarnation that refutes it also refutes any queued accusation.
   mutating func take(at now: Instant, _ settings: Settings) -> Record? {
     defer { updateDeadline() }
-    if let record = claim, refuteClaimAt <= now {
-      claim = nil
+    if let record = rival, refuteRivalAt <= now {
+      rival = nil
       accusation = nil
-      let isNewConflict = now - refuteClaimAt > Refutation.maximumWait
-      let doubled = max(claimWait + claimWait, settings.period)
-      claimWait = isNewConflict ? settings.period : min(doubled, Refutation.maximumWait)
-      refuteClaimAt = now + claimWait
+      let isNewConflict = now - refuteRivalAt > Refutation.maximumWait
+      let doubled = max(rivalWait + rivalWait, settings.period)
+      rivalWait = isNewConflict ? settings.period : min(doubled, Refutation.maximumWait)
+      refuteRivalAt = now + rivalWait
       return record
     }
     guard let record = accusation, refuteAccusationAt <= now else { return nil }

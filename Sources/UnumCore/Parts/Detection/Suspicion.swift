@@ -6,8 +6,8 @@
 // Unum adds three things to the papers:
 //
 // 1. We never declare a death on reports alone. A report that an active member is dead only becomes a fully confirmed
-//    suspicion. Otherwise one forged datagram would remove live members, and so would a healing partition, where each
-//    side lists the other as dead.
+//    suspicion. Otherwise one forged datagram would remove live members, and so would the end of a partition, because
+//    each side lists the other as dead.
 //
 // 2. An HTTP port that refuses connections is *evidence* that the process has ended (see `ConnectionMonitor`). If an
 //    accuser reports evidence, we dial the port ourselves, and ping in quick succession without waiting for acks. If
@@ -16,9 +16,9 @@
 //
 // 3. In a large cluster only a few members, the *witnesses*, keep pinging the suspect. Pings from all members would
 //    overload a suspect that is merely slow. The others are *bystanders*, and do not dial the port. A bystander waits
-//    for enough accusers or for evidence, and then pings once, after a random delay. If it gets no ack and another
-//    member has declared the death, it declares the death too. Otherwise it pings once in each `Context.window`, and
-//    needs as many missed pings as a witness.
+//    for enough accusers or for evidence, and then pings once, after a random delay. If another member has already
+//    declared the death, that one missed ping is enough. Without such a report, the bystander needs as many missed
+//    pings as a witness, and sends one per `Context.spreadWindow`.
 
 /// Our suspicion of one member: its accusers, its missed pings and its timers.
 struct Suspicion: Equatable, Sendable {
@@ -37,8 +37,10 @@ struct Suspicion: Equatable, Sendable {
 
   /// When a bystander may ping.
   struct BystanderSchedule: Equatable, Sendable {
-    /// How long to wait once enough accusers or evidence support the suspicion; nil once used, or after our first ping.
-    var delay: Duration?
+    /// The random delay before our first ping. It starts when enough accusers or evidence support the suspicion. Nil
+    /// after the delay has started or a ping was sent.
+    var firstPingDelay: Duration?
+    /// The earliest time for our next ping.
     var nextTurn: Instant
   }
 
@@ -47,17 +49,20 @@ struct Suspicion: Equatable, Sendable {
   private let startedAt: Instant
   /// The first accuser, followed by those that confirmed the suspicion. We keep only as many as shorten the timeout.
   private(set) var accusers: [Address] = []
-  /// Whether another member declared the suspect dead, which counts as all confirmations.
+  /// Whether another member declared the suspect dead. That shrinks the timeout to its minimum.
   private(set) var isConfirmed: Bool
   /// How many of our pings the suspect has missed since its last ack, not counting one that is still in flight.
   private(set) var missedPings: Int
   private var isAwaitingAck = false
   /// Whether the suspect has sent us an ack since the suspicion began, in any incarnation. If so, a bystander needs the
-  /// full number of missed pings. Otherwise an attacker could keep reporting the death until a single ping gets lost.
+  /// full number of missed pings. Without this rule, an attacker could keep reporting the death until a single ping
+  /// gets lost.
   var hasAcknowledged = false
-  /// Whether others report a refutation that we cannot accept second-hand (see `MemberEntry.isCorroborated`).
+  /// Whether others say that the suspect has refuted. This applies only to a member that we know just from reports
+  /// (`MemberEntry.isCorroborated`). We then ping it for longer before we declare it dead.
   var isDisputed = false
-  /// When the next ping is due. Deaths are declared only at these times, so that the previous ack has time to arrive.
+  /// When `Suspicions` next reviews this suspicion, to ping again or to declare the death. A death is declared only at
+  /// a review, so that the last ping's ack has time to arrive.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
@@ -68,20 +73,21 @@ struct Suspicion: Equatable, Sendable {
   private var bystander: BystanderSchedule?
 
   init(
-    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, missedPings: Int,
-    timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceTimeout: Duration = .zero,
+    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed isReportedDead: Bool, missedPings: Int,
+    timeoutMultiplier: Double, firstPing firstPingDelay: Duration, evidence: Evidence = .none,
+    evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
     self.address = address
     self.incarnation = incarnation
     startedAt = now
     if let accuser { accusers = [accuser] }
-    self.isConfirmed = isConfirmed
+    self.isConfirmed = isReportedDead
     self.missedPings = missedPings
     self.timeoutMultiplier = timeoutMultiplier
     self.evidence = evidence
     self.evidenceTimeout = evidenceTimeout
-    nextPing = now + firstPing
+    nextPing = now + firstPingDelay
   }
 
   // MARK: Confirmations and the timeout
@@ -144,8 +150,10 @@ struct Suspicion: Equatable, Sendable {
   private func intervalWithEvidence(pingsNeeded: Int, _ settings: Settings, at now: Instant) -> Duration {
     let earliestExpiry = startedAt + settings.suspicionMinimum.scaled(by: timeoutMultiplier)
     let mayExpireSoon = earliestExpiry <= now + evidenceTimeout
-    let pingsBeforeDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
-    let mayBeLastPing = missedPings + 1 >= pingsBeforeDeath
+    // An expired suspicion needs only the usual few missed pings. An earlier death needs enough to rule out packet
+    // loss.
+    let pingsToDeclareDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
+    let mayBeLastPing = missedPings + 1 >= pingsToDeclareDeath
     return mayBeLastPing ? evidenceTimeout : settings.evidenceInterval
   }
 
@@ -209,15 +217,15 @@ struct Suspicion: Equatable, Sendable {
   /// Makes us a bystander. Until accusers or evidence support the suspicion, our turn comes after the maximum timeout.
   mutating func becomeBystander(delay: Duration, _ settings: Settings) {
     nextPing = startedAt + settings.suspicionMaximum.scaled(by: timeoutMultiplier) + delay
-    bystander = BystanderSchedule(delay: delay, nextTurn: nextPing)
+    bystander = BystanderSchedule(firstPingDelay: delay, nextTurn: nextPing)
     if isConfirmed || hasEvidence { wakeBystander(at: startedAt) }
   }
 
   /// Has a bystander review the suspicion now, and brings its first turn forward. Does nothing for a witness.
   private mutating func wakeBystander(at now: Instant) {
     guard let schedule = bystander, !isAwaitingAck else { return }
-    if let delay = schedule.delay {
-      bystander = BystanderSchedule(delay: nil, nextTurn: min(schedule.nextTurn, now + delay))
+    if let delay = schedule.firstPingDelay {
+      bystander = BystanderSchedule(firstPingDelay: nil, nextTurn: min(schedule.nextTurn, now + delay))
     }
     nextPing = now
   }
@@ -232,6 +240,7 @@ struct Suspicion: Equatable, Sendable {
     }
     guard now < bystander.nextTurn else { return false }
     nextPing = bystander.nextTurn
+    // Also review the suspicion when it expires.
     if now < expiry { nextPing = min(nextPing, expiry) }
     return true
   }
@@ -239,7 +248,7 @@ struct Suspicion: Equatable, Sendable {
   /// Records a bystander's ping. We check for its ack after the probe timeout, and may ping again after `window`.
   mutating func bystanderPingSent(window: Duration, _ context: Context) {
     isAwaitingAck = true
-    bystander = BystanderSchedule(delay: nil, nextTurn: context.time + window)
+    bystander = BystanderSchedule(firstPingDelay: nil, nextTurn: context.time + window)
     nextPing = context.time + context.settings.probeTimeout.scaled(by: timeoutMultiplier)
   }
 }

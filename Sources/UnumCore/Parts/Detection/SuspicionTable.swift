@@ -1,10 +1,11 @@
-// In a partition of a large cluster a node suspects thousands of members, so no event may look at all suspicions.
+// In a partition of a large cluster a node suspects thousands of members, so scanning all suspicions on each event
+// would be too slow.
 //
-// Two sorted arrays find a suspicion by its address, and the next one that is due. An insertion moves entries, but
-// that takes microseconds even with thousands, as in the member list. Rejected: a heap with an index into it, which
-// needs three times the code.
+// We keep two sorted arrays: one to find a suspicion by address, and one to find the next that is due. An insertion
+// moves entries, but that takes microseconds even with thousands, as in the member list. Rejected: a heap with an index
+// into it, which needs three times the code.
 
-/// Suspicions by address, and by the time of their next ping.
+/// Suspicions by address, and by the time of their next review.
 struct SuspicionTable: Equatable, Sendable {
   private struct Timer: Equatable, Sendable {
     let time: Instant
@@ -17,7 +18,7 @@ struct SuspicionTable: Equatable, Sendable {
 
   var isEmpty: Bool { list.isEmpty }
 
-  /// When the first ping is due.
+  /// When the first review is due.
   var deadline: Instant { timers.last?.time ?? .distantFuture }
 
   /// The suspicion of this member. Setting it adds, replaces or removes the suspicion.
@@ -43,7 +44,7 @@ struct SuspicionTable: Equatable, Sendable {
     }
   }
 
-  /// The suspicions whose next ping is due, the earliest first.
+  /// The suspicions whose review is due, the earliest first.
   func due(at now: Instant) -> [Suspicion] {
     timers.reversed().prefix { $0.time <= now }.compactMap { self[$0.address] }
   }

@@ -1,11 +1,12 @@
 // The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
 //
-// Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
-// learns of it within a round trip, and each node declares a death only after its own pings. `Suspicion` explains the
-// terms witness, bystander and evidence.
+// Members that hear of a suspicion ping the suspect themselves, some at once and the others later. So the suspect
+// learns of the accusation within a round trip, and no node declares a death without having pinged. `Suspicion`
+// explains the terms witness, bystander and evidence.
 //
-// A suspect that has never responded to us may be cut off from us alone. So once it has missed two pings, each further
-// ping comes with requests to new random helpers. A bystander that checks a reported death is usually done before that.
+// A suspect that has never responded to us may still be reachable for other members. So once it has missed two pings,
+// each further ping comes with requests to new random helpers. A bystander that checks a reported death usually needs
+// only one ping, and so asks no helpers.
 
 struct Suspicions: Equatable, Sendable {
   struct PingResults: Equatable, Sendable {
@@ -20,8 +21,8 @@ struct Suspicions: Equatable, Sendable {
   /// The cause of a suspicion.
   struct Accusation: Equatable, Sendable {
     var accuser: Address?
-    /// Whether another member declared the suspect dead, which counts as all confirmations.
-    var isConfirmed = false
+    /// Whether another member declared the suspect dead. That shrinks the timeout to its minimum.
+    var isReportedDead = false
     /// How many pings of our failed probe the suspect missed; 0 when others accuse.
     var missedPings = 0
     /// Whether we are the accuser: our own probe failed, or our own connection ended.
@@ -31,8 +32,8 @@ struct Suspicions: Equatable, Sendable {
     /// Whether other members are told of the suspicion.
     var shouldGossip = true
 
-    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never responded
-    /// us, which may belong to an uninvolved third party.
+    /// What we know of the evidence when the suspicion begins. We ignore reported evidence if we may not dial the
+    /// member, for example because its address might belong to a third party.
     fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
       guard hasEvidence else { return .none }
       if isOurs { return .refused }
@@ -41,8 +42,8 @@ struct Suspicions: Equatable, Sendable {
   }
 
   private var table = SuspicionTable()
-  /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
-  /// once, and an attacker can make us try no more than ten a second.
+  /// Limits how often we dial a port to check reported evidence. The burst allows for a rack of 64 members that crash
+  /// at once. The rate keeps an attacker from causing more than ten dials a second.
   private var dialLimiter: TokenBucket
   /// Limits how often we ask helpers, because liars can give us hundreds of suspects. It is enough for five suspects at
   /// a time.
@@ -74,14 +75,14 @@ struct Suspicions: Equatable, Sendable {
     context.accusation(of: address).map(withAccuser)
   }
 
-  /// Marks a member as suspect, or as suspect at a higher incarnation.
+  /// Starts a suspicion of this member, replacing any suspicion of an earlier incarnation.
   mutating func begin(
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
     let firstPingDelay = Suspicions.firstPingDelay(after: accusation, context, using: &generator)
     var suspicion = Suspicion(
-      of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isConfirmed,
+      of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isReportedDead,
       missedPings: accusation.missedPings, timeoutMultiplier: context.timeoutMultiplier(for: member),
       firstPing: firstPingDelay, evidence: accusation.evidence(against: member),
       evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
@@ -107,11 +108,12 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// Whether we are one of the members that keep pinging this suspect. In a large cluster a hash of both addresses
-  /// decides, so there are enough witnesses even while lists differ, and they are not the suspect's neighbours, which
-  /// often fail with it.
+  /// decides. That yields enough witnesses even while member lists differ. The suspect's neighbours would be a worse
+  /// choice, because they often fail together with it.
   static func isWitness(of suspect: Address, _ context: Context) -> Bool {
     guard context.isLarge else { return true }
     let pairHash = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.localAddress)))
+    // True for `witnesses` out of `activeCount` members, on average.
     return pairHash % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
@@ -119,8 +121,8 @@ struct Suspicions: Equatable, Sendable {
 
   mutating func removeAll() { table = SuspicionTable() }
 
-  /// Adds an accuser to a suspicion. For the first few, returns a rumour to pass on: a new accuser does not change the
-  /// member's record, so nothing else would gossip it.
+  /// Adds an accuser to a suspicion. Returns a rumour to pass on if the accuser is new and shortens the timeout. A new
+  /// accuser does not change the member's record, so nothing else would gossip the confirmation.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
     guard var suspicion = table[address] else { return nil }
     let wasAdded = suspicion.confirm(
@@ -158,7 +160,7 @@ struct Suspicions: Equatable, Sendable {
     table[address]?.dialCompleted(isOpen: isOpen, at: now)
   }
 
-  /// Handles each suspect whose next ping is due: either its suspicion ends in a death, or we go on pinging it.
+  /// Handles each suspect whose review is due: either its suspicion ends in a death, or we go on pinging it.
   /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> PingResults {
     let confirmationsNeeded = Suspicions.confirmationsNeeded(context)
@@ -169,7 +171,7 @@ struct Suspicions: Equatable, Sendable {
       if suspicion.missedPings == context.settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
 
       let expiry = suspicion.expiry(confirmationsNeeded: confirmationsNeeded, context.settings)
-      let hasMissedEnough = suspicion.missedPings >= pingsBeforeDeath(for: suspicion, pingsNeeded: pingsNeeded, context)
+      let hasMissedEnough = suspicion.missedPings >= pingsToExpire(for: suspicion, pingsNeeded: pingsNeeded, context)
       let hasExpired = hasMissedEnough && expiry <= context.time
       if hasExpired || suspicion.isProven(by: pingsNeeded) {
         results.expired.append(suspicion.address)
@@ -181,19 +183,19 @@ struct Suspicions: Equatable, Sendable {
       if isPostponed { continue }
       checkReportedEvidence(&suspicion, context, into: &outbox)
       ping(&suspicion, pingsNeeded: pingsNeeded, context, into: &outbox)
-      if allowHelpers(for: suspicion, context) { results.needingHelpers.append(suspicion.address) }
+      if takeHelperAllowance(for: suspicion, context) { results.needingHelpers.append(suspicion.address) }
     }
     return results
   }
 
   /// How many pings the suspect must miss before the suspicion can expire.
-  private func pingsBeforeDeath(for suspicion: Suspicion, pingsNeeded: Int, _ context: Context) -> Int {
+  private func pingsToExpire(for suspicion: Suspicion, pingsNeeded: Int, _ context: Context) -> Int {
     if suspicion.isDisputed, context.isCorroborated(suspicion.address) { return Suspicions.pingsIfDisputed }
     let usualPings = context.settings.pingsBeforeDeath
     let isCheckingReportedDeath = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAcknowledged
     guard isCheckingReportedDeath else { return usualPings }
-    // One ping is enough, unless lost or late acks have raised `pingsNeeded`. We take the factor by which it has risen,
-    // rounded up.
+    // On a good network, `pingsNeeded` equals `usualPings`, and one ping is enough. Lost or late acks raise
+    // `pingsNeeded`: if it has tripled, we require three pings. The division rounds up.
     let cappedPings = min(pingsNeeded, Settings.maximumPingsNeeded)
     return (cappedPings - 1) / usualPings + 1
   }
@@ -222,7 +224,7 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// Whether to ask helpers along with this ping. If so, this takes a token from the rate limiter.
-  private mutating func allowHelpers(for suspicion: Suspicion, _ context: Context) -> Bool {
+  private mutating func takeHelperAllowance(for suspicion: Suspicion, _ context: Context) -> Bool {
     guard suspicion.missedPings >= Suspicions.pingsBeforeHelpers else { return false }
     guard let member = context.members[suspicion.address], !member.isReached else { return false }
     return helperLimiter.take(at: context.time)
@@ -233,14 +235,16 @@ struct Suspicions: Equatable, Sendable {
     table[address]?.ackReceived()
   }
 
-  /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member indirect-only.
+  /// How many pings the suspect must miss before we ask helpers, as in a probe. If we asked sooner, one lost datagram
+  /// could make us list the member as indirect-only.
   private static let pingsBeforeHelpers = 2
-  /// How many pings a disputed suspect must miss. That makes 48 helpers: if a quarter of the members reach the suspect,
-  /// we miss them all once in a million times. More would let liars keep an invented member listed for longer.
+  /// How many pings a disputed suspect must miss. The last 16 pings each involve three helpers. If a quarter of the
+  /// members can reach the suspect, all 48 helpers fail only once in a million times. More pings would let liars keep
+  /// an invented member listed for longer.
   private static let pingsIfDisputed = 18
 
-  /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
-  /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
+  /// The time between two pings to a member that only others reach. It is long because a helper may have lied, and the
+  /// address may belong to a third party. The price is that we detect such a member's death some seconds later.
   private static let indirectOnlyInterval: Duration = .seconds(1)
 
   /// How many confirmations shrink a suspicion to its minimum: fewer if there are not enough members to give them.

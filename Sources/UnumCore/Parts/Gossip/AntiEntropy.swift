@@ -1,16 +1,19 @@
-// Finds and repairs lists that still differ after rumours have passed: it compares digests, which every datagram
-// carries, and pulls the records of the buckets that differ (Demers and others 1987, section 1.3, by pull).
+// Finds and repairs member lists that still differ after rumours have passed (Demers and others 1987, section 1.3).
 //
-// A pull is as large as its response, a *page* of records. So it cannot amplify an attack, and a node may serve
-// anyone's pull. That is also how a newcomer gets the list.
-// Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
+// Every datagram carries a digest of its sender's list. If a member's digest keeps differing from ours, we send the
+// member a *pull*. The list is divided into *buckets* by address, and the pull has a digest for each bucket. The member
+// responds with its records from the buckets that differ.
+//
+// A pull is padded to be as large as its response, a *page* of records. So it cannot amplify an attack, and a node may
+// serve anyone's pull. That is also how a newcomer gets the list. Rejected: pushing whole lists over TCP every 30 s (a
+// megabyte at ten thousand members, whether or not they differ).
 //
 // In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is shorter than
-// `Context.window`, which grows with the number of members.
+// `Context.spreadWindow`, which grows with the number of members.
 //
 // A node that has just joined pulls far more often, because it misses rumours while it is still learning of members.
 // In a mass start all lists differ, so such a node pulls from a random member. Otherwise all would pull from the few
-// that they hear from start: the seed, and the members on the last page of a list.
+// members that they hear from first: the seed, and the members on the last page of a list.
 
 struct AntiEntropy: Equatable, Sendable {
   /// A member whose digest differs from ours.
@@ -58,7 +61,7 @@ struct AntiEntropy: Equatable, Sendable {
   /// Until when we count as a new node, and the latest time to which that may be extended.
   private var newUntil: Instant
   private let newAtMostUntil: Instant
-  /// `Context.window` and `Context.slowdown`, when the list last changed.
+  /// `Context.spreadWindow` and `Context.slowdown`, when the list last changed.
   private var window = Duration.zero
   private var slowdown = 1.0
   /// Limits the pulls of others that take more than one page.
@@ -110,6 +113,7 @@ struct AntiEntropy: Equatable, Sendable {
   // MARK: Events
 
   /// Compares a member's digest with ours, and pulls from the member if the difference has lasted.
+  /// - Parameter isOnRequest: whether the digest came in the ack of our comparison ping (see `peerToAsk`).
   mutating func compare(
     _ digest: UInt64, with peer: Address, isOnRequest: Bool, _ context: Context, into outbox: inout Outbox
   ) {
@@ -173,7 +177,7 @@ struct AntiEntropy: Equatable, Sendable {
     }
   }
 
-  /// Resets the backoff after fruitless pulls, because our list changed.
+  /// Records that our list has changed. This resets the backoff that fruitless pulls have built up.
   mutating func listChanged(window: Duration = .zero, slowdown: Double = 1, at now: Instant, _ settings: Settings) {
     self.window = window
     self.slowdown = slowdown
@@ -191,7 +195,7 @@ struct AntiEntropy: Equatable, Sendable {
   /// Returns to large datagrams, because a large page has come, even if too late for its pull.
   mutating func largePageReceived(at now: Instant) { pathMTU = PathMTU(at: now) }
 
-  /// Starts over, because our list is out of date. If there is nobody to join, we still serve pulls with it.
+  /// Starts over, because our list is out of date. If there is nobody to join, we keep serving pulls from the old list.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
     let lastPullNumber = lastPullNumber
     self = AntiEntropy(at: now, settings)
@@ -203,20 +207,22 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The records of the buckets whose digests differ from these, in address order, as many as fit into `room` bytes.
   ///
-  /// In a large cluster, only a few pulls a second may go on beyond their first page. The others get one page of active
-  /// members, from a random position, and pull the rest from those members. Otherwise a seed would send its whole list
-  /// to each newcomer, and to many when a partition heals, and all of them would contact the same few members first.
+  /// In a large cluster, only a few pulls a second may go on beyond their first page. Any further requester gets one
+  /// page of active members, from a random position, and pulls the rest from those members. The limit keeps a seed from
+  /// sending its whole list to everybody in a mass start or after a partition. The random position keeps the requesters
+  /// from all contacting the same few members first.
   /// - Parameters:
   ///   - after: where the previous page ended.
-  ///   - prepare: turns a record into the form that we send.
+  ///   - addingAccuser: adds the accuser to a suspect's record before it is sent.
   mutating func makePage(
-    for pull: Message, after: Address?, _ theirDigests: [UInt64], room: Int, prepare: (Record) -> Record,
+    for pull: Message, after: Address?, _ theirDigests: [UInt64], room: Int, addingAccuser: (Record) -> Record,
     _ context: Context
   ) -> (records: [Record], more: Bool) {
     let members = context.members
     let requester = pull.sender.address
-    let page = AntiEntropy.records(of: members, from: after, differingFrom: theirDigests, room: room, prepare: prepare)
-    {
+    let page = AntiEntropy.records(
+      of: members, from: after, differingFrom: theirDigests, room: room, addingAccuser: addingAccuser
+    ) {
       $0.address != after && $0.address != requester
     }
     let beginsLongPull = after == nil && page.more
@@ -229,7 +235,7 @@ struct AntiEntropy: Equatable, Sendable {
     let pseudoRandom = Membership.hash(of: requester) ^ pull.nonce
     let start = members.active(Int(pseudoRandom % positionCount))
     let sample = AntiEntropy.records(
-      of: members, from: start, differingFrom: theirDigests, room: room, prepare: prepare
+      of: members, from: start, differingFrom: theirDigests, room: room, addingAccuser: addingAccuser
     ) {
       $0.isActive && $0.address != requester
     }
@@ -238,7 +244,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   private static func records(
     of members: Membership, from start: Address?, differingFrom theirDigests: [UInt64], room: Int,
-    prepare: (Record) -> Record, where isWanted: (MemberEntry) -> Bool
+    addingAccuser: (Record) -> Record, where isWanted: (MemberEntry) -> Bool
   ) -> (records: [Record], more: Bool) {
     let ourDigests = members.buckets(foldedTo: theirDigests.count)
     var records: [Record] = []
@@ -247,7 +253,7 @@ struct AntiEntropy: Equatable, Sendable {
     for index in startIndex..<members.count {
       let bucket = Membership.bucket(of: members[index].address) % theirDigests.count
       guard ourDigests[bucket] != theirDigests[bucket], isWanted(members[index]) else { continue }
-      let record = prepare(members[index].record)
+      let record = addingAccuser(members[index].record)
       room -= Wire.size(of: record)
       guard room >= 0 else { return (records, more: true) }
       records.append(record)
@@ -320,16 +326,17 @@ struct AntiEntropy: Equatable, Sendable {
     isRestarting = false
   }
 
-  /// How long a node is new, and how soon it pulls again meanwhile, which is longer than rumours travel. Fifty nodes
-  /// that start together know each other after a quarter of a second; with the usual waits it would take two seconds.
+  /// How long a node counts as new after its start.
   private static let newNodePeriod: Duration = .seconds(10)
+  /// How soon a new node pulls again. Rumours need less time than this to arrive. Fifty nodes that start together know
+  /// each other after a quarter of a second; with the usual waits they would need two seconds.
   private static let quickInterval: Duration = .milliseconds(100)
   /// How long a node is new at most. Where members are replaced all the time, it would otherwise be new for ever.
   private static let maximumNewNodePeriod: Duration = .seconds(60)
   /// A new node's limit on `window`: about the time that it takes to pull thousands of records.
   private static let newNodeWindow: Duration = .milliseconds(300)
-  /// How many records a second we send for pulls of several pages. A pull is charged for the whole list, and for at
-  /// least half of this rate, so we serve two a second at most. A higher rate would spread the news of a newcomer
+  /// How many records a second we send for pulls of several pages. Such a pull is charged for the whole list, but for
+  /// at least 3,000 records, so we serve at most two pulls a second. A higher rate would spread the news of a newcomer
   /// faster, and too many members would ping it at once.
   private static let recordRate = 6000
   /// How long we wait for the ack of a ping that compares digests: several round trips.

@@ -20,8 +20,8 @@ struct DeadMemberNotifier: Equatable, Sendable {
   /// With one post in four ticks, a write crosses a firewall between two groups of three nodes in about three seconds.
   /// More posts would be costly: each one to a machine that is gone opens a connection that times out.
   private static let ticksPerPost = 4
-  /// How long we remember a responder or a key mismatch: long enough for three posts. With less the alarm would flap,
-  /// and with more it would long outlast a member that was stopped.
+  /// How long we remember a responder or a key mismatch: long enough for three posts. A shorter time would make the
+  /// alarm flap. A longer time would keep it raised long after the member was stopped.
   private static let retention: Duration = .seconds(30)
 
   // MARK: Posting
@@ -36,7 +36,8 @@ struct DeadMemberNotifier: Equatable, Sendable {
     guard lacksLivePeers || ticks.isMultiple(of: Self.ticksPerPost) else { return }
     guard let member = chooseDeadMember(context, using: &generator) else { return }
 
-    // A member that has restarted with another UDP port is listed twice, and its new process would accept the notify.
+    // A member that has restarted with another UDP port is listed twice, as dead and as active, with one HTTP address.
+    // Its new process would accept the notify, and cause a false alarm.
     let members = context.members
     let hasRestarted = (0..<members.count).contains { members[$0].isActive && members[$0].http == member.http }
     if !hasRestarted { outbox.notify([member.address], of: current, context) }
@@ -47,7 +48,7 @@ struct DeadMemberNotifier: Equatable, Sendable {
     guard members.tombstones > 0 else { return nil }
     var candidates = (0..<members.count).filter { members[$0].state == .dead && members[$0].mayBeDialled }
 
-    // Among many dead members, a random choice may not return to the responder before its alarm ends.
+    // Post to the responder again before its alarm expires. Among many dead members, a random choice might miss it.
     let expiresSoon = responderExpiry - context.time < Self.retention / 2
     if expiresSoon, let responder = currentResponder(context) {
       candidates.removeAll { members[$0].address != responder.address }

@@ -26,8 +26,9 @@ struct Gossip: Equatable, Sendable {
     if Gossip.isUrgent(rumour, context) { rumourPush.rumourAdded(context) }
   }
 
-  /// Whether to push a rumour. Suspicions and refutations of a flapping member are only piggybacked: otherwise one slow
-  /// member would keep all others busy, and would never recover where they share its processor. Its death is pushed.
+  /// Whether to push a rumour. Suspicions and refutations of a flapping member are only piggybacked. Otherwise one slow
+  /// member would keep all others busy, and if they share a processor, that load would keep it slow. Deaths are always
+  /// pushed.
   private static func isUrgent(_ rumour: Rumour, _ context: Context) -> Bool {
     let isGone = rumour.state >= .dead
     if isGone || rumour.hasEvidence { return true }
@@ -43,8 +44,9 @@ struct Gossip: Equatable, Sendable {
   /// Tells others of a newcomer.
   ///
   /// Newcomers that join in a burst get no push, and in a large cluster no rumour either. They would delay more urgent
-  /// news, and anti-entropy delivers them a page at a time. But anti-entropy is slow in a large cluster, so there a few
-  /// newcomers a second count as ordinary churn, unless this node has only just joined.
+  /// news, and anti-entropy delivers them a page at a time. But anti-entropy is slow in a large cluster, so there we
+  /// still push a few newcomers a second, as ordinary churn. A node that has just joined does not, because every member
+  /// is a newcomer to it.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
     let isPushed = rumourPush.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
@@ -98,9 +100,10 @@ struct Gossip: Equatable, Sendable {
   /// - Parameters:
   ///   - missingRecords: the records that the member lacks.
   ///   - didChangeList: whether the datagram has changed our list.
-  ///   - prepare: gives a record the form in which it is sent.
+  ///   - addingAccuser: adds the accuser to a suspect's record before it is sent.
   mutating func receive(
-    _ incoming: Incoming, missingRecords: [Record], didChangeList: Bool, stamp: Stamp, prepare: (Record) -> Record,
+    _ incoming: Incoming, missingRecords: [Record], didChangeList: Bool, stamp: Stamp,
+    addingAccuser: (Record) -> Record,
     _ context: Context, into outbox: inout Outbox
   ) {
     compareLists(with: incoming, context, into: &outbox)
@@ -110,7 +113,8 @@ struct Gossip: Equatable, Sendable {
     case .ping, .join: break
     case .pull:
       let page = page(
-        inResponseTo: incoming.message, at: incoming.replyAddress, limit: incoming.size, prepare: prepare, context)
+        inResponseTo: incoming.message, at: incoming.replyAddress, limit: incoming.size, addingAccuser: addingAccuser,
+        context)
       if let page { outbox.send(page) }
     default: reply(to: incoming, missingRecords: missingRecords, stamp: stamp, context, into: &outbox)
     }
@@ -118,9 +122,9 @@ struct Gossip: Equatable, Sendable {
 
   private mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     guard let index = incoming.listedProcess(in: context), context.members[index].state == .alive else { return }
-    let isOnRequest = incoming.request?.purpose == .comparison
+    let isComparisonAck = incoming.request?.purpose == .comparison
     antiEntropy.compare(
-      incoming.message.digest, with: incoming.sender, isOnRequest: isOnRequest, context, into: &outbox)
+      incoming.message.digest, with: incoming.sender, isOnRequest: isComparisonAck, context, into: &outbox)
   }
 
   /// Pulls from a node that has acked our `join`, and goes on with a pull whose page has come.
@@ -175,17 +179,19 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// The response to a pull: a page of our member list. Nil if the message is not a pull, or our list is out of date.
-  /// - Parameter prepare: gives a record the form in which it is sent.
+  /// - Parameter addingAccuser: adds the accuser to a suspect's record before it is sent.
   mutating func page(
-    inResponseTo message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
+    inResponseTo message: Message, at destination: Address, limit: Int, addingAccuser: (Record) -> Record,
+    _ context: Context
   ) -> Outgoing? {
     guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
     let recipient = message.sender.address
     let limit = min(limit, Wire.maximumPlainSize)
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
     var room = limit - AntiEntropy.pageOverhead
-    if let accusation = context.accusation(of: recipient) { room -= Wire.size(of: prepare(accusation)) }
-    let page = antiEntropy.makePage(for: message, after: after, buckets, room: room, prepare: prepare, context)
+    if let accusation = context.accusation(of: recipient) { room -= Wire.size(of: addingAccuser(accusation)) }
+    let page = antiEntropy.makePage(
+      for: message, after: after, buckets, room: room, addingAccuser: addingAccuser, context)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       priorityRecords: page.records, limit: limit, isBrief: true)
@@ -194,9 +200,10 @@ struct Gossip: Equatable, Sendable {
   // MARK: Notifies
 
   /// Records a response to our notify, and returns whether it came from the member. A dead member's address may belong
-  /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
-  mutating func notifyDelivered(to address: Address, isTaken: Bool, _ context: Context) -> Bool {
-    guard isTaken || context.isActive(address) else { return false }
+  /// to anybody by now, so a response from there counts only if it accepts the notify. A demand for a token, for
+  /// example, does not count.
+  mutating func notifyDelivered(to address: Address, isTaken wasAccepted: Bool, _ context: Context) -> Bool {
+    guard wasAccepted || context.isActive(address) else { return false }
     deadMembers.notifyDelivered(to: address, context)
     return true
   }
@@ -215,15 +222,15 @@ struct Gossip: Equatable, Sendable {
   /// Runs anti-entropy, notifies and pushes, if they are due.
   /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
-    _ held: StampWithLineage, loss: Double, _ context: Context,
+    _ current: StampWithLineage, loss: Double, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     antiEntropy.advance(context, using: &generator, into: &outbox)
     if ticker.deadline <= context.time {
-      let livePeers = ticker.tick(held, context, using: &generator, into: &outbox)
-      deadMembers.tick(held, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
+      let livePeers = ticker.tick(current, context, using: &generator, into: &outbox)
+      deadMembers.tick(current, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
     }
-    let round = stampPush.advance(held.stamp, loss: loss, context, using: &generator)
+    let round = stampPush.advance(current.stamp, loss: loss, context, using: &generator)
     let body: Message.Body = round.isDirectMail ? .directMail : .gossip
     for receiver in round.receivers {
       outbox.send(Outgoing(body: body, destination: receiver))

@@ -1,8 +1,8 @@
 // The ticker: every two seconds, a node posts its stamp to `/notify` on two random live peers, over HTTP.
 //
 // Each receiver keeps the greater stamp and posts it onwards at its own ticks, so the ticker alone brings a write to
-// all nodes. Datagrams usually get there first (see `StampPush`). The ticker is the fallback if they get lost, and the
-// only protocol that the Go tutorial understands.
+// all nodes. Datagrams usually get there first (see `StampPush`). The ticker is the fallback if they get lost. It also
+// lets nodes of the Go tutorial on which Unum is based take part (see README.md).
 
 struct NotifyTicker: Equatable, Sendable {
   /// The time of the next tick.
@@ -17,15 +17,16 @@ struct NotifyTicker: Equatable, Sendable {
   ) -> [Address] {
     deadline = context.time + context.settings.notifyInterval
 
-    let members = context.members.random(context.settings.notifyFanout, using: &generator) { member in
+    // The choice is among active members only.
+    let livePeers = context.members.random(context.settings.notifyFanout, using: &generator) { member in
       member.address != context.localAddress && member.mayBeDialled
     }
-    outbox.notify(members, of: current, context)
+    outbox.notify(livePeers, of: current, context)
 
     for extraPeer in context.settings.notifyPeers.indices {
       outbox.emit(.notify(.peer(extraPeer), current.stamp, current.lineage))
     }
-    return members
+    return livePeers
   }
 
   /// Stops ticking, because this node is leaving.

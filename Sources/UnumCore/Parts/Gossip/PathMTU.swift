@@ -1,9 +1,11 @@
 // Path MTU black-hole detection: how large our datagrams may be.
 //
-// Some paths silently lose large datagrams: tunnels, and firewalls that drop fragments. Critical datagrams are always
-// small, or a probe that got lost because of the news on it would get its target accused. Pulls and gossip are large by
-// default: small ones would triple the pages of a long list, and a hundred returning members would take 2 s to heal,
-// not 0.3. A pull that times out is repeated at the small size. If that works, all datagrams are small for a minute.
+// Some paths silently lose large datagrams: tunnels, and firewalls that drop fragments. Critical datagrams, such as
+// probes, are always small: if piggybacked rumours made a probe too large, its target would be wrongly suspected.
+//
+// Pulls and gossip are large by default. Small datagrams would triple the pages of a long member list, and a hundred
+// returning members would take 2 s to heal instead of 0.3 s. A pull that times out is repeated at the small size. If
+// that works, all datagrams are small for a minute.
 //
 // The whole node uses one size. The hop that loses large datagrams is usually close to the node; if it is not, the
 // other paths carry small datagrams for a minute, which costs packets and loses nothing. There are no sizes in between:

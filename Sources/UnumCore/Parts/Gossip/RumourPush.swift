@@ -32,7 +32,8 @@ struct RumourPush: Equatable, Sendable {
     schedule(context)
   }
 
-  /// Records a newcomer, and returns whether to push it: if it came alone, or within the expected churn.
+  /// Records a newcomer, and returns whether to push the news of it. A newcomer that came alone is always pushed. One
+  /// that came in a burst is pushed only if churn is expected, and within `churnRate`.
   mutating func allowNewcomerPush(expectingChurn: Bool, at now: Instant) -> Bool {
     let cameAlone = now - lastNewcomerAt >= RumourPush.burstGap
     lastNewcomerAt = now
@@ -59,7 +60,7 @@ struct RumourPush: Equatable, Sendable {
   }
 
   /// Sets the deadline. Repeats leave half of the budget to first rounds. A large cluster has no repeats, because there
-  /// the same news reaches a member again with each confirmation and each verdict.
+  /// the same news reaches a member again whenever another member confirms a suspicion or declares the death.
   private mutating func schedule(_ context: Context) {
     let now = context.time
     let settings = context.settings
@@ -84,6 +85,6 @@ struct RumourPush: Equatable, Sendable {
   /// How many newcomers a second count as churn. If 1 % of 10,000 members are replaced each minute, two join a second.
   private static let churnRate = 5
   private static let churnBurst = 4 * churnRate
-  /// About how many records fit into a datagram: accusations of members with names like those of pods.
+  /// About how many records fit into a datagram, assuming accusations of members with Kubernetes pod names.
   private static let rumoursPerRound = 24
 }

@@ -1,8 +1,11 @@
 // News of members is piggybacked on every datagram: the least-sent first, each sent a number of times that grows with
 // the logarithm of the cluster's size (SWIM, section 4.1).
 //
-// A rumour here is only the key of a claim. We look up the record when we send it, and drop a claim that was outranked
-// meanwhile when its turn comes, so that we need no search when a newer one arrives. Rumours are kept in rows by how
+// A queued rumour only identifies a claim, such as "this incarnation of that member is suspect". We look up the full
+// record when the rumour's turn comes, and drop the rumour if the record has changed. So a newer claim need not search
+// the queue for the one that it replaces.
+//
+// Rumours are kept in rows by how
 // often they were sent: the cost of taking the least-sent ones and putting them back depends on how many are taken, not
 // on how many wait. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
 

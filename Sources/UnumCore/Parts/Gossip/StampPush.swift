@@ -3,9 +3,10 @@
 // anti-entropy reach the members that pushes missed.
 //
 // In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (direct
-// mail, section 1.2 of the same paper). A write then takes one delay instead of three, and in a stream a quarter of the
-// datagrams. The datagram says so, and its receivers push only later, to members that it may have missed. Where
-// datagrams get lost, a member may need several copies, and gets them soonest if many nodes push.
+// mail, section 1.2 of the same paper). A write then takes one network delay instead of three, and a stream of writes
+// needs a quarter of the datagrams. Direct mail is marked as such, so its receivers skip their immediate push. They
+// push only later, to members that the mail may have missed. Where datagrams get lost, a member may need several
+// copies, and gets them soonest if many nodes push.
 //
 // If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
 // datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
@@ -20,9 +21,11 @@
 //
 // In a stream of writes, the first round of the newest stamp matters most: until it has arrived, the next write may
 // start on a node that does not know it, and then one of the two is lost. So first rounds wait only for the rate limit,
-// and repeats leave them enough of it. Each write also repeats the news of the one before. So with fan-out, a stamp
-// that follows another within a tenth of a second is repeated only once, after 30 ms: usually a newer one comes first.
-// After direct mail, each receiver also pushes the stamp to one member after 10 ms.
+// and the later rounds (*repeats*) leave a reserve of tokens for them.
+//
+// A stream also needs fewer repeats, because each write makes up for a lost push of the write before. So a stamp that
+// follows another within a tenth of a second is repeated only once, after 30 ms, and usually a newer stamp comes before
+// then. After direct mail, each receiver also pushes the stamp to one member after 10 ms.
 //
 // Where many nodes share a processor, each runs late, and handles several waiting datagrams before it pushes. For each
 // further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle (RFC 6206);
@@ -74,8 +77,8 @@ struct StampPush: Equatable, Sendable {
   /// Counts a member that has sent us, for the first time, the stamp that we hold already.
   mutating func duplicateReceived() { duplicates += 1 }
 
-  /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
-  /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
+  /// Takes a token for a reply to a member whose stamp or records are out of date. Replies have their own rate limit,
+  /// or a stream of stale datagrams would starve the pushes.
   mutating func takeReplyToken(at now: Instant) -> Bool { replyTokens.take(at: now) }
 
   /// Starts a round of pushes, if one is due, to members that may lack this stamp.
@@ -97,7 +100,8 @@ struct StampPush: Equatable, Sendable {
     return Round(receivers: peers)
   }
 
-  /// Starts the first round of our own write with all members that lack it, if they are few enough.
+  /// Starts the first round of our own write with all members that lack it, and returns those members. Returns nil if
+  /// direct mail is not possible now.
   private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
     let settings = context.settings
     let isNewOwnWrite = cause == .write && round == 0
@@ -152,17 +156,19 @@ struct StampPush: Equatable, Sendable {
     deadline = max(changedAt + settings.pushes[round], lastRoundAt + spacing)
   }
 
-  /// The share of lost pings below which a node uses direct mail: the first ping of each of its last dozen probes was
-  /// acked. It is strict because at 200 writes a second the next write comes before the repeat, so a node that
-  /// misses a write never gets it, and may overwrite it. A new node assumes loss, and starts with fan-out.
+  /// The share of lost pings below which a node uses direct mail. In effect, the last dozen probes must all have
+  /// succeeded at their first ping. The limit is strict because at 200 writes a second the next write comes before the
+  /// repeat, so a node that misses a write never gets it, and may overwrite it. A new node assumes loss, and starts
+  /// with fan-out.
   private static let maximumLossForDirectMail = 0.02
 
   /// How many copies of direct mail go to a lossy member. In a fast stream, a member that loses a fifth of its
   /// datagrams misses a fifth of the writes with one copy, and one in 125 with three.
   private static let copiesForLossy = 3
 
-  /// The gap below which stamps count as a stream. With fan-out, from 34 writes a second on, the late repeat never goes
-  /// out, and a write costs a node four datagrams instead of eight. In the simulation no write is lost either way, even
-  /// at 20 % packet loss. With a longer gap, more writes that have no successor would go without their first repeat.
+  /// The gap below which stamps count as a stream. A stream has only the repeat after 30 ms, and from 34 writes a
+  /// second on, the next write cancels even that. Without direct mail, a write then costs a node four datagrams instead
+  /// of eight. The simulation loses no write because of this, even at 20 % packet loss. A longer gap would also take
+  /// the early repeat from writes that no other write follows soon.
   private static let streamGap: Duration = .milliseconds(100)
 }

@@ -1,24 +1,18 @@
-// The addresses that a node never stops contacting, so that it cannot stay isolated: seeds and the last lost members.
+// Joins the cluster, and finds it again after a partition. The book holds the addresses to which we send `join`s:
+// the *seeds*, which the operator has configured, and the *lost members*, which have died and may come back.
 //
-// A node contacts one random entry in each interval, so that a partition of any length heals in about a second in a
-// small cluster, and at a constant cost in a large one. Missing seeds are contacted in addition: a seed that restarts
-// may know nobody else, and has to hear the value before it stops waiting. Rejected: giving up after a time (a longer
-// partition would never heal) and gossiping the book (nobody could ever forget an address).
+// A node joins in four steps:
 //
-// Over the months the book fills with members that will never return. So that they do not delay healing, the
-// random choice favours the members that were lost last, and seeds are looked up as often as without lost members.
-
-/// Where a member was when this node last ran.
-package struct RememberedMember: Equatable, Sendable {
-  package var address: Address
-  /// When it was lost, in microseconds since 1970; nil if it was active.
-  package var lost: UInt64?
-
-  package init(address: Address, lost: UInt64?) {
-    self.address = address
-    self.lost = lost
-  }
-}
+// 1. It looks up the name of each seed (`attemptJoin`).
+// 2. It sends a `join` to the addresses that it gets (`contactSeed`). It repeats both steps until a seed acks.
+// 3. The ack carries the seed's stamp. If the seed knows the cluster's value, the node is now ready (`ReadinessGate`).
+// 4. The node pulls the member list from that seed (`AntiEntropy`).
+//
+// Afterwards the node still sends a `join` to a random entry now and then (`contactAtRandom`). So a partition of any
+// length heals: in about a second in a small cluster, and at a constant cost in a large one.
+//
+// Rejected: giving up after a time (a longer partition would never heal) and gossiping the book (nobody could ever
+// forget an address).
 
 struct AddressBook: Equatable, Sendable {
   enum Entry: Sendable {
@@ -38,28 +32,141 @@ struct AddressBook: Equatable, Sendable {
   private(set) var lostMembers: [LostMember] = []
   /// When we contact the next entry.
   private var nextContactAt: Instant
-  /// When we try the next addresses of seeds that have many.
+  /// When to call `contactRemainingAddresses`.
   private var nextQuickContactAt = Instant.distantFuture
   /// Whether no seed has acked yet, since the start or since we began to rejoin.
   private(set) var isJoining: Bool
   /// How many times we have contacted all seeds while joining.
   private var attempts = 0
   private var isStopped = false
-  /// When we may next contact a seed that we cannot read.
-  private var nextUnreadableContactAt: Instant
+  /// When we may next send a `join` to a node whose encryption key differs from ours.
+  private var nextKeyMismatchJoinAt: Instant
 
   init(seeds count: Int, at now: Instant) {
     seeds = Array(repeating: SeedAddresses(), count: count)
     isJoining = count > 0
     nextContactAt = now
-    nextUnreadableContactAt = now
+    nextKeyMismatchJoinAt = now
   }
+
+  // MARK: Joining
+
+  /// Sends the `join`s that are due.
+  /// - Parameter isWaitingForValue: whether we still wait for the cluster's value. If so, we keep asking all seeds even
+  ///   after an ack, because the seed that acked may be waiting too.
+  mutating func advance(
+    isWaitingForValue: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    contactRemainingAddresses(context, using: &generator, into: &outbox)
+    guard nextContactAt <= context.time else { return }
+    guard !isStopped else {
+      nextContactAt = .distantFuture
+      return
+    }
+    let needsStampFromSeed = isWaitingForValue && !seeds.isEmpty
+    if isJoining || needsStampFromSeed { return attemptJoin(context, using: &generator, into: &outbox) }
+    contactAtRandom(context, using: &generator, into: &outbox)
+  }
+
+  /// One attempt to join: looks up every seed, and sends a `join` to one lost member.
+  private mutating func attemptJoin(
+    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    attempts += 1
+    for seed in seeds.indices { lookUp(seed, context, using: &generator, into: &outbox) }
+    if !lostMembers.isEmpty { outbox.join(generator.pick(lostMembers).address) }
+    let step = min(attempts, AddressBook.joinBackoff.count) - 1
+    nextContactAt = context.time + AddressBook.joinBackoff[step]
+  }
+
+  /// Starts a DNS look-up of a seed's name. The result arrives in `seedResolved`.
+  private mutating func lookUp(
+    _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    // The previous look-up may hang for half a minute if the name server is gone, so use the known addresses meanwhile.
+    if seeds[seed].isLookingUp { contactSeed(seed, context, using: &generator, into: &outbox) }
+    seeds[seed].lookUpStarted()
+    outbox.emit(.resolve(seed: seed))
+  }
+
+  /// Contacts a seed whose look-up has ended. If its name does not resolve, we use the last known addresses.
+  mutating func seedResolved(
+    _ seed: Int, to addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard seeds.indices.contains(seed) else { return }
+    let addresses = addresses.filter(\.isReachable)
+    let wantsContact = seeds[seed].wantsContact(at: addresses)
+    let failureToReport = seeds[seed].lookUpFinished(addresses, failure: failure, using: &generator)
+    if let failureToReport {
+      outbox.report(.seedUnresolved(seed: seed, failure: failureToReport))
+    }
+    if wantsContact { contactSeed(seed, context, using: &generator, into: &outbox) }
+  }
+
+  /// Sends a `join` to the next few of a seed's addresses.
+  private mutating func contactSeed(
+    _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let isJoining = isJoining
+    let isQuick = isJoining || seeds[seed].isQuick
+    let limit = isQuick ? SeedAddresses.perQuickContact : SeedAddresses.perContact
+    let addresses = seeds[seed].next(limit, using: &generator) { address in
+      // We contact our own address too while joining: another process might have had it first.
+      if address == context.localAddress { return isJoining }
+      // Retry even an address that once led back to us: it may be a load balancer, which chooses another node next
+      // time.
+      return !context.isActive(address)
+    }
+    for address in addresses { outbox.join(address) }
+    if seeds[seed].isQuick { nextQuickContactAt = min(nextQuickContactAt, context.time + SeedAddresses.quickInterval) }
+  }
+
+  /// Sends the next batch of `join`s for each seed whose name has more addresses than fit into one batch.
+  private mutating func contactRemainingAddresses(
+    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard nextQuickContactAt <= context.time else { return }
+    nextQuickContactAt = .distantFuture
+    guard !isStopped else { return }
+    for seed in seeds.indices where seeds[seed].isQuick {
+      contactSeed(seed, context, using: &generator, into: &outbox)
+    }
+  }
+
+  /// Records which node responded to our `join` to this address. The node may be this one.
+  mutating func recordResponder(_ node: Address, at address: Address, _ context: Context) {
+    for seed in seeds.indices { seeds[seed].recordResponder(node, at: address) }
+    // If we have only reached ourselves, keep trying the other seeds.
+    if node == context.localAddress, hasMissingSeeds(context) { return }
+    isJoining = false
+  }
+
+  mutating func stopJoining() { isJoining = false }
+
+  /// Starts joining again, as at the start, because our member list is out of date.
+  mutating func restart(at now: Instant) {
+    nextContactAt = now
+    attempts = 0
+    isJoining = !seeds.isEmpty
+  }
+
+  /// Stops contacting, because we are leaving.
+  mutating func stop() { isStopped = true }
+
+  /// The delays between attempts to join; the last one repeats. They are short while the node waits for the value,
+  /// because a retry often helps: a packet was lost, the seed was still starting, or a load balancer chose badly.
+  private static let joinBackoff: [Duration] = [
+    100, 200, 400, 500, 500, 500, 500, 1000,
+  ].map { .milliseconds($0) }
+
+  // MARK: Queries
 
   var deadline: Instant { min(nextContactAt, nextQuickContactAt) }
 
   var count: Int { seeds.count + lostMembers.count }
 
-  /// Whether no seed has acked the quick attempts of the first three seconds, or any since.
+  /// Whether we have tried to join for more than three seconds without an ack from a seed.
   var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 
   /// Whether we contact this address until a node there acks.
@@ -71,16 +178,16 @@ struct AddressBook: Equatable, Sendable {
   func isSeed(_ address: Address) -> Bool { seeds.contains { $0.contains(address) } }
 
   /// Whether this is the address of a lost member that is not also a seed.
-  func isLostMemberOnly(_ address: Address) -> Bool { contains(address) && !isSeed(address) }
+  func isLostMemberButNotSeed(_ address: Address) -> Bool { contains(address) && !isSeed(address) }
 
   /// Whether each seed's first look-up has ended.
   var hasLookedUpAll: Bool { seeds.allSatisfy(\.hasBeenLookedUp) }
 
-  /// Whether we may now send a `join` to a seed whose datagrams we cannot read. The limit is one a second for all seeds
-  /// together, because the source may be forged, and a `join` is longer than the datagram that we got.
+  /// Applies the rate limit for `join`s in reply to datagrams that we cannot decrypt: one a second in all. The source
+  /// of such a datagram may be forged, and our longer `join` would amplify the attack.
   mutating func takeUnreadableContact(at now: Instant) -> Bool {
-    guard nextUnreadableContactAt <= now else { return false }
-    nextUnreadableContactAt = now + .seconds(1)
+    guard nextKeyMismatchJoinAt <= now else { return false }
+    nextKeyMismatchJoinAt = now + .seconds(1)
     return true
   }
 
@@ -95,7 +202,7 @@ struct AddressBook: Equatable, Sendable {
     }
   }
 
-  // MARK: Events
+  // MARK: Lost members
 
   /// Adds a lost member. If the book is full, it drops the member that was lost first.
   mutating func add(_ address: Address, at now: Instant, _ settings: Settings) {
@@ -118,58 +225,16 @@ struct AddressBook: Equatable, Sendable {
 
   mutating func remove(_ address: Address) { lostMembers.removeAll { $0.address == address } }
 
-  /// Records which node responded to our `join` to this address. The node may be this one.
-  mutating func recordResponder(_ node: Address, at address: Address, _ context: Context) {
-    for seed in seeds.indices { seeds[seed].recordResponder(node, at: address) }
-    // If we have only reached ourselves, keep trying the other seeds.
-    if node == context.localAddress, hasMissingSeeds(context) { return }
-    isJoining = false
-  }
+  // MARK: Healing partitions
 
-  mutating func stopJoining() { isJoining = false }
-
-  /// Starts joining again, as at the start, because our list is out of date.
-  mutating func restart(at now: Instant) {
-    nextContactAt = now
-    attempts = 0
-    isJoining = !seeds.isEmpty
-  }
-
-  /// Stops contacting, because we are leaving.
-  mutating func stop() { isStopped = true }
-
-  /// Contacts a seed whose look-up has ended. If its name does not resolve, we use the last known addresses.
-  mutating func seedResolved(
-    _ seed: Int, to addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
-    into outbox: inout Outbox
-  ) {
-    guard seeds.indices.contains(seed) else { return }
-    let addresses = addresses.filter(\.isReachable)
-    let wantsContact = seeds[seed].wantsContact(at: addresses)
-    let failureToReport = seeds[seed].lookUpFinished(addresses, failure: failure, using: &generator)
-    if let failureToReport {
-      outbox.report(.seedUnresolved(seed: seed, failure: failureToReport))
-    }
-    if wantsContact { contactSeed(seed, context, using: &generator, into: &outbox) }
-  }
-
-  /// Contacts the missing seeds and one entry of the book, or all seeds while joining.
-  /// - Parameter isWaiting: whether we still wait for the cluster's stamp. Any seed may be the one that knows it.
-  mutating func advance(
-    isWaiting: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    contactQuickly(context, using: &generator, into: &outbox)
-    guard nextContactAt <= context.time else { return }
-    guard !isStopped else {
-      nextContactAt = .distantFuture
-      return
-    }
-    let needsStampFromSeed = isWaiting && !seeds.isEmpty
-    if isJoining || needsStampFromSeed { return contactAll(context, using: &generator, into: &outbox) }
+  /// Contacts the missing seeds and one random entry. In a large cluster the members share this work: each of them
+  /// acts only with a small probability.
+  private mutating func contactAtRandom(_ context: Context, using generator: inout Generator, into outbox: inout Outbox)
+  {
     nextContactAt = context.time + context.settings.contactInterval
     let others = Double(max(context.activePeerCount, 1))
     if generator.chance(AddressBook.contactsPerMissingSeed / others) {
-      contactMissing(context, using: &generator, into: &outbox)
+      contactMissingSeeds(context, using: &generator, into: &outbox)
     }
     guard generator.chance(AddressBook.contactChance(of: count, among: context.activePeerCount)) else { return }
     switch draw(at: context.time, among: context.activePeerCount, context.settings, using: &generator) {
@@ -179,6 +244,16 @@ struct AddressBook: Equatable, Sendable {
       if !context.isActive(member.address) { outbox.join(member.address) }
       refreshSeed(context, using: &generator, into: &outbox)
     case nil: refreshSeed(context, using: &generator, into: &outbox)
+    }
+  }
+
+  /// Contacts a few of each seed's addresses that lead to no active member. Such *missing* seeds get extra contacts,
+  /// because a seed that restarts may know nobody else, and must hear the value before it stops waiting.
+  private func contactMissingSeeds(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+    for seed in seeds {
+      var missing = seed.missing(context) ?? []
+      generator.shuffle(&missing)
+      for address in missing.prefix(SeedAddresses.perContact) { outbox.join(address) }
     }
   }
 
@@ -193,18 +268,17 @@ struct AddressBook: Equatable, Sendable {
     max(1, Double(context.activePeerCount) / contactsPerMissingSeed)
   }
 
-  /// How many members of a large cluster contact a missing seed, or any other entry, in each interval on average. In a
-  /// small cluster all do. One restarted seed in 3,000 then hears nothing in its first second. More would only load a
-  /// seed that returns, or whoever has its address.
+  /// How many members of a large cluster contact a missing seed in each interval, on average. With eight, only one
+  /// restarted seed in 3,000 hears nothing in its first second. More contacts would merely add load at its address.
   private static let contactsPerMissingSeed = 8.0
+  /// How many members of a large cluster contact each entry of the book in each interval, on average.
   private static let contactsPerEntry = 4.0
-
-  // MARK: Contacts
 
   /// Chooses a random entry to contact; nil to contact none in this interval.
   ///
-  /// Lost members have ranks: the one that was lost last has rank 1. The higher the rank that is drawn, the more likely
-  /// it is that we draw again among the low ranks.
+  /// Over the months the book fills with members that will never return, so the choice favours recent losses. Each lost
+  /// member has a *rank*: 1 for the most recent loss, 2 for the one before, and so on. We first draw evenly among all
+  /// entries. If that gives a high rank, we usually discard it and draw again among the low ranks.
   func draw(at now: Instant, among others: Int, _ settings: Settings, using generator: inout Generator) -> Entry? {
     guard count > 0 else { return nil }
     let index = generator.below(count)
@@ -227,7 +301,7 @@ struct AddressBook: Equatable, Sendable {
     return member(ranked: newRank ?? rank)
   }
 
-  /// A random rank; nil if enough members of a large cluster contact these ranks already.
+  /// A random rank. In a large cluster the result is often nil, or all members would contact the same few addresses.
   private func drawRank(upTo maximumRank: Int, among others: Int, using generator: inout Generator) -> Int? {
     guard generator.chance(AddressBook.contactChance(of: maximumRank, among: others)) else { return nil }
     return 1 + generator.below(maximumRank)
@@ -235,8 +309,9 @@ struct AddressBook: Equatable, Sendable {
 
   private func member(ranked rank: Int) -> Entry { .member(lostMembers[lostMembers.count - rank]) }
 
-  /// A draw up to this rank is always kept. For higher ranks the chance falls to `minimumKeepChance`, so a full book
-  /// repeats two draws in three. With more repeats, a partition would heal slowly if many members have died since.
+  /// A draw up to this rank is always kept. For higher ranks the chance to keep it falls to `minimumKeepChance`, so a
+  /// full book discards two draws in three. Discarding more would slow the healing of an old partition, whose members
+  /// have high ranks if many others have died since.
   private static let alwaysKeptRanks = 4
   private static let minimumKeepChance = 0.25
   /// The chance that a draw is kept although its member was lost more than `Settings.longGoneAfter` ago.
@@ -246,7 +321,8 @@ struct AddressBook: Equatable, Sendable {
   /// The chance that we look up a seed whose addresses are all active.
   private static let activeSeedLookUpChance = 0.1
 
-  /// A seed whose addresses are all active has nothing to tell us, but its name may later resolve to others.
+  /// Decides whether to look up a seed. If all its addresses are active members, we do so only now and then, in case
+  /// its name has gained addresses.
   private func isWorthLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
     let areAllActive = seeds[seed].allAddressesSatisfy { context.isActive($0) }
     guard areAllActive else { return true }
@@ -266,67 +342,16 @@ struct AddressBook: Equatable, Sendable {
     outbox.emit(.resolve(seed: seed))
   }
 
-  /// Looks up a seed's name again. Meanwhile we contact the known addresses without waiting for the result: if the name
-  /// server is gone, look-ups hang for half a minute.
-  private mutating func lookUp(
-    _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    if seeds[seed].isLookingUp { contactSeed(seed, context, using: &generator, into: &outbox) }
-    seeds[seed].lookUpStarted()
-    outbox.emit(.resolve(seed: seed))
-  }
+}
 
-  /// Contacts the next few of a seed's addresses.
-  private mutating func contactSeed(
-    _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    let isJoining = isJoining
-    let isQuick = isJoining || seeds[seed].isQuick
-    let limit = isQuick ? SeedAddresses.perQuickContact : SeedAddresses.perContact
-    let addresses = seeds[seed].next(limit, using: &generator) { address in
-      // We contact our own address too while joining: another process might have had it first.
-      if address == context.localAddress { return isJoining }
-      // This includes other addresses that have led back to us: a load balancer may choose another node next time.
-      return !context.isActive(address)
-    }
-    for address in addresses { outbox.join(address) }
-    if seeds[seed].isQuick { nextQuickContactAt = min(nextQuickContactAt, context.time + SeedAddresses.quickInterval) }
-  }
+/// Where a member was when this node last ran.
+package struct RememberedMember: Equatable, Sendable {
+  package var address: Address
+  /// When it was lost, in microseconds since 1970; nil if it was active.
+  package var lost: UInt64?
 
-  /// For each seed, contacts a few of its addresses that lead to no active member.
-  private func contactMissing(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    for seed in seeds {
-      var missing = seed.missing(context) ?? []
-      generator.shuffle(&missing)
-      for address in missing.prefix(SeedAddresses.perContact) { outbox.join(address) }
-    }
+  package init(address: Address, lost: UInt64?) {
+    self.address = address
+    self.lost = lost
   }
-
-  /// Continues with seeds that have more addresses than we contact at a time.
-  private mutating func contactQuickly(
-    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    guard nextQuickContactAt <= context.time else { return }
-    nextQuickContactAt = .distantFuture
-    guard !isStopped else { return }
-    for seed in seeds.indices where seeds[seed].isQuick {
-      contactSeed(seed, context, using: &generator, into: &outbox)
-    }
-  }
-
-  private mutating func contactAll(
-    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
-  ) {
-    attempts += 1
-    for seed in seeds.indices { lookUp(seed, context, using: &generator, into: &outbox) }
-    if !lostMembers.isEmpty { outbox.join(generator.pick(lostMembers).address) }
-    let step = min(attempts, AddressBook.joinBackoff.count) - 1
-    nextContactAt = context.time + AddressBook.joinBackoff[step]
-  }
-
-  /// The waits while joining: short at first, for lost packets, nodes that start together and load balancers that
-  /// choose another node each time; a second once the node has stopped waiting for the value.
-  private static let joinBackoff: [Duration] = [
-    100, 200, 400, 500, 500, 500, 500, 1000,
-  ].map { .milliseconds($0) }
 }

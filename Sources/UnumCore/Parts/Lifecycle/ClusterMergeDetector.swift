@@ -1,8 +1,8 @@
 // Warns when the cluster may have merged with another one of the same name.
 //
 // We contact a lost member's address for ever. If a node of another cluster gets that address, it acks, and its
-// members follow within moments. Only the cluster's name could have prevented that, so we can merely tell the operator.
-// When a partition heals, members follow too, but we know those.
+// members follow within moments. Only distinct cluster names prevent such a merge, so we can merely tell the operator.
+// A healing partition looks similar, but there the arriving members are known to us.
 
 /// Watches which members join after an ack from a lost member's address.
 struct ClusterMergeDetector: Equatable, Sendable {
@@ -31,6 +31,6 @@ struct ClusterMergeDetector: Equatable, Sendable {
   /// How long a ready node counts as new: time to meet the members, including lost ones that still run.
   private static let settlingTime: Duration = .seconds(2)
   /// How long after an ack a newcomer causes a warning: time for two nodes to see that their lists differ, and to
-  /// exchange them. With more, we would take more ordinary newcomers for another cluster.
+  /// exchange them. A longer window would mistake more ordinary newcomers for another cluster.
   private static let window: Duration = .seconds(5)
 }

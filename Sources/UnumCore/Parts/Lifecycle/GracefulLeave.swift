@@ -9,7 +9,7 @@ struct GracefulLeave: Equatable, Sendable {
   private var giveUpAt = Instant.distantFuture
   private var announceAt = Instant.distantFuture
 
-  /// When the next announcement or the end is due. The end may come with any event, as soon as enough members know.
+  /// When the next announcement or the end is due. The end is due at once if enough members have confirmed.
   func deadline(_ context: Context) -> Instant {
     guard isUnderWay, !isOver else { return .distantFuture }
     if isConfirmed(context) { return context.time }

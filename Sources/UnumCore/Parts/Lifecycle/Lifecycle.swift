@@ -1,11 +1,7 @@
 // This node's lifecycle: it finds the others, becomes ready, checks that they can reach it, and leaves.
 //
-// A node joins in three steps:
-//
-// 1. `AddressBook` looks up the seeds and sends each a `join`, again and again until one of them acks.
-// 2. The ack carries the seed's stamp. If the seed is *authoritative*, which means that it has finished its own wait
-//    for the cluster's value, `ReadinessGate` ends our wait too, and the node is ready.
-// 3. `Gossip` pulls the member list from that seed.
+// `AddressBook` describes how a node joins. A node is *authoritative* once it has finished its wait for the cluster's
+// value (see `ReadinessGate`).
 //
 // Joining, reachability and leaving belong together because each of them can make the node unready, and
 // `currentReadiness` is the one place that ranks those reasons.
@@ -18,7 +14,7 @@ struct Lifecycle: Equatable, Sendable {
   /// Checks that members can reach the address that we advertise.
   private(set) var reachability: ReachabilityMonitor
   private var gracefulLeave = GracefulLeave()
-  private var mergeDetector = ClusterMergeDetector()
+  private var clusterMergeDetector = ClusterMergeDetector()
   /// The readiness that was published last.
   private(set) var readiness = DetailedReadiness.starting
   private var hasBeenReady = false
@@ -46,7 +42,8 @@ struct Lifecycle: Equatable, Sendable {
   func connectivity(_ context: Context) -> Connectivity? {
     guard gate.reasonNotReady(context) == nil else { return nil }
     if isCutOff(context) { return .alone }
-    return context.activePeerCount > 0 ? .synchronised : .first
+    let isOnlyNode = context.activePeerCount <= 0
+    return isOnlyNode ? .first : .synchronised
   }
 
   @inline(__always)
@@ -68,13 +65,15 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   /// Publishes the readiness if it has changed.
-  /// - Parameter awaitsSeat: whether this node is a voter whose disk has not been added to the voter set yet.
+  /// - Parameter awaitsSeat: whether this node is a voter with a new disk, which may not vote until the other voters
+  ///   admit it.
   mutating func updateReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
     let newReadiness = currentReadiness(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
     guard newReadiness != readiness else { return }
     if case .ready(let connectivity) = newReadiness, !hasBeenReady {
       hasBeenReady = true
-      mergeDetector.becameReady(at: context.time)
+      clusterMergeDetector.becameReady(at: context.time)
+      // A node that has just met its first peer has had no time to find a majority, so do not log it as cut off.
       let reportedConnectivity = context.activePeerCount > 0 ? .synchronised : connectivity
       outbox.report(.ready(reportedConnectivity))
     }
@@ -108,7 +107,7 @@ struct Lifecycle: Equatable, Sendable {
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     if gate.deadline(context) <= context.time { gate.advance(context) }
     gracefulLeave.advance(context, using: &generator, into: &outbox)
-    book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
+    book.advance(isWaitingForValue: !gate.isAuthoritative, context, using: &generator, into: &outbox)
     reachability.reviewComplaint(at: context.time)
     reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
   }
@@ -122,8 +121,9 @@ struct Lifecycle: Equatable, Sendable {
       let bringsClusterValue = sender.isAuthoritative && incoming.isStampAccepted(context)
       if bringsClusterValue {
         gate.endWait()
-      } else if let index = incoming.member {
-        gate.datagramReceived(from: context.members[index], withholdsStamp: incoming.message.withholdsStamp, context)
+      } else if let senderIndex = incoming.member {
+        gate.datagramReceived(
+          from: context.members[senderIndex], withholdsStamp: incoming.message.withholdsStamp, context)
       }
     }
     if incoming.isFirstHand { recordCompatibility(of: sender, at: sender.address, context) }
@@ -140,8 +140,8 @@ struct Lifecycle: Equatable, Sendable {
   private mutating func ackReceived(
     for request: PendingRequests.Request, from sender: Message.Sender, _ context: Context
   ) {
-    if request.purpose == .join, book.isLostMemberOnly(request.target) {
-      mergeDetector.ackReceived(from: request.target, at: context.time)
+    if request.purpose == .join, book.isLostMemberButNotSeed(request.target) {
+      clusterMergeDetector.ackReceived(from: request.target, at: context.time)
     }
     // Only its own ack takes a member out of the book. A second-hand report that it is back may be out of date.
     if context.isActive(sender.address) { book.remove(sender.address) }
@@ -156,7 +156,8 @@ struct Lifecycle: Equatable, Sendable {
     }
   }
 
-  /// Records that we can read this node's datagrams. If an incompatible seed blocks that node, it blocks us too.
+  /// Tells the gate whether a compatible sender keeps us waiting. It does if it is itself waiting for an incompatible
+  /// seed, because that seed may hold the value.
   private mutating func recordCompatibility(of sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
     if sender.isBlockedBySeed {
@@ -178,7 +179,7 @@ struct Lifecycle: Equatable, Sendable {
   mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
     let hasReturned = context.members[address]?.hasReturned ?? false
     let isKnown = hasReturned || book.contains(address)
-    mergeDetector.memberArrived(address, isKnown: isKnown, at: context.time, into: &outbox)
+    clusterMergeDetector.memberArrived(address, isKnown: isKnown, at: context.time, into: &outbox)
     stopJoining()
   }
 
@@ -227,7 +228,8 @@ struct Lifecycle: Equatable, Sendable {
     guard isKeyMismatch, !context.isActive(source) else { return }
     // A seed with another key never acks. Without this record, a starting node would conclude that it is alone.
     if book.isSeed(source) {
-      let seed = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
+      let usesUnknownKey = reason == .encrypted
+      let seed = IncompatiblePeer(usesUnknownKey ? .otherKey : .noKey, source)
       recordIncompatibleSeed(seed, context)
     }
     guard book.contains(source) else { return }

@@ -12,9 +12,10 @@
 // So a node that gets no pings sends a `join` now and then. If members list us, we get several pings a second, and the
 // check costs nothing.
 //
-// A single member may lie, or may have lost three packets: we accept a notice only when a second one comes, from
-// another member where there is one. With a single other member nobody can tell whether it lies; we believe it, because
-// most do not. Rejected: pinging our own advertised address (whether a machine or a port mapping leads it back to us
+// A single member may lie, or may have lost three packets. So we raise a *complaint*, which makes the node unready,
+// only after notices from two members. If we have only one peer, we must trust it, and both notices may come from it.
+//
+// Rejected: pinging our own advertised address (whether a machine or a port mapping leads it back to us
 // says nothing about what others reach).
 
 struct ReachabilityMonitor: Equatable, Sendable {
@@ -26,7 +27,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
   private var lastNoticeAt: Instant?
   /// How many members we have contacted since one last reached us.
   private var contactCount = 0
-  /// The member that sent the first notice, if there was no sign to the contrary since.
+  /// The member that sent the first notice; nil again once our address has proved to work.
   private var firstReporter: Address?
   /// The last member that we contacted, if it acked without a notice. It lists us, unless a notice still comes.
   private var ackedBy: Address?
@@ -67,7 +68,8 @@ struct ReachabilityMonitor: Equatable, Sendable {
   private func isConclusive(_ problem: AdvertisedAddressProblem, from member: Address, among others: Int) -> Bool {
     let isRepeated = firstReporter != nil
     if others >= 2 { return isRepeated && firstReporter != member }
-    // Three lost pings also lead to a notice (5 % at 20 % loss), but no loss explains an ack from another process.
+    // With one peer, wait for a second notice: three lost pings also cause one, which happens 5 % of the time at 20 %
+    // loss. But packet loss cannot explain that another process has taken our address.
     return isRepeated || problem == .taken
   }
 
@@ -87,7 +89,8 @@ struct ReachabilityMonitor: Equatable, Sendable {
     let localAddress = context.localAddress
     let firstReporter = firstReporter
     let others = isLeaving ? 0 : context.activePeerCount
-    let member = context.members.random(min(others, 1), using: &generator) { candidate in
+    let wantedCount = min(others, 1)
+    let member = context.members.random(wantedCount, using: &generator) { candidate in
       guard candidate.isActive, candidate.isReached, candidate.address != localAddress else { return false }
       // Get a second opinion from another member, if there is one.
       return others == 1 || candidate.address != firstReporter
@@ -111,7 +114,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
     firstReporter = nil
   }
 
-  /// Schedules the next check. `didContact` tells whether this one has contacted a member.
+  /// Schedules the next check. `didContact` tells whether the present check has contacted a member.
   mutating func scheduleNextCheck(didContact: Bool, at now: Instant) {
     ackedBy = nil
     if didContact { contactCount += 1 }
@@ -123,13 +126,15 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// We contact a member after this long without a ping, and ignore notices for this long after a ping. A member is
-  /// pinged 12 times in this time, in a cluster of any size. With less, healthy nodes would ask now and then.
+  /// pinged 12 times in this time, in a cluster of any size. With a shorter interval, healthy nodes would ask now and
+  /// then.
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)
   /// How many checks use `firstRecheckInterval`.
   private static let quickChecks = 3
-  /// How long we remember a notice: time for six `join`s. While any member is there, not all six notices get lost.
+  /// How long we remember a notice: time for six `join`s. If the problem persists, at least one of them should bring a
+  /// new notice.
   private static let noticeLifetime: Duration = .seconds(30)
   /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.

@@ -6,15 +6,15 @@
 // beyond that timeout:
 //
 // - A node that started with generation 0 waits while the value may be elsewhere: while an incompatible seed responds,
-//   and, if the cluster has a size, until it has heard from a majority.
+//   and, if the cluster has a size, until it has heard from a majority. Otherwise a rolling restart with a new protocol
+//   version, a mistyped name or a dead name server could replace every node with one that holds 42.
 // - A node that started with a value, in a cluster with a size, waits for a majority, which may hold a later value. It
-//   gives up after a minute, but not while an incompatible seed responds.
+//   gives up after a minute, but not while an incompatible seed responds. Without this wait, nodes that all restart
+//   would each go on from their own disk, and reuse generations.
 //
 // A forced write that needs nothing from the old value does not wait for a majority, and ends the wait once accepted.
 //
-// Without these rules, a new protocol version, a mistyped name or a dead name server would make the new nodes
-// ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from their
-// own disk, and reuse generations. A node without seeds has nobody to ask, so it serves reads while it waits. With a
+// A node without seeds has nobody to ask, so it serves reads while it waits. With a
 // size of 1 and no remembered members it expects nobody either, and does not wait at all.
 //
 // Rejected: ending the wait early if all seeds have acked (a load balancer may lead to this node now and to the
@@ -29,10 +29,10 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// What else the node waits for, after the usual timeout.
   private enum Condition: Equatable, Sendable {
-    /// The node has a value and no size, or the operator has said `--alone`.
+    /// Nothing. Either the node has a value and the cluster has no stated size, or the operator has said `--alone`.
     case none
-    /// The node started without a value. A notify does not change that: members also post to a dead member's address if
-    /// the new process there cannot understand them, and its writes would never get out.
+    /// The node started without a value. It keeps waiting even if a notify brings one: incompatible members can notify
+    /// us over HTTP, but would never receive our writes.
     case noValueElsewhere
     /// The node started with a value, in a cluster with a size.
     case majority(giveUpAt: Instant)
@@ -76,7 +76,10 @@ struct ReadinessGate: Equatable, Sendable {
   /// does not say so, or the two would wait for each other for ever.
   func isBlockedBySeed(at now: Instant) -> Bool {
     guard !isAuthoritative else { return false }
-    return sightings.contains { $0.peer.reason != .blockedBySeed && now < $0.expiresAt }
+    return sightings.contains { sighting in
+      let isSecondHand = sighting.peer.reason == .blockedBySeed
+      return !isSecondHand && now < sighting.expiresAt
+    }
   }
 
   /// Why the node is not ready; nil if it is.
@@ -91,10 +94,11 @@ struct ReadinessGate: Equatable, Sendable {
         guard hasTimedOut else { return .starting }
         return .withoutMajority(met: countTowardsMajority(context), needed: needed)
       }
-      // We may lose a majority again before the wait is over.
+      // Stay unready until the wait ends: we could still lose the majority, and readiness is never taken back.
       if let size = context.settings.size, size > 1 { return .starting }
     }
-    return context.settings.seeds.isEmpty ? nil : .starting
+    let servesReadsWhileWaiting = context.settings.seeds.isEmpty
+    return servesReadsWhileWaiting ? nil : .starting
   }
 
   /// When to call `advance`: at the usual timeout, and after that when `condition` is satisfied.
@@ -126,6 +130,7 @@ struct ReadinessGate: Equatable, Sendable {
   /// Ends the wait at the deadline, if `condition` is satisfied.
   mutating func advance(_ context: Context) {
     timeoutAt = nil
+    // With the timeout cleared, the deadline depends only on `condition`.
     if deadline(context) <= context.time { endWait() }
   }
 
@@ -170,8 +175,8 @@ struct ReadinessGate: Equatable, Sendable {
     sightings.append(Sighting(peer: peer, expiresAt: context.time + ReadinessGate.sightingLifetime))
   }
 
-  /// Records that this node is compatible. If it was not before, it has just restarted and needs time to ask its
-  /// seeds.
+  /// Records that a peer is compatible. If the peer was incompatible before, it has just restarted, so we extend our
+  /// wait while it asks its own seeds for the value.
   mutating func recordCompatiblePeer(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)
@@ -179,10 +184,11 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// How long a node with a value waits for a majority: longer than name servers keep the addresses of nodes that are
-  /// gone, usually 30 s. With more, the survivors of a disaster would serve nobody for longer.
+  /// gone, usually 30 s. A longer wait would prolong the outage when most nodes are lost for good.
   private static let maximumWaitForMajority: Duration = .seconds(60)
-  /// How long we remember an incompatible peer. We ask each seed every second meanwhile: at 20 % loss, one of 30,000
-  /// such spans passes without a response. With more, one forged datagram would delay a new cluster for longer.
+  /// How long we remember an incompatible peer. We ask each seed every second meanwhile, and at 20 % loss all ten
+  /// requests fail only once in 30,000 times. A longer lifetime would let one forged datagram delay a new cluster
+  /// further.
   static let sightingLifetime: Duration = .seconds(10)
   /// How many incompatible peers we remember. The oldest is dropped, and comes again with its next response.
   private static let capacity = 8

@@ -1,8 +1,9 @@
 // The addresses of one seed, as the last successful look-up gave them.
 //
 // Each contact tries a few of them, in random order until all have had their turn, so it does not matter how many
-// addresses a name server lists, or in which order. With only the first few, two halves whose name servers list their
-// own first would never meet; with all at once, one look-up would cause hundreds of datagrams.
+// addresses a name server lists, or in which order. If we tried only the first few, two halves of a cluster might never
+// meet, because each half's name server may list the local nodes first. If we tried all at once, one look-up would
+// cause hundreds of datagrams.
 
 struct SeedAddresses: Equatable, Sendable {
   private struct Entry: Equatable, Sendable {
@@ -66,8 +67,8 @@ struct SeedAddresses: Equatable, Sendable {
     return hasNewAddress
   }
 
-  /// Takes the result of a look-up. Returns why it gave nothing, if that is to be reported: at the first failure, the
-  /// second, the fourth and so on, because a name that stays wrong must not fill the log.
+  /// Takes the result of a look-up. Returns the failure to log, if any. Only the 1st, 2nd, 4th, 8th … failure in a row
+  /// is logged, because a name that stays wrong must not fill the log.
   mutating func lookUpFinished(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
     isLookingUp = false
     isRefreshing = false
@@ -125,11 +126,13 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many addresses we keep per seed, at 48 bytes each. A larger cluster needs only some of its addresses as seeds.
   static let capacity = 1024
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
-  /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.
+  /// have had their turn after fifty contacts. A larger batch would heal a partition sooner if most addresses lead
+  /// nowhere.
   static let perContact = 4
   /// How many addresses we contact at a time while joining, and until each has had its first turn: a burst of 8 KB.
   static let perQuickContact = 16
-  /// The time between two quick contacts: 500 addresses take three seconds, at 80 KB/s, and twelve nodes among as many
-  /// unused addresses find each other in 0.2 s. Quick contacts end after `capacity` tries, even if look-ups differ.
+  /// The time between two quick contacts. At this pace (80 KB/s), 500 addresses take three seconds, and twelve nodes
+  /// scattered among them find each other in 0.2 s. Quick contacts end after `capacity` tries, even if look-ups keep
+  /// giving new addresses.
   static let quickInterval: Duration = .milliseconds(100)
 }

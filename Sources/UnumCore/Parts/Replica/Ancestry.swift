@@ -1,8 +1,11 @@
 // The stamps that led to this node's latest one, much further back than a lineage reaches.
 //
-// A member that sends a greater stamp than a client's write may hold a concurrent write instead. So it counts as a copy
-// only if both stamps are in our ancestry. A lineage is too short for that, because in a stream of writes a member is
-// hundreds of generations further on by the time it acks, and a longer lineage would enlarge every datagram.
+// `CopyWaits` needs them. Suppose that a client waits for copies of its write, and a member reports a greater stamp.
+// That stamp may be on top of the write, or concurrent with it. The member counts as a copy only if both stamps are in
+// our ancestry.
+//
+// A lineage is too short for this check: in a stream of writes, a member is hundreds of generations further on by the
+// time it acks. And a longer lineage would enlarge every datagram.
 
 /// The hashes of a write and of its ancestors, with none missing. Only forced writes skip generations.
 struct Ancestry: Equatable, Sendable {
@@ -16,16 +19,17 @@ struct Ancestry: Equatable, Sendable {
   private var runs: [Run] = []
   /// The generation of the last hash.
   private(set) var lastGeneration: UInt64 = 0
-  /// The generation since which we have known all ancestors. Those before `firstGeneration` have been evicted.
-  private var origin: UInt64 = 0
+  /// The generation at which our unbroken chain of ancestors began. The hashes from there up to `firstGeneration` have
+  /// been evicted to save memory.
+  private var unbrokenSince: UInt64 = 0
   /// The generation of the last forced write that led to the latest stamp; 0 if we know of none.
   private(set) var forcedGeneration: UInt64 = 0
 
   /// Whether voters order all writes, so that there are no concurrent stamps.
-  let isAgreed: Bool
+  let hasVoters: Bool
 
-  init(of write: StampWithLineage, isAgreed: Bool = false) {
-    self.isAgreed = isAgreed
+  init(of write: StampWithLineage, hasVoters: Bool = false) {
+    self.hasVoters = hasVoters
     follow(write)
   }
 
@@ -39,13 +43,14 @@ struct Ancestry: Equatable, Sendable {
   func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.Ancestor(stamp)) }
 
   func contains(_ other: Lineage.Ancestor) -> Bool? {
-    if isAgreed { return true }
+    if hasVoters { return true }
     return matchesHash(other)
   }
 
-  /// Like `contains(_:)`, for a former ancestor. Also true if its hash was evicted merely for its age.
+  /// Whether a stamp that was an ancestor earlier is still one. Unlike `contains(_:)`, this is also true if the stamp's
+  /// hash has been evicted.
   func stillContains(_ other: Lineage.Ancestor) -> Bool? {
-    let evictedGenerations = origin..<firstGeneration
+    let evictedGenerations = unbrokenSince..<firstGeneration
     if evictedGenerations.contains(other.generation) { return true }
     return contains(other)
   }
@@ -58,7 +63,8 @@ struct Ancestry: Equatable, Sendable {
 
   /// Makes this write the latest.
   mutating func follow(_ write: StampWithLineage) {
-    let isChild = write.generation == lastGeneration + 1 && write.lineage.entry(1) == hashes.last
+    let parentHash = write.lineage.entry(1)
+    let isChild = write.generation == lastGeneration + 1 && parentHash == hashes.last
     let lineageMayReachFurther = hashes.count < Lineage.reach
     if !isChild || lineageMayReachFurther { adoptAncestors(of: write) }
     append(Lineage.Ancestor(write.stamp))
@@ -88,7 +94,7 @@ struct Ancestry: Equatable, Sendable {
     } else {
       lastGeneration = 0
       truncate(toCount: 0)
-      origin = earliestGeneration
+      unbrokenSince = earliestGeneration
     }
     if let latestForced = forcedGenerations.first {
       forcedGeneration = latestForced
@@ -135,7 +141,8 @@ struct Ancestry: Equatable, Sendable {
     return run.index + min(offset, runLength)
   }
 
-  /// How many hashes we keep at least, in at most 128 kB. A node at full speed makes this many writes in
-  /// one round trip around the world. With fewer, distant members of a busy cluster would never count as copies.
+  /// How many hashes remain after an eviction. Twice as many take 128 kB. A node at full speed makes this many writes
+  /// in one round trip around the world. With a shorter ancestry, distant members of a busy cluster would never count
+  /// as copies.
   static let reach = 32_000
 }

@@ -10,8 +10,9 @@
 // members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts, so
 // each forced write is counted separately (see `ForcedWriteTracker`).
 //
-// Members count together only if they ran at the same instant, so that a node that moves never counts twice (see
-// `Lifespan`). A newcomer never lowers the count, and raises it once the others have acked again.
+// A node that moves is listed at two addresses for a while, and must not count twice. So we count only members that are
+// known to have run at one common instant (see `Lifespan`). A newcomer thus adds to the count only after the other
+// members have acked again, which shows that they ran alongside it.
 //
 // Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
@@ -20,7 +21,8 @@ struct CopyWaits: Equatable, Sendable {
   struct Wait: Equatable, Sendable {
     var request: RequestID
     var stamp: Stamp
-    /// The latest stamp that is known to be this write or on top of it. A long wait outlasts what `Ancestry` keeps.
+    /// The latest stamp that is known to be this write or on top of it. We check this stamp instead of the write if the
+    /// wait lasts so long that `Ancestry` has evicted the write.
     var descendant: Stamp
     var goal: CopyGoal
     var startedAt: Instant
@@ -28,7 +30,7 @@ struct CopyWaits: Equatable, Sendable {
     /// Nil for a plain write.
     var forced: ForcedWriteTracker?
 
-    /// The least of our ancestors that counts as a copy.
+    /// The least stamp that a member must hold to count as a copy.
     fileprivate var wanted: Stamp {
       let keptSince = forced?.keptSince.generation ?? 0
       return max(stamp, Stamp(generation: keptSince, value: .min))
@@ -56,7 +58,7 @@ struct CopyWaits: Equatable, Sendable {
   /// When the next round of pings is due.
   private var nextRoundAt = Instant(microseconds: 0)
   /// When the rate limit allows the next round.
-  private var allowedAt = Instant(microseconds: 0)
+  private var nextRoundAllowedAt = Instant(microseconds: 0)
   /// The stamp that the last round asked for, and how many rounds have asked for it.
   private var lastRoundStamp = Stamp.initial
   private var rounds = 0
@@ -85,7 +87,7 @@ struct CopyWaits: Equatable, Sendable {
     )
     earliestTimeout = min(earliestTimeout, now + timeout)
     checkAt = now
-    if stamp != lastRoundStamp { nextRoundAt = min(nextRoundAt, allowedAt) }
+    if stamp != lastRoundStamp { nextRoundAt = min(nextRoundAt, nextRoundAllowedAt) }
     return true
   }
 
@@ -99,7 +101,8 @@ struct CopyWaits: Equatable, Sendable {
   /// Refunds the rate limit for a ping that was acknowledged.
   mutating func ackReceived(at now: Instant) { budget.giveBack(at: now) }
 
-  /// Takes a token for a ping of `StatusPoller`. Waiting writes go first, so only one round's tokens are spare.
+  /// Takes a token for a ping of `StatusPoller`. Waiting writes have priority, so the poller gets at most one round's
+  /// worth of a full bucket.
   mutating func takeSparePing(at now: Instant) -> Bool {
     budget.take(leaving: CopyWaits.pingBurst - CopyWaits.maximumPingsPerRound, at: now)
   }
@@ -117,7 +120,7 @@ struct CopyWaits: Equatable, Sendable {
         disks.record(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
       }
       // Ask again as soon as the sync has probably ended.
-      let earlyRoundAt = max(now + CopyWaits.usualSyncTime, allowedAt)
+      let earlyRoundAt = max(now + CopyWaits.usualSyncTime, nextRoundAllowedAt)
       if !hasScheduledEarlyRound, nextRoundAt > earlyRoundAt {
         nextRoundAt = earlyRoundAt
         hasScheduledEarlyRound = true
@@ -151,10 +154,10 @@ struct CopyWaits: Equatable, Sendable {
         isOver = copies.holding(wait.stamp) >= copies.needed(for: wait)
       case true?: isOver = true
       case nil where ancestry.lacksLineage:
-        // A notify may have brought our stamp before the datagram with its lineage.
+        // We cannot tell yet. A notify may have brought our stamp without its lineage, which a datagram will supply.
         isOver = false
       case nil:
-        // Give up once no lineage can reach back to the write.
+        // We cannot tell whether the write survived. Give up once no lineage can reach back to the write.
         isOver = latest.generation > wait.stamp.generation + Lineage.reach
       }
       guard isOver || wait.deadline <= context.time else { return wait }
@@ -205,18 +208,20 @@ struct CopyWaits: Equatable, Sendable {
     let interval = rounds < quickRounds ? CopyWaits.interval : CopyWaits.longInterval
     // We need not ask again for an ack that is still on its way.
     let acksExpectedBy = context.time + max(interval, .microseconds(context.members.roundTrip.bound))
-    allowedAt = context.time + CopyWaits.spacing * max(pingCount, CopyWaits.minimumChargedPings)
-    nextRoundAt = max(acksExpectedBy, allowedAt)
+    nextRoundAllowedAt = context.time + CopyWaits.spacing * max(pingCount, CopyWaits.minimumChargedPings)
+    nextRoundAt = max(acksExpectedBy, nextRoundAllowedAt)
   }
 
-  /// The time between two rounds for the same stamp. With less, busy members would be pinged again before they ack.
+  /// The time between two rounds for the same stamp. With a shorter interval, busy members would be pinged again before
+  /// they ack.
   private static let interval: Duration = .milliseconds(8)
   /// After this many rounds we use `longInterval`: a member without a copy by then has a slow or broken disk. At 20 %
-  /// loss, one member in twenty thousand misses that many. Large clusters get more, as a round asks only some members.
+  /// loss, one member in twenty thousand misses all quick rounds. Large clusters get extra quick rounds, as a round
+  /// asks only some members.
   private static let quickRounds = 10
   private static let longInterval: Duration = .milliseconds(100)
-  /// How long each ping delays the next round: 1 ms in all with five members, and 12 ms with fifty. So a node sends at
-  /// most 4,000 pings a second, which with their acks cost a tenth of a core.
+  /// How long each ping delays the next round. That adds up to 1 ms with five members, and 12 ms with fifty. So a node
+  /// sends at most 4,000 pings a second, which with their acks cost a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
   /// A round is charged for at least this many pings, so that the write's push, which may wait 1 ms, goes out first.
   private static let minimumChargedPings = 4
@@ -224,11 +229,11 @@ struct CopyWaits: Equatable, Sendable {
   private static let usualSyncTime: Duration = .milliseconds(2)
   /// How many members a round pings at most: all members of a usual cluster.
   private static let maximumPingsPerRound = 64
-  /// How many pings of a round are reserved for stale holders (see `CopyCount.stale`), because the members that are
-  /// behind may never ack. With an eighth of the round, joins prolong a wait by a seventh at most.
+  /// How many pings of a round are reserved for stale holders (see `CopyCount.stale`). Otherwise lagging members that
+  /// never ack could take all pings. The lagging members keep 56 of 64, so pinging them takes at most a seventh longer.
   private static let reservedStalePings = 8
-  /// The rate limit for unacknowledged pings, per second. We remember requests for five seconds, and these pings must
-  /// leave room for the probes' requests.
+  /// The rate limit for unacknowledged pings, per second. Each such ping stays in `PendingRequests` for five seconds,
+  /// and probes need room there too.
   private static let pingRate = 400
   private static let pingBurst = 256
 }
@@ -273,7 +278,7 @@ private struct StoredStamps: Equatable, Sendable {
 
 /// A snapshot of the members that count as copies: either of any plain write, or of one forced write.
 private struct CopyCount {
-  /// Another active member that safely holds a stamp for which a client waits, or a later one.
+  /// An active peer that safely holds an awaited stamp or a later one. *Safely* means on its disk, if it has a disk.
   private struct Holder {
     var address: Address
     var stamp: Stamp
@@ -282,13 +287,13 @@ private struct CopyCount {
     var lifespan: Lifespan
   }
 
-  /// The cluster's size, or the active members if they are more.
+  /// The cluster's configuredSize, or the active members if they are more.
   private let memberCount: Int
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
   private let forced: ForcedWriteTracker?
-  private let size: Int
+  private let configuredSize: Int
   private let isLarge: Bool
   private var holders: [Holder] = []
   /// Only the holders that ran at this instant are counted.
@@ -297,7 +302,7 @@ private struct CopyCount {
   private var uncounted: [Holder] = []
   /// The stamps that members, including us, hold safely, greatest first.
   private var safeStamps: [Stamp] = []
-  /// Those of them that are on a disk.
+  /// The safe stamps that are on a disk.
   private var storedStamps: [Stamp] = []
 
   /// - Parameter oldest: the least stamp for which a client waits.
@@ -308,9 +313,9 @@ private struct CopyCount {
     self.ancestry = ancestry
     self.disks = disks
     self.forced = forced
-    size = context.settings.size ?? 0
+    configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
-    memberCount = max(size, context.members.activeCount)
+    memberCount = max(configuredSize, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
@@ -343,8 +348,8 @@ private struct CopyCount {
     }
   }
 
-  /// The holders that have not acked since the newest one was listed. Those that acked longest ago come first, so
-  /// that each has its turn, however often members join.
+  /// The *stale* holders, which have not acked since the newest holder was listed. They must ack again to be counted
+  /// together with it. Those that acked longest ago come first, so that each has its turn, however often members join.
   func stale(holding stamp: Stamp) -> [Address] {
     guard let newest = holders.lazy.map(\.lifespan.start).max() else { return [] }
     let stale = holders.filter { $0.stamp >= stamp && !$0.isSuspect && !$0.lifespan.contains(newest) }
@@ -363,8 +368,9 @@ private struct CopyCount {
     return copy.stored
   }
 
-  /// Whether this member joined a large cluster during a wait for all members. It must hold the write, but need not
-  /// have run at `countedAt`: the next member may join before we have pinged all the others again.
+  /// Whether this member joined a large cluster during a wait for all members. Such a member must hold the write, but
+  /// need not have run at `countedAt`. Showing that would take a new ack from all other members. By then the next
+  /// member may have joined, and the wait would never end.
   private func isLatecomer(_ lifespan: Lifespan, to wait: CopyWaits.Wait) -> Bool {
     isLarge && wait.goal == .all && lifespan.start > wait.startedAt
   }
@@ -379,7 +385,7 @@ private struct CopyCount {
     case .majority: return majority
     case .all:
       let latecomers = uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) }
-      return max(size, memberCount - latecomers)
+      return max(configuredSize, memberCount - latecomers)
     case .count(let count): return count
     }
   }

@@ -4,15 +4,16 @@
 //
 // - It was written on top of the write.
 // - It *repeats* the write: it is greater, and has the same value and timer.
-// - It keeps a stamp of one of those two kinds.
+// - It follows from the write by several such steps, for example a write on top of a repeat.
 //
 // Without the second case, hosts that all force the same value at once would report each other's writes as collisions.
 // None of this depends on a clock.
 
 struct ForcedWriteTracker: Equatable, Sendable {
-  /// The write, and later forced writes of other values that have kept it. A repeat of any of them keeps it too.
+  /// The tracked write, followed by later forced writes that keep it but have other values. A stamp that repeats any of
+  /// these stamps keeps the tracked write.
   private var stamps: [Stamp]
-  /// An ancestor of our latest stamp that keeps the write, as do all later ancestors. `update` maintains it.
+  /// The point in our ancestry from which all stamps are known to keep the write. `update` maintains it.
   private(set) var keptSince: Lineage.Ancestor
 
   init(_ write: Stamp) {
@@ -26,15 +27,18 @@ struct ForcedWriteTracker: Equatable, Sendable {
   mutating func update(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
     let isStillKept = ancestry.stillContains(keptSince) == true
     if !isStillKept {
+      // Our stamp may now come from another branch of history. Search that branch for a repeat of the write.
       let repetitions = stamps.flatMap { ancestry.repetitions(of: $0) }.sorted { $0.generation < $1.generation }
       guard !repetitions.isEmpty else { return ancestry.contains(write) }
-      // Trust only generations whose value was visible. Any other ancestor may be the end of a cancelled timer.
+      // A repeat counts only if clients could see its value. An ancestor may also be the end stamp of a timer that was
+      // cancelled, and nobody ever saw that value.
       let forcedGenerations = current.lineage.decoded(at: current.generation).forced
       let visibleGenerations =
         stamps.map(\.generation) + forcedGenerations + [current.generation, ancestry.lastGeneration]
       guard let oldest = repetitions.first(where: { visibleGenerations.contains($0.generation) }) else { return nil }
       keptSince = oldest
     }
+    // The write is kept. If the current stamp forces a new value, remember it, so that we recognise its repeats too.
     guard current.lineage.isForced else { return true }
     let forced = Lineage.Ancestor(current.stamp)
     if isKept(by: forced, ancestry), !stamps.contains(where: forced.repeats) {

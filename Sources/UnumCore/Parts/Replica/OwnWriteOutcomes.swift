@@ -5,8 +5,8 @@
 // it: the write is no longer among the ancestors of our stamp (`Ancestry`). If the new stamp's lineage does not reach
 // back to the write, its outcome is unknown.
 //
-// Only plain writes count as replaced. Clocks may be wrong, so a forced write that is not kept (`ForcedWriteTracker`)
-// is always overwritten or unknown.
+// Only plain writes count as replaced. Forced writes are ordered by clocks, which may be wrong, so we cannot tell that
+// one was meant to replace another. A lost forced write is thus overwritten or unknown (see `ForcedWriteTracker`).
 //
 // We report an outcome at once and never revise it, although a branch on top of an overwritten write may win in the
 // end. We track a write even after all members hold it, because a node that started in a partition may not know
@@ -73,8 +73,9 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
 
   /// Counts as replaced the plain writes that came before the last forced write, and returns the last of them.
   ///
-  /// A write came before if it is an ancestor of the forced write, or was accepted at an earlier time. Later writes on
-  /// another side of a partition lose too, but nobody intended that, so `takeLosses` reports them.
+  /// A write came before if it is an ancestor of the forced write, or was accepted at an earlier time. A write that was
+  /// accepted later, across a partition, also loses to the forced write. Nobody intended that loss, so it does not
+  /// count as replaced.
   private mutating func removeReplacedWrites(_ ancestry: Ancestry, clock: UInt64) -> Stamp? {
     // A forced write's generation is its wall-clock time. If that is still in our future, the clocks differ.
     let forcedAt = ancestry.forcedGeneration
@@ -105,7 +106,7 @@ private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
     recent.append(write)
   }
 
-  /// Removes the first recent writes and all older ones, and returns how many those were.
+  /// Removes the oldest `count` entries of `recent`, and the writes in `olderCount`. Returns the total removed.
   mutating func removeFirst(_ count: Int) -> UInt64 {
     recent.removeFirst(count)
     return exchange(&olderCount, with: 0) + UInt64(count)

@@ -2,9 +2,10 @@
 //
 // A write waits at most twice. In a node's first moments it waits until the node knows what the cluster holds, or has
 // waited long enough for that: otherwise a restarted node would write at generation 1, and the write would be lost.
-// Then it gets its stamp. With a disk it waits again, and nobody sees it, until the disk has that stamp.
+// Then it gets its stamp. If the node has a disk, the write then waits until the stamp is stored, and is invisible
+// meanwhile.
 //
-// At most one stamp is on its way to the disk, always the newest: all writes that come meanwhile share the next one
+// At most one stamp is on its way to the disk, always the newest. All writes that come meanwhile share the next sync
 // (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose
 // sync failed, even if the next sync succeeds. A disk that hangs counts as failed until its sync ends.
 
@@ -16,10 +17,10 @@ struct PendingWrites: Equatable, Sendable {
     var notForced: ForcedWrite.CannotForceError?
   }
 
-  /// The writes that wait for the cluster's stamp, because they go on top of that.
+  /// The *early* writes, which came before the node knew the cluster's stamp. They must be made on top of that stamp.
   private var early: [Waiting<Write>] = []
   /// The writes that wait for the disk.
-  private var stamped: [Waiting<StampWithLineage>] = []
+  private var awaitingDisk: [Waiting<StampWithLineage>] = []
   let hasDisk: Bool
   private let diskTimeout: Duration
   /// The error that the disk has reported, if any.
@@ -43,7 +44,7 @@ struct PendingWrites: Equatable, Sendable {
     self.stored = stored
   }
 
-  var count: Int { early.count + stamped.count }
+  var count: Int { early.count + awaitingDisk.count }
 
   /// Why nothing can be stored now; nil if the disk works.
   var failure: String? {
@@ -65,7 +66,7 @@ struct PendingWrites: Equatable, Sendable {
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
   mutating func add(_ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.CannotForceError? = nil) {
-    stamped.append(Waiting(write: write, request: request, notForced: notForced))
+    awaitingDisk.append(Waiting(write: write, request: request, notForced: notForced))
   }
 
   /// Removes and returns the writes that wait for the cluster's stamp.
@@ -100,8 +101,8 @@ struct PendingWrites: Equatable, Sendable {
     stored = stamp
     inFlight = nil
     diskDeadline = .distantFuture
-    let covered = Array(stamped.prefix { $0.write.stamp <= stamp })
-    stamped.removeFirst(covered.count)
+    let covered = Array(awaitingDisk.prefix { $0.write.stamp <= stamp })
+    awaitingDisk.removeFirst(covered.count)
     return covered
   }
 
@@ -122,13 +123,14 @@ struct PendingWrites: Equatable, Sendable {
 
   /// Keeps the sync that is under way from confirming later writes. The disk still counts as busy until the sync ends.
   private mutating func forgetStampInFlight() {
+    // Every write is greater than the initial stamp, so `storeCompleted` will confirm none.
     if inFlight != nil { inFlight = .initial }
   }
 
   private mutating func refuseAll() -> [RequestID] {
     diskDeadline = .distantFuture
     let earlyRequests = takeEarly().map(\.request)
-    let stampedRequests = exchange(&stamped, with: []).map(\.request)
+    let stampedRequests = exchange(&awaitingDisk, with: []).map(\.request)
     return earlyRequests + stampedRequests
   }
 
@@ -136,10 +138,10 @@ struct PendingWrites: Equatable, Sendable {
   mutating func abandon() -> [RequestID] {
     // Later writes will have lower stamps than the one in flight.
     forgetStampInFlight()
-    return exchange(&stamped, with: []).map(\.request)
+    return exchange(&awaitingDisk, with: []).map(\.request)
   }
 
-  /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
-  /// would take effect after their clients have given up.
+  /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With a longer
+  /// timeout, writes would take effect after their clients have given up.
   private static let earlyTimeout: Duration = .seconds(4)
 }

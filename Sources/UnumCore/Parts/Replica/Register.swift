@@ -15,25 +15,54 @@ package struct Register: Equatable, Sendable {
   private(set) var current: StampWithLineage
   /// When we adopted the current stamp. A member that has sent an older one since then is behind.
   private(set) var changedAt: Instant
+  /// Which of the writes that this node accepted have survived.
   package private(set) var ownWrites = OwnWriteOutcomes()
-  /// The history of `latest`.
+  /// All known ancestors of our newest write, collected from many lineages. They show whether a write was lost.
   private(set) var ancestry: Ancestry
   /// How often this node has retracted a stamp (see `retract(to:at:)`).
   package private(set) var retractions: UInt64 = 0
   /// Our latest write, between `write` and `accept`.
   private var unaccepted: StampWithLineage?
 
-  /// Starts with the write from the node's last run, or its initial value. `isAgreed` is true if there are voters.
-  init(_ restored: StampWithLineage = .initial, isAgreed: Bool = false, at now: Instant) {
+  /// Starts with the write from the node's last run, or its initial value.
+  init(_ restored: StampWithLineage = .initial, hasVoters: Bool = false, at now: Instant) {
     current = restored
-    ancestry = Ancestry(of: restored, isAgreed: isAgreed)
+    ancestry = Ancestry(of: restored, hasVoters: hasVoters)
     changedAt = now
   }
 
   package var stamp: Stamp { current.stamp }
   package var lineage: Lineage { current.lineage }
-  /// The write that the next one is made on top of.
+  /// The base for our next write. It equals `current`, except while a write of ours waits for the disk.
   package var latest: StampWithLineage { unaccepted ?? current }
+
+  // MARK: Merging
+
+  /// Adopts another node's stamp if it is greater than ours and not of generation 0. Returns whether it did.
+  mutating func merge(_ other: StampWithLineage, at now: Instant) -> Bool {
+    guard other.generation > 0 else { return false }
+    rebaseNextWrite(on: other)
+    if other.stamp == current.stamp { fillInLineage(from: other) }
+    guard other.stamp > current.stamp else { return false }
+    adopt(other, at: now)
+    return true
+  }
+
+  /// Makes the other stamp the base for our next write, unless we have a greater one, visible or waiting for the disk.
+  private mutating func rebaseNextWrite(on other: StampWithLineage) {
+    guard other.stamp > latest.stamp else { return }
+    ancestry.follow(other)
+    unaccepted = nil
+  }
+
+  /// Adds the lineage to a stamp that first arrived without one, as it may through `/notify`.
+  private mutating func fillInLineage(from other: StampWithLineage) {
+    guard lineage == .unknown, other.lineage != .unknown else { return }
+    current.lineage = other.lineage
+    if unaccepted == nil { ancestry.follow(current) }
+  }
+
+  // MARK: Our own writes
 
   /// Writes a value on top of the latest one. Nobody sees the write before `accept`.
   /// - Parameters:
@@ -49,6 +78,7 @@ package struct Register: Equatable, Sendable {
       } else {
         latest.next(value, timer: timer)
       }
+    // A timed write needs one more generation, for the stamp that ends it.
     guard write.stamp.lastGeneration <= ceiling else { return nil }
     ancestry.follow(write)
     unaccepted = write
@@ -63,46 +93,25 @@ package struct Register: Equatable, Sendable {
     if write.stamp > stamp { adopt(write, at: now) }
   }
 
-  /// Discards the writes that are not accepted yet, because the disk failed. They may appear after a restart.
+  /// Discards the writes that are not accepted yet, because the disk failed. The disk may have stored one of them
+  /// nevertheless, and that write would appear after a restart.
   mutating func discardUnacceptedWrites() {
     if unaccepted != nil { ancestry.follow(current) }
     unaccepted = nil
   }
 
-  /// Adopts another node's stamp if it is greater than ours and not of generation 0. Returns whether it did.
-  mutating func merge(_ other: StampWithLineage, at now: Instant) -> Bool {
-    guard other.generation > 0 else { return false }
-    if other.stamp > latest.stamp {
-      // Our next write goes on top of the other stamp, even if a write of ours still waits for the disk.
-      ancestry.follow(other)
-      unaccepted = nil
-    }
-    if other.stamp > stamp {
-      adopt(other, at: now)
-      return true
-    }
-    if other.stamp == stamp { fillInLineage(from: other) }
-    return false
-  }
-
-  /// Adds the lineage to a stamp that first arrived without one, as it may through `/notify`.
-  private mutating func fillInLineage(from other: StampWithLineage) {
-    guard lineage == .unknown, other.lineage != .unknown else { return }
-    current.lineage = other.lineage
-    if unaccepted == nil { ancestry.follow(current) }
-  }
-
   /// Returns the writes of ours that were lost since the last call.
-  /// - Parameter clock: the wall clock in milliseconds. Needed only if another node's stamp was merged meanwhile.
+  /// - Parameter clock: the wall clock in milliseconds. It helps to tell whether our writes came before a forced write,
+  ///   which then replaced them on purpose. Omit it if no stamp was merged since the last call.
   mutating func takeLosses(clock: UInt64 = 0) -> OwnWriteOutcomes.Losses {
     ownWrites.takeLosses(ancestry, current: current, clock: clock)
   }
 
-  /// Replaces a stamp that is above the ceiling, because our clock was wrong, with a lesser one.
+  /// Goes back to a lesser stamp. This is needed if a wrong clock let us accept a stamp above `GenerationCeiling`.
   /// The ancestry is lost, so the outcomes of our writes become unknown.
   mutating func retract(to other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {
     adopt(StampWithLineage(other), at: now)
-    ancestry = Ancestry(of: current, isAgreed: ancestry.isAgreed)
+    ancestry = Ancestry(of: current, hasVoters: ancestry.hasVoters)
     unaccepted = nil
     retractions += 1
     return ownWrites.forgetAll()

@@ -14,7 +14,7 @@ package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
   var poller = StatusPoller()
-  /// Our last write, while no disk and no member is known to hold it or a greater stamp.
+  /// Our last write, if it may exist only in our memory; nil once a disk or a member holds it or a greater stamp.
   package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
   private var skew: SkewReporter
@@ -25,7 +25,7 @@ package struct Replica: Equatable, Sendable {
   private let processStart: Instant
 
   init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
-    register = Register(restored, isAgreed: settings.voters != nil, at: now)
+    register = Register(restored, hasVoters: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
     skew = SkewReporter(at: now)
     processStart = now
@@ -208,8 +208,9 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Other nodes
 
-  /// Merges a stamp that came through `/notify`, from anyone. A stamp above the ceiling for unverified peers is refused
-  /// only if it is greater than ours, because members post the stamp that we hold too.
+  /// Merges a stamp that came through `/notify`, from anyone. The ceiling for unverified peers applies only to stamps
+  /// that are greater than ours. Our own stamp may be above that ceiling, and members that post it to us must not get
+  /// an error.
   mutating func notifyReceived(
     _ write: StampWithLineage, from notifier: String, _ request: RequestID, _ context: Context,
     into outbox: inout Outbox
@@ -228,7 +229,8 @@ package struct Replica: Equatable, Sendable {
     outbox.emit(.complete(request, .done(write.stamp)))
   }
 
-  /// Adopts a stamp that the voters have committed. Its proposer sends it to all.
+  /// Adopts a stamp that the voters have committed. The node that proposed it sends it to all members, so the other
+  /// nodes treat it as direct mail (see `StampPush`).
   mutating func stampCommitted(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
     merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
@@ -271,16 +273,18 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
+  /// Learns from a member's stamp whether our last write has a copy, whether initial values differ, and whether our
+  /// stamp is spreading without our help (see `StampPush.duplicateReceived`).
   private mutating func trackPropagation(
-    _ stamp: Stamp, heldBy member: Int, before: Stamp?, _ context: Context, into outbox: inout Outbox
+    _ stamp: Stamp, heldBy memberIndex: Int, before previousStamp: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
     if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }
     if stamp.generation == 0, stamp != register.stamp, otherInitialValue(context) == nil {
-      differingMember = context.members[member].address
+      differingMember = context.members[memberIndex].address
     }
     guard stamp == register.stamp else { return }
     // Only the first time that a member sends our stamp counts as a duplicate.
-    if let before, before >= stamp { return }
+    if let previousStamp, previousStamp >= stamp { return }
     outbox.tell(.stampRepeated)
   }
 
@@ -322,6 +326,7 @@ package struct Replica: Equatable, Sendable {
   @inline(__always)
   func timedWriteDeadline(_ context: Context) -> Instant {
     guard let countdown else { return .distantFuture }
+    // Convert from the countdown's clock, which includes stalls, to `Context.time`, which does not.
     return countdown.deadline - context.stalled
   }
 
@@ -358,8 +363,9 @@ package struct Replica: Equatable, Sendable {
 
   mutating func leave(_ context: Context) { countdown?.storeSoon(at: context.uptime) }
 
-  /// Whether this stamp is the end of the timed one that we hold. With voters a client may write the very same stamp,
-  /// so we also look at the time: the countdowns of two nodes differ by much less than the shortest timer.
+  /// Whether this stamp is the end of the timed one that we hold. With voters, a client's write may produce the very
+  /// same stamp, so we also require that our countdown is nearly over. Half of the shortest timer is ample tolerance
+  /// for the difference between two nodes' countdowns.
   private func isEndOfTimer(_ stamp: Stamp, _ context: Context) -> Bool {
     guard let remaining = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
     if context.settings.voters == nil { return true }
@@ -390,7 +396,8 @@ package struct Replica: Equatable, Sendable {
 
   /// Retracts a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts
   /// that stamp, and nothing can be written on top of it. The greatest stamp that members hold replaces it. If none is
-  /// known, the value stays and its generation starts over, so that it survives if all clocks were wrong.
+  /// known, the value stays and its generation starts over, so that the value survives even if all nodes have to
+  /// retract it.
   mutating func retractStampIfAboveCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
     let ceiling = context.ceiling.forMembers
     let retracted = register.stamp

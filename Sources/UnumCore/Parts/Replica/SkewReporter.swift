@@ -6,8 +6,9 @@ struct SkewReporter: Equatable, Sendable {
 
   init(at now: Instant) { nextReportAt = now }
 
-  /// Reports that a member's incarnation or generation shows its clock far ahead, or ours far behind: at once, and then
-  /// more and more rarely. The backoff starts over after a quiet hour.
+  /// Reports that a member's clock is far ahead of ours; either clock may be the wrong one. Repeated reports become
+  /// rarer, and the backoff starts over after a quiet hour.
+  /// - Parameter claimedTime: the member's incarnation or generation, read as microseconds since 1970.
   mutating func skewDetected(with member: Address, claimedTime: UInt64, _ context: Context, into outbox: inout Outbox) {
     let now = context.time
     guard nextReportAt <= now else { return }

@@ -1,7 +1,7 @@
 // Asks all members which stamp and which alarms they have, when a client wants the cluster's status.
 //
-// What members happen to have sent is not enough: among sixty, each is probed only every 24 s. So a round pings all
-// whose last ack is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
+// Ordinary traffic is too rare for that: among sixty members, we probe each only every 24 s. So a *round* pings every
+// member whose last reply is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
 //
 // Rejected: asking each member over HTTP, which fails behind a port mapping and hands tokens around.
 
@@ -11,7 +11,7 @@ struct StatusPoller: Equatable, Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
     let incarnation: UInt64
-    /// When we sent the ping. The reply may have waited in a socket since.
+    /// When we sent the ping. The reply's age counts from then, because the ack may have waited in a socket.
     let sentAt: Instant
   }
 
@@ -54,7 +54,7 @@ struct StatusPoller: Equatable, Sendable {
     return lastEntries[index].reply
   }
 
-  /// Lets a client share the present round if that asks for this stamp, and otherwise the next one.
+  /// Assigns a client's request to a round: to the present round if it polls for the same stamp, or else to the next.
   mutating func request(for stamp: Stamp, at now: Instant) {
     let currentRound = finishedRounds + 1
     let canShareRound = round == nil || round?.stamp == stamp
@@ -140,7 +140,8 @@ struct StatusPoller: Equatable, Sendable {
 
   /// How often a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
   private static let maximumPasses = 6
-  /// Time for two pings at the rate limit. Waiting writes may use up that limit, and a round must end all the same.
+  /// How much each member adds to a round's timeout: the time of two pings at the rate limit. A round needs a timeout
+  /// because `CopyWaits` shares that limit, and may leave no pings for us.
   private static let timePerMember: Duration = .milliseconds(5)
   /// How long a reply serves later rounds, so that a client that asks in a loop costs a member one ping a second.
   private static let replyLifetime: Duration = .seconds(1)

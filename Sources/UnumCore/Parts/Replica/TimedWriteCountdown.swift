@@ -2,8 +2,9 @@
 //
 // One wrong wall clock would end a write early, or never. So nodes exchange the time that is left, rounded up, and
 // never a time of day. A node counts from when it learnt the stamp, and keeps the earliest end that a member tells it.
-// Each of these steps can only delay the end, so no node ends a timer before the cluster's fastest clock has counted
-// all of it. The clock is the monotonic one, including this process's stalls and the machine's sleep.
+// Rounding and network delays can only make that end later. So no node ends a timer before its full duration has passed
+// on the cluster's fastest clock. The clock is the monotonic one, including this process's stalls and the machine's
+// sleep.
 
 struct TimedWriteCountdown: Equatable, Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.
@@ -46,7 +47,8 @@ struct TimedWriteCountdown: Equatable, Sendable {
     return true
   }
 
-  /// When to store next. A new process stores after 1, 2, 4 … s, so that a timer also ends if each run is short.
+  /// When to store next. A new process stores after 1, 2, 4 … s, so that the countdown makes progress even in a crash
+  /// loop.
   private static func nextStore(after now: Instant, processStart: Instant) -> Instant {
     let processAge = now - processStart
     let delay = max(processAge, .seconds(1))
@@ -57,7 +59,7 @@ struct TimedWriteCountdown: Equatable, Sendable {
   mutating func storeSoon(at now: Instant) { storeAt = now }
 
   /// How often to store the time left. If all nodes crash, a timer is late by this much at most, plus the downtime.
-  /// More often would keep disks busy for the thirty days that a timer may run.
+  /// Storing more often would keep disks busy for the thirty days that a timer may run.
   private static let storeInterval: Duration = .seconds(60)
   /// How often to ask the voters again to end a timer. It is short because an attempt without a quorum costs nothing.
   private static let retryInterval: Duration = .milliseconds(250)

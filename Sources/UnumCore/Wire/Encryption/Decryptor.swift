@@ -1,7 +1,8 @@
 // Decrypts incoming datagrams, and drops replays.
 //
-// For each process that has sent a valid tag, we keep the derived key and a replay window, so only key holders can add
-// to the list. Others can make us derive a key for each datagram, which takes microseconds and no memory.
+// For each process that has sent a valid tag, we keep the derived key and a replay window. So an attacker without the
+// cluster's key cannot grow the list. The attacker can only make us derive a key for each datagram, which takes
+// microseconds and no memory.
 
 /// The processes whose datagrams a node has decrypted.
 struct Decryptor: Sendable {
@@ -76,7 +77,8 @@ struct Decryptor: Sendable {
     return plain
   }
 
-  /// Evicts the half of the senders that have been silent longest. That takes a full pass, so it should be rare.
+  /// Evicts the half of the senders that have been silent longest. An eviction scans the whole list, so we evict many
+  /// at once.
   private mutating func evictSilentSenders() {
     let median = senders.map(\.lastUse).sorted()[senders.count / 2]
     senders.removeAll { $0.lastUse < median }

@@ -14,8 +14,9 @@
 // a process whose machine is copied or restored: its counter repeats, but the system's randomness does not. Random
 // nonces alone would not do: 96 bits are too few for years of encrypting under one key.
 //
-// The derivation also uses the cluster hash from the datagram's header. So a node can read what comes from another
-// cluster with the same key, and can tell a member with a mistyped name what is wrong.
+// The derivation also uses the cluster hash, which the receiver takes from the datagram's header. So a node can decrypt
+// datagrams of another cluster that has the same key. If a member's cluster name is mistyped, we can thus tell that
+// member what is wrong.
 
 /// The layout of an encrypted datagram, and the functions that read and write it.
 package enum EncryptedDatagram {

@@ -10,8 +10,8 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   private var counter: UInt64 = 0
   private var decryptor: Decryptor
 
-  /// How many senders to remember (7 MB): twice the maximum number of members, because half of them are forgotten at
-  /// once.
+  /// How many senders to remember (7 MB). A full list evicts half of its senders, so this is twice the maximum number
+  /// of members.
   package static var defaultMaximumSenders: Int { 20_000 }
 
   /// Takes the cluster's hash, a boot id that no other process has, and how many senders to remember.
@@ -23,7 +23,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     decryptor = Decryptor(maximumSenders: senders)
   }
 
-  /// Switches to these keys. The counter continues, so that others keep what they know of this process.
+  /// Switches to these keys. The counter continues, so that the receivers' replay windows stay valid.
   package mutating func use(_ ring: KeyRing<Key>) {
     if ring.first != self.ring.first { processKey = ring.first.processKey(cluster: cluster, boot: boot) }
     self.ring = ring
@@ -73,7 +73,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
 /// The key with which a process encrypted its last datagram.
 struct KeyUse: Sendable {
   let address: Address
-  /// How many datagrams we had decrypted when that one arrived.
+  /// How many datagrams we had decrypted when the process's last datagram arrived. It serves as a timestamp.
   let lastUse: UInt64
   let id: KeyID
 }

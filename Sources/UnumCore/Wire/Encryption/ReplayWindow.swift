@@ -5,12 +5,15 @@ struct ReplayWindow: Sendable {
   /// How far a datagram's number may lag behind the highest: one second of traffic at 1,000 datagrams/s. The window
   /// takes 136 bytes for each sender.
   static let size: UInt64 = 1024
+  /// One block more than `size` needs, because the newest block is only partly used.
   private static let blockCount: UInt64 = size / 64 + 1
 
-  /// How long after `markFresh` earlier datagrams are still accepted. Nearly all reordered datagrams arrive within it,
-  /// so a starting node refuses no honest ones; and it is all the time that an attacker has to replay recorded ones.
+  /// How long after `markFresh` earlier datagrams are still accepted. Nearly all reordered datagrams arrive within this
+  /// time, so a starting node does not refuse honest ones. A longer period would give an attacker more time to replay
+  /// recorded datagrams.
   private static let gracePeriod: Duration = .milliseconds(20)
-  /// How many numbers before the fresh one may be late: enough for a write to a hundred members, and some pings.
+  /// How far below `floor` a late datagram's number may be. A sender uses one sequence for all receivers, so this
+  /// allows for a write to a hundred members, and some pings.
   private static let maximumLateCount: UInt64 = 128
 
   /// A bit for each number, 64 in a block; the blocks form a ring.
@@ -19,7 +22,8 @@ struct ReplayWindow: Sendable {
   /// The number that `markFresh` marked as fresh. It and all lower ones are refused, apart from a few late arrivals.
   private var floor: UInt64 = 0
   private var gracePeriodEnd = Instant(microseconds: .min)
-  /// Whether a datagram of this sender was shown to be fresh. Until then, all may be replays from before our restart.
+  /// Whether this sender has sent a fresh datagram: one that echoed our nonce, and so cannot be a recording. Until
+  /// then, any of its datagrams may be a replay from before our restart.
   private(set) var hasFreshDatagram = false
 
   /// Starts with the number of the first datagram that came.
