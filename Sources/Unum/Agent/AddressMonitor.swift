@@ -1,9 +1,12 @@
 // Moves a node to another address when its own has become useless.
 //
-// A detected address can go out of date: a new DHCP lease, a network that comes late, a seed whose name resolves only
-// after the node has settled for the default route. A move makes the node a new member, and the others declare the old
-// one dead. So a node moves only when its address is useless, and never just because there is a better one. It polls,
-// because the kernel's notices (netlink) exist only on Linux and do not show that members cannot reach us.
+// A detected address can go out of date: DHCP assigns a new one, the network comes up late, or a seed's name resolves
+// only after the node has chosen the default route's address. A node that moves becomes a new member, and the others
+// declare the old member dead. So a node moves only when its address is useless, and never just because there is a
+// better one.
+//
+// The monitor polls. The kernel's change notifications (netlink) exist only on Linux, and would not tell us that
+// members cannot reach the address.
 
 import NIOCore
 import NIOPosix
@@ -48,7 +51,8 @@ struct AddressMonitor: Sendable {
     return (next, reason)
   }
 
-  /// Sorts addresses, because name servers shuffle their responses. The node's current address family comes first.
+  /// Sorts addresses, with the node's current address family first. Name servers shuffle their responses, and our
+  /// choice of address must not depend on that order.
   private func sorted(_ addresses: [Address]) -> [Address] {
     let sameFamily = addresses.filter { $0.isIPv4 == current.address.isIPv4 }
     let otherFamily = addresses.filter { $0.isIPv4 != current.address.isIPv4 }

@@ -3,7 +3,8 @@
 import NIOCore
 import UnumCore
 
-/// Tells whether a fault that the node itself cannot see is present. The node's loop calls it, so it must not block.
+/// Checks for a fault outside the node, and returns nil if there is none. The node's loop calls this function, so it
+/// must not block.
 package typealias AlarmSource = @Sendable () -> Alarm?
 
 extension Agent {
@@ -29,8 +30,10 @@ extension Agent {
     let formatter = AlarmFormatter(
       configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
       unresolved: workers?.resolver.unresolved ?? [:])
-    // A node that is a majority by itself needs no seed, and so has no alarm. But the seed may be mistyped.
-    if health.areSeedsSilent, health.readiness == .ready(.first), !alarmCheck.value.hasLoggedSilentSeeds {
+    // A node that is a majority by itself needs no seed, so silent seeds raise no alarm. We still warn once, because a
+    // seed may be mistyped.
+    let isMajorityByItself = health.readiness == .ready(.first)
+    if health.areSeedsSilent, isMajorityByItself, !alarmCheck.value.hasLoggedSilentSeeds {
       alarmCheck.value.hasLoggedSilentSeeds = true
       let text = "This node is a majority by itself, but \(formatter.silentSeeds)"
       log.write(LogLine(.configuration, text, about: [.seeds]).event("seeds_silent"))
@@ -47,7 +50,8 @@ extension Agent {
   }
 
   /// A fault if this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
-  /// every second, so a lasting problem always shows, and a single refusal ends before it is an alarm.
+  /// every second, so a lasting problem always has a refusal within that window. A single refusal leaves the window
+  /// before the fault has lasted long enough to raise an alarm.
   var sendingFault: Alarm? {
     for refusal in datagrams.refusals(within: .seconds(4)) {
       let isTargetNeeded = read { $0.node?.needsToReach(refusal.target) == true }

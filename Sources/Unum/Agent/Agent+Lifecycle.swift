@@ -1,8 +1,9 @@
-// Starts and stops a node. Starting creates the sockets, then the identity that follows from them, then the node.
+// Starts and stops a node. The start binds the sockets first, because the node's identity includes their addresses.
 //
-// Start and stop have two phases each, and an HTTP server acts between them. At the start it binds its port, which is
-// part of the identity. At the stop it finishes its requests, while the node can still gossip their writes. Every step
-// of a stop has its own time limit, so a stop takes under five seconds, whatever the network does.
+// The start and the stop each have two phases, so that an HTTP server can act in between. Between `open` and `begin`,
+// the server binds its port, which is part of the identity. Between `beginDraining` and `stop`, the server finishes its
+// requests, while the node can still gossip their writes. Every step of a stop has its own time limit, so a stop takes
+// under five seconds, whatever the network does.
 
 import Logging
 import NIOCore
@@ -50,7 +51,8 @@ extension Agent {
       let datagrams = try await bind(configuration.bind, on: loop)
       boundTransport = datagrams
       if let failure = await datagrams.sendToItself() {
-        // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
+        // `socketNotConnected` means that NIO did not give us the socket's descriptor, so we can never send anything.
+        // Only that error is fatal. After any other, such as a firewall's, we may still reach other machines.
         guard failure != .socketNotConnected else { throw StartError.cannotSend(datagrams.localAddress) }
         log.write(LogFormatter.selfTestFailed(at: datagrams.localAddress, failure))
       }
@@ -152,7 +154,7 @@ extension Agent {
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    if hasBegun, configuration.isVoter { await drain() }
+    if hasBegun, configuration.isVoter { await finishForwardedOperations() }
     if hasBegun { await announceLeaving() }
     endEvents()
     let latest = read { $0.node?.replica.register.latest }
@@ -161,7 +163,7 @@ extension Agent {
       with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: configuration.given.diskCloseTimeout,
       on: loop, beforeRelease: { [historyFile] in historyFile?.wait() })
     await workers?.notifier.close()
-    await joinPorts.close()
+    await joinSockets.close()
     await datagrams.close()
     loop.execute { [self] in disarm() }
     log.writeDroppedCounts()
@@ -169,24 +171,27 @@ extension Agent {
     if hasBegun { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
-  /// Redirects other nodes to other voters, and finishes their forwarded operations while we can still learn results.
-  private func drain() async {
+  /// Tells other nodes to forward their operations to another voter, and finishes the operations already forwarded to
+  /// us. This must precede the leave, after which we would not learn their results.
+  private func finishForwardedOperations() async {
     handle(.drainRequested)
-    // This is enough time to hand out a forwarding token, receive its batch and run a round, even across a continent.
+    // In this time we can grant a node permission to forward, receive its operations, and run a consensus round for
+    // them, even across a continent.
     try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 
   /// Lets the node announce its leave. The node itself bounds the time; this timer is a backstop in case it fails to.
   private func announceLeaving() async {
-    let backstop = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
-      _ = left.open()
+    let backstop = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [leaveAnnounced] in
+      _ = leaveAnnounced.open()
     }
-    // The node may be cut off without knowing it yet. Any member that hears of the leave responds with its stamp.
-    let hasPeers = published.serving != .first
+    // `Connectivity.first` is a node that needs no peers. Read it now, because the leave resets `serving`.
+    let isStandalone = published.serving == .first
     handle(.leaveRequested)
-    await left.wait()
+    await leaveAnnounced.wait()
     backstop.cancel()
-    if hasPeers, let write = read({ $0.node?.replica.unreplicatedWrite }) {
+    // Check only now: members respond to the leave with their stamps, which shows whether any has our last write.
+    if !isStandalone, let write = read({ $0.node?.replica.unreplicatedWrite }) {
       log.write(LogFormatter.onlyCopyLost(write))
     }
   }

@@ -38,7 +38,7 @@ extension Agent {
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.storeMembers(read { $0.node?.lastSeen } ?? [])
-    // Once the node has ended, `stop` saves the history and releases the directory.
+    // Do not write after the node has ended: `stop` then saves the history itself, and unlocks the directory.
     if !read({ $0.hasEnded }) {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
       disk.probeIfDue(at: .sinceBoot)

@@ -2,8 +2,8 @@
 //
 // The node handles each event under one short lock, and the agent carries out the effects after releasing the lock. So
 // no system call, log line or client ever holds up the protocol, and a client's write needs no hop to another thread.
-// Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait behind them) and confining the
-// node to its loop (each write would cross threads twice).
+// We rejected an actor: each datagram would cost a thread hop and an allocation, and `/set` would queue behind the
+// datagrams. We also rejected confining the node to its loop: each write would cross threads twice.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -21,7 +21,7 @@ final class Agent: Sendable {
   let log: NodeLog
   let tracer: Tracer
   let datagrams: UDPTransport
-  let joinPorts: EphemeralJoinSockets
+  let joinSockets: EphemeralJoinSockets
   let encryption: DatagramEncryption
   let disk: Disk?
   let historyFile: HistoryFile?
@@ -29,11 +29,12 @@ final class Agent: Sendable {
   /// What clients see, under its own lock.
   let published: StatePublisher
   private let history: NIOLockedValueBox<History>
-  /// How many timed writes this node accepted. A lost one counts as two lost writes: the write and its end.
+  /// How many timed writes this node accepted. If a timed write is lost, the metrics count two lost writes: the write
+  /// itself, and the value that follows its timer.
   private let timedWrites = NIOLockedValueBox<UInt64>(0)
   private let startup: NIOLockedValueBox<StartupState>
   /// Opens once the node has announced its leave.
-  let left = Latch()
+  let leaveAnnounced = Latch()
   /// Opens once `stop` has closed everything.
   let stopped = Latch()
   private let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, deadline: NIODeadline)?>
@@ -59,7 +60,7 @@ final class Agent: Sendable {
     core = NIOLockedValueBox(
       AgentState(published: published, recorder: EventRecorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
-    joinPorts = EphemeralJoinSockets(beside: datagrams)
+    joinSockets = EphemeralJoinSockets(beside: datagrams)
     datagramAddress = datagrams.localAddress
     tracer = Tracer(log: log)
     let identity = Identity(
@@ -99,7 +100,7 @@ final class Agent: Sendable {
     }
   }
 
-  /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is cancelled.
+  /// Calls back once enough members hold this stamp, `time` has passed, or the request is cancelled.
   func waitForCopies(
     of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
@@ -171,7 +172,7 @@ extension Agent {
     return status
   }
 
-  /// Starts a replay of the events within `last`, about one member or all.
+  /// Starts a replay of recent events. See `Tracer.trace` for the parameters.
   func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
     try tracer.trace(last: last, about: member) { core.withLockedValue { $0.copy(at: .sinceBoot) } }
   }
@@ -235,16 +236,17 @@ extension Agent {
 
 extension Agent {
   /// Lets the node handle an event, and carries out its effects.
+  /// - Parameter moreFollow: whether another event follows at once. The node then postpones running its timers.
   func handle(_ event: Event, moreFollow: Bool = false) {
     let work = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
     if let work { perform(work) }
   }
 
-  /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
+  /// Passes a datagram to the node. If decryption fails, the node only counts a drop. Runs on the loop.
   func datagramReceived(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
     switch encryption.decrypted(bytes, from: source) {
     case .failure(let error):
-      joinPorts.keepUsualPort(for: source)
+      joinSockets.keepUsualPort(for: source)
       handle(.datagramDropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
       let work = core.withLockedValue { $0.handle(.received(plain, from: source), moreFollow: moreFollow) }
@@ -252,8 +254,9 @@ extension Agent {
     }
   }
 
-  /// Runs the node's timers once, after all requests that `body` makes, and not after each. So those requests share a
-  /// round of the voters, or a push. Requests from other threads join them meanwhile.
+  /// Lets all requests that `body` makes share one consensus round, or one push of the value to the members. Normally
+  /// the node runs its timers, which start that work, after each request. Here it runs them only once, after `body`.
+  /// Requests that other threads make meanwhile join the batch.
   func batchRequests(_ body: () -> Void) {
     core.withLockedValue { $0.openBatches += 1 }
     body()
@@ -268,8 +271,8 @@ extension Agent {
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
     let (id, work, result) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, RequestResult?) in
-      core.lastRequest += 1
-      let id = RequestID(core.lastRequest)
+      core.lastRequestID += 1
+      let id = RequestID(core.lastRequestID)
       guard var work = core.handle(event(id), moreFollow: core.openBatches > 0) else {
         let readiness: DetailedReadiness = core.hasEnded ? .leaving : .starting
         return (id, AgentState.PendingWork(), .notReady(readiness))
@@ -316,7 +319,8 @@ extension Agent {
 
 extension Agent {
   /// Carries out the effects in order, after the node's lock is released. Adjacent datagrams share a hop to the loop.
-  /// `AgentState` has already published what readers see, under the lock, to keep its order.
+  /// Effects that publish state are skipped here: `AgentState` has applied them under the lock, so that readers see
+  /// changes in order.
   /// - Parameters:
   ///   - sender: the client whose notify caused these effects.
   ///   - datagram: the datagram that caused them, as it was before decryption.
@@ -345,7 +349,7 @@ extension Agent {
       case .storeVotes(let votes, let stamp, let timeLeft): store(stamp, .unknown, timeLeft: timeLeft, votes: votes)
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .report(let report): addToHistoryAndLog(report, via: sender)
-      case .left: left.open()
+      case .left: leaveAnnounced.open()
       }
     }
     dispatch(outgoing, mustArmTimer: work.mustArmTimer)
@@ -372,14 +376,16 @@ extension Agent {
     guard loop.inEventLoop else {
       return loop.execute { [self] in dispatch(outgoing, mustArmTimer: mustArmTimer) }
     }
-    let (usual, joins) = joinPorts.divide(outgoing, seeds: nonMemberSeeds)
+    let (usual, ephemeral) = joinSockets.divide(outgoing, seeds: nonMemberSeeds)
     if !usual.isEmpty { datagrams.send(encryption.encrypted(usual)) }
-    if !joins.isEmpty { joinPorts.send(encryption.encrypted(joins)) }
+    if !ephemeral.isEmpty { joinSockets.send(encryption.encrypted(ephemeral)) }
     if mustArmTimer { arm() }
   }
 
-  /// The seeds' addresses that no active member has, and that may therefore belong to a load balancer. Joins to members
-  /// must use our usual port: they also test our advertised address, and a member reports a failure to one port only.
+  /// The seed addresses that may belong to a load balancer, because no active member has them.
+  ///
+  /// Only joins to these addresses may leave from a temporary port. A join to a member also tests our advertised
+  /// address, and the member reports a failure to only one of our ports, so such a join must use the usual port.
   private func nonMemberSeeds() -> Set<Address> {
     let members = core.withLockedValue { $0.node?.lastSeen } ?? []
     let activeMembers = members.filter { $0.lost == nil }
@@ -398,7 +404,7 @@ extension Agent: NIOScheduledCallbackHandler {
   private func arm() {
     let wait = core.withLockedValue { $0.timerDeadline } - Instant.sinceBoot
     timer.value?.callback.cancel()
-    // Add a microsecond, because times are rounded down, and a timer that fires too early must fire twice.
+    // Add a microsecond, because times are rounded down. A timer that fired too early would have to be set again.
     let delay = max(wait.microseconds + 1, 0)
     let deadline = loop.now + .microseconds(min(delay, Agent.maximumDelayMicroseconds))
     timer.value = try? (loop.scheduleCallback(at: deadline, handler: self), deadline)
@@ -408,9 +414,11 @@ extension Agent: NIOScheduledCallbackHandler {
   func disarm() { timer.value.take()?.callback.cancel() }
 
   func handleScheduledCallback(eventLoop: some EventLoop) {
-    // Forget a timer that has fired, because cancelling it would cost the loop a search. But check the deadline: the
-    // loop also calls a timer that was cancelled too late, and `timer` then holds its replacement. If we forgot the
-    // replacement, `arm` could not cancel it, and two timers would run from then on.
+    // Clear `timer` once it has fired, or `arm` would cancel it, which makes the loop search its queue.
+    //
+    // The deadline tells whether it was really `timer` that fired. This call may instead come from an earlier timer
+    // that `arm` cancelled too late. Clearing `timer` then would leave it scheduled with no way to cancel it, and two
+    // timers would run from then on.
     if let deadline = timer.value?.deadline, deadline <= loop.now { timer.value = nil }
     let work = core.withLockedValue { core in
       core.timerDeadline = .distantFuture

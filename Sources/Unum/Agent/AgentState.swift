@@ -1,6 +1,7 @@
 import UnumCore
 
-/// Receives a request's result, once and on any thread. A read or a merge returns its stamp as a write does.
+/// Receives a request's result, once and on any thread. Reads and merges use it too, and return their stamp in the
+/// `WriteResult`.
 package typealias WriteCompletion = @Sendable (Result<WriteResult, StoreError>) -> Void
 
 /// The core's node, and everything else that the node's lock guards.
@@ -10,7 +11,7 @@ struct AgentState {
     var effects: [Effect] = []
     /// The subscribers to wake for what has just been published.
     var wakeups: [Wakeup] = []
-    /// Whether the timer would fire too late for the new deadline, or much too early.
+    /// Whether the timer must be set again, because the node's next deadline has moved.
     var mustArmTimer = false
 
     /// Removes the effect that completes this request, and returns its result; nil if there is none.
@@ -26,12 +27,13 @@ struct AgentState {
 
   /// The kind of request that a client waits for, which determines how the core's result is interpreted.
   enum Request: Equatable {
-    /// A write without voters, or a merge.
+    /// A write in a cluster without voters, or the merge of a notify's stamp.
     case write
     /// A write on which the voters must agree.
     case agreedWrite
     /// A linearizable read.
     case read
+    /// A wait until enough members hold this stamp.
     case copies(of: Stamp)
   }
 
@@ -54,7 +56,7 @@ struct AgentState {
   var timerDeadline = Instant.distantFuture
   /// How many calls of `Agent.batchRequests` are running.
   var openBatches = 0
-  var lastRequest: UInt64 = 0
+  var lastRequestID: UInt64 = 0
   var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
 
@@ -62,6 +64,7 @@ struct AgentState {
   mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {
     guard recorder.isOn, let node else { return nil }
     let past = recorder
+    // Begin a new segment, so that later events do not trigger a copy of the entries shared with `past`.
     recorder.begin(node, at: now)
     return (node, past)
   }
@@ -69,7 +72,7 @@ struct AgentState {
   /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
   /// lock, so that the node never sees it go backwards.
   mutating func handle(_ event: Event, moreFollow: Bool = false) -> PendingWork? {
-    // Do not compare the node with nil here: that copies it, at each event.
+    // This guard does not test `node != nil`, because that comparison would copy the node at each event.
     guard !hasEnded else { return nil }
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
@@ -78,7 +81,8 @@ struct AgentState {
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var work = PendingWork(effects: effects)
     for effect in effects { publish(effect, waking: &work.wakeups) }
-    // From now on streams may show the value, even if the node stays unready for another reason.
+    // The wait for the cluster's value has just ended, so streams may now show the value. Wake them explicitly: if the
+    // node stays unready for another reason, no effect does so.
     if wasWaiting, node?.hasFinishedWaiting == true {
       work.wakeups += published.wakeupsAfterChanging(.readiness) { _ in }
     }
@@ -94,8 +98,9 @@ struct AgentState {
     return wouldFireLate || deadline - timerDeadline > AgentState.slack
   }
 
-  /// How much too early the timer may fire before we reschedule it. If we never did, each ack would wake an idle node
-  /// for a ping that is no longer needed. Rescheduling at every change would slow down a stream of writes.
+  /// How much too early the timer may fire before we reschedule it. An ack cancels the retry of its ping, which moves
+  /// the deadline later. If we left the timer alone, it would wake an idle node for nothing. But rescheduling at every
+  /// small change would slow down a stream of writes.
   private static let slack: Duration = .milliseconds(100)
 
   private func publish(_ effect: Effect, waking wakeups: inout [Wakeup]) {

@@ -27,7 +27,7 @@ extension RequestResult {
     case (.overloaded, _): .failure(.overloaded)
     case (.notReady(let state), .read): .failure(.notRead(state))
     case (.notReady(let state), _): .failure(.notReady(state))
-    // The agent also gives this result to all clients that still wait when it stops.
+    // `notStored` usually means a failed disk. But a stopping agent gives it to all waiting clients, even readers.
     case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
     case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
     case (.notStored(let reason), .write):
@@ -37,7 +37,7 @@ extension RequestResult {
 }
 
 extension Result<WriteResult, StoreError> {
-  /// The same result, for a write that could not be forced.
+  /// Returns this result with a warning that the write could not be forced.
   func notForced(warning: String) -> Self {
     switch self {
     case .success(let new):

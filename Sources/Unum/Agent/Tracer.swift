@@ -1,7 +1,7 @@
 // Replays a node's recent events on a copy of it, and shows what happened.
 //
-// The node is held up only while it is copied. At the end the replay is compared with the node, which checks in
-// production that a node depends on nothing but its events.
+// The node is held up only while it is copied. At the end, the replayed copy must equal the real node. This checks in
+// production that a node's state depends on nothing but its events.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -21,7 +21,9 @@ final class Tracer: Sendable {
 
   init(log: NodeLog) { self.log = log }
 
-  /// Starts a replay of the events within `last`, about the member with this name or address, or about all if nil.
+  /// Starts a replay of recent events.
+  /// - Parameter last: how far back the replay begins.
+  /// - Parameter about: the name or address of the only member to show; nil shows all members.
   /// - Parameter copy: copies the node and its recorded events.
   func trace(
     last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?
@@ -105,7 +107,7 @@ package final class Trace: Sendable {
   /// Compares the end of the replay with the node. Call it once, after the last lines.
   package func finish() -> Summary {
     let (replay, events) = progress.withLockedValue { $0 }
-    // A description includes every field of every part, even fields that are added later.
+    // Compare descriptions, because reflection covers every field, including any that we add in future.
     let isExact = String(describing: replay.node) == String(describing: node)
     tracer.state.withLockedValue { state in
       if isExact { state.exact += 1 } else { state.different += 1 }

@@ -28,7 +28,8 @@ package struct AgentConfiguration: Sendable {
   /// One day.
   private static let maximumReportInterval: Duration = .seconds(86_400)
 
-  /// The limit of the initial generation: below every clock's `GenerationCeiling`, with room for 8 * 10^15 writes.
+  /// The highest initial generation. It is below the `GenerationCeiling` whatever a node's clock says, and leaves room
+  /// for 8 * 10^15 writes.
   private static let maximumInitialGeneration: UInt64 = 1_000_000_000_000_000
 
   package init(_ given: NodeConfiguration) throws(StartError) {
@@ -64,8 +65,8 @@ package struct AgentConfiguration: Sendable {
     }
   }
 
-  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote. A follower refuses
-  /// such a disk too, because it is most likely a voter whose host name has changed.
+  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote. A node that does
+  /// not vote refuses such a disk too: most likely the node is that voter, and its host name has changed by accident.
   func checkOwner(of votes: VoterRecord, at path: String) throws(StartError) {
     guard let names = settings.voters?.names else { return }
     let ownedSeat = zip(names, votes.state.seats).first { _, seat in seat.holder == votes.identity }
@@ -85,7 +86,8 @@ package struct AgentConfiguration: Sendable {
       throw .wrong(
         .initialGeneration, "generation \(generation) is too high", "give at most \(maximumInitialGeneration)")
     }
-    // Nodes neither merge nor restore a stamp of generation 0, so they could not share its countdown.
+    // A stamp of generation 0 is never taken from another node or from disk, so each process would run its own
+    // countdown.
     if generation == 0, given.initialTimer != nil {
       throw .wrong(.initialTimer, "generation 0 cannot have a timer", "give a generation above 0")
     }
@@ -126,7 +128,8 @@ package struct AgentConfiguration: Sendable {
     return text
   }
 
-  /// Makes the host name a valid node name. Nobody configured it, so a long one is truncated rather than refused.
+  /// Makes the host name a valid node name. A long host name is truncated rather than refused, because the operator did
+  /// not choose it as the node's name.
   package static func nodeName(from hostName: String) -> String {
     var name = ""
     for character in hostName where UntrustedText.isVisible(String(character)) {

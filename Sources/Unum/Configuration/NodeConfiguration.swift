@@ -6,8 +6,9 @@ public struct NodeConfiguration: Sendable {
   /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
   /// name with several addresses stands for all of them, and is looked up again on each attempt.
   public var seeds: [String]
-  /// How many nodes the cluster should have, from 1 to 10,000; give all nodes the same. Waiting for a majority needs
-  /// it. With a size, a node without a value is not ready until it has met a majority, or a member that is ready.
+  /// How many nodes the cluster should have, from 1 to 10,000; give all nodes the same. A write can wait for a majority
+  /// only if the size is set. With a size, a node that starts without a value becomes ready only once it has met either
+  /// a majority or a ready member.
   public var size: Int?
   /// The cluster's name, at most 64 bytes of UTF-8. Clusters with different names never merge.
   public var cluster: String
@@ -17,19 +18,20 @@ public struct NodeConfiguration: Sendable {
   /// `[::]:7946` takes both families.
   public var bind: String
   /// Where peers reach this node: an IP address, an interface, a network such as `10.0.0.0/8`, or a host name, each
-  /// with an optional `:port`. If nil, the node finds an address, and follows its machine to a new one.
+  /// with an optional `:port`. If nil, the node detects its address, and switches when the machine's address changes.
   public var advertise: String?
-  /// The port at which your own server has the routes of `UnumHTTP` at its root; nil if it does not. `UnumServer` needs
-  /// no port here. Without a port, members notice this node's crash after about a second instead of a tenth, and the
-  /// value reaches the node only over UDP.
+  /// The port of your own HTTP server, if it serves the routes of `UnumHTTP` at its root path. Leave it nil if you use
+  /// `UnumServer`. If a node has no HTTP port at all, members notice its crash after about a second instead of a tenth,
+  /// and the value reaches it only over UDP.
   public var httpPort: UInt16?
   /// The value until somebody writes; give all nodes the same. A node never takes it from another node or its disk.
   public var initialValue = Stamp.initial.value
   /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. With
   /// voters, the initial value and generation belong to the cluster's identity, as its name does.
   public var initialGeneration: UInt64 = 0
-  /// The timer of ``initialValue``, for voters that take over a timed write from an earlier cluster. It runs for its
-  /// whole duration from their first start, needs an ``initialGeneration``, and belongs to the cluster's identity too.
+  /// The timer of ``initialValue``, for voters that take over a timed write from an earlier cluster. The timer runs for
+  /// its whole duration, counted from the voters' first start. It needs an ``initialGeneration`` above 0, and is part
+  /// of the cluster's identity too.
   public var initialTimer: Stamp.Timer?
   /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
   /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
@@ -45,7 +47,7 @@ public struct NodeConfiguration: Sendable {
   public var keys: ClusterKeys?
   /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
   public var notifyPeers: [String] = []
-  /// Whether to become ready without a majority, or although a seed speaks another version or has another key.
+  /// Whether to become ready even if the node has not met a majority, or a seed has another protocol version or key.
   public var startsAlone = false
   /// The interval at which to log the members and the value, a day at most; zero means never. Changes are still logged.
   public var reportInterval = Duration.zero
@@ -59,7 +61,8 @@ public struct NodeConfiguration: Sendable {
 
   /// The protocol's constants, which only tests change.
   package var tuning = Settings()
-  /// How long the stop waits for the leave: the node's one second at most, and another for a busy machine.
+  /// How long the stop waits for the leave to be announced. That takes at most one second; the rest is a margin for a
+  /// busy machine.
   package var leaveTimeout: Duration = .seconds(2)
   /// How long the stop waits for a hung disk. Storing the last stamp normally takes milliseconds.
   package var diskCloseTimeout: Duration = .seconds(1)

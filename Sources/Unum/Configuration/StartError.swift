@@ -112,8 +112,8 @@ extension StartError {
       remedy: "stop that process first: two nodes cannot share the directory given", with: [.dataDirectory])
   }
 
-  /// The error for a file of the data directory. It never advises another directory: this one may hold a value or a
-  /// seat, and we cannot tell.
+  /// The error for a file of the data directory. It never advises switching to another directory, because the unusable
+  /// directory may hold the value or a voter's votes.
   package static func unusable(_ path: String, _ error: any Error) -> StartError {
     let problem = FilePath(path).explanation(of: error)
     return StartError(
@@ -122,7 +122,8 @@ extension StartError {
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
-    // A voter restored from an old file would break its Paxos promises, and a sole voter would start over.
+    // Voters need different advice. A voter restored from a backup would break its Paxos promises. And if the only
+    // voter's file were moved away, the cluster would start over from its initial value.
     let restore =
       if hasVoters {
         "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
@@ -143,7 +144,8 @@ extension StartError {
     let files = ["value", "members"].map { shellQuoted("\(directory)/\($0)") }
     // An identity has several lines only if its cluster has voters.
     let hadVoters = (stored ?? given).contains("\n")
-    // Voters that merely discard their files would issue the same fencing tokens again.
+    // Do not suggest discarding the files of voters. Their generations would start over, and locks use generations as
+    // fencing tokens, which must never repeat.
     let discard = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
     return StartError(
       .data,

@@ -1,19 +1,22 @@
 // Persists a node's stamp, its votes and the addresses of its members.
 //
-// One thread writes and syncs, so no loop ever waits for the disk. The node asks for one stamp at a time
-// (`PendingWrites`). Rejected: NIO's file system module (a task and two hops for each write).
+// One thread writes and syncs, so no loop ever waits for the disk. The node asks to store only one stamp at a time (see
+// `PendingWrites`). We rejected NIO's file system module, which costs a task and two thread hops for each write.
 //
-// An open file takes writes and syncs even after somebody has removed or replaced it, but the next start would not find
+// Writes to an open file succeed even after somebody has removed or replaced it, but the next start would not find
 // them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
-// Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
+// Neither check touches the disk. If the file was replaced, we do not recreate ours, because that could overwrite a
+// restored backup.
 //
-// Two things are final: a failed write or sync, and a check that shows that the file is no longer ours. A check that
-// itself fails, as when a file share is unreachable, is inconclusive. It raises an alarm, and a write waits until a
-// check succeeds. To the node this looks like a slow disk: the node confirms nothing meanwhile, refuses writes if the
-// fault lasts, and takes them again afterwards.
+// The disk counts as failed for good if a write or sync fails, or if a check shows that the file is no longer ours.
+//
+// A check can also be inconclusive, as when a file share is unreachable. That raises an alarm, and writes wait until a
+// check succeeds. To the node this looks like a slow disk. It confirms no writes meanwhile, refuses new ones if the
+// fault lasts, and accepts them again afterwards.
 //
 // A check only reads, so it misses a disk that has turned read-only or hangs. The probe, a periodic test write, finds
-// those faults early. It has its own file and queue, so its errors are not final and no write waits for it.
+// those faults early. The probe has its own file and queue, so its errors only raise an alarm, and no write waits for
+// it.
 //
 // The files `members`, `cluster` and `history` are advisory: the node runs without them. `DiskFormat` has the layout of
 // the file `value`, with its slots and their two copies.
@@ -47,8 +50,8 @@ package final class Disk: Sendable {
     /// The last transient error since `takeFault`, even if it has ended.
     var recentError: String?
     /// When the unfinished check and the unfinished probe began, by path.
-    var pending: [String: Instant] = [:]
-    /// The start counts as a probe, because it writes and syncs the store.
+    var runningSince: [String: Instant] = [:]
+    /// When the last probe began. The node's start counts as a probe, because it writes and syncs the store.
     var probedAt = Instant.sinceBoot
 
     /// Updates `copies` after this block was written.
@@ -59,14 +62,15 @@ package final class Disk: Sendable {
 
   /// How long a write waits before it checks the file again. A shorter wait would only load a failing file server.
   private static let retrySeconds = 0.25
-  /// The time between two probes, which then write 12 MB a day. A shorter time would wear a memory card sooner.
+  /// The time between two probes. At this rate, probes write 12 MB a day. A shorter time would wear a memory card
+  /// sooner.
   private static let probeInterval: Duration = .seconds(30)
   /// How long a check or a probe may take. A shorter time would raise the alarm on a disk that is only busy.
   private static let hangTime: Duration = .seconds(10)
 
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
-  /// The restored stamp, if somebody wrote it. Generation 0 is only an earlier process's initial value.
+  /// The restored stamp if it came from a write; nil if it is only an earlier process's initial value (generation 0).
   var written: StampWithLineage? {
     guard restored.stamp.generation > 0 else { return nil }
     return restored
@@ -91,6 +95,7 @@ package final class Disk: Sendable {
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
   private let probeQueue = DispatchQueue(label: "unum.probe")
+  /// Becomes true in `close`, which interrupts a write that waits to retry its check.
   private let isClosing = ConditionLock(value: false)
   private let report: ErrorReport
 
@@ -123,8 +128,9 @@ package final class Disk: Sendable {
       timeLeft = found.store.last.timeLeft
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
-      // An unreadable list, for which `members` is nil, is deleted too.
-      if forgetsMembers, members != [] { try Disk.forgetMembers(in: directory, closing: file) }
+      let isListUnreadable = members == nil
+      let hasListToDelete = isListUnreadable || forgottenMemberCount > 0
+      if forgetsMembers, hasListToDelete { try Disk.forgetMembers(in: directory, closing: file) }
     } catch {
       try? lock.close()
       throw error
@@ -157,8 +163,8 @@ package final class Disk: Sendable {
     }
   }
 
-  /// Opens the file, and writes its newest record again: a killed process's last write may not be on the disk yet, and
-  /// others are about to see it.
+  /// Opens the file, and writes and syncs its newest record again. If the previous process was killed before its sync,
+  /// that record may exist only in the page cache. It must be durable before we show it to others.
   private static func open(
     _ path: String, in directory: String, cluster: String, hasVoters: Bool
   ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
@@ -188,7 +194,8 @@ package final class Disk: Sendable {
     var state = State(store: found.store, copies: copies)
     var system = SystemRandomNumberGenerator()
     try mappingErrors(path, closing: file) {
-      // After an unreadable block we write every slot, or the checks would not know what that block should hold.
+      // Later checks compare the file with `state.copies`, where zeros stand in for an unreadable block. If there was
+      // such a block, rewrite every slot, so that the file and `state.copies` agree.
       let slotsToWrite = isFullyReadable ? 1 : DiskFormat.slots
       for _ in 0..<slotsToWrite {
         let (offset, block) = state.store.repeatLast(identityLow: system.next(), identityHigh: system.next())
@@ -201,9 +208,11 @@ package final class Disk: Sendable {
     return (file, state, found.isDamaged)
   }
 
-  /// Refuses another cluster's store, unless it has no write and no member: services often start once unconfigured.
+  /// Throws unless this store of another cluster is unused, meaning that it has no write and no members. An unused
+  /// store may be replaced, because services often start once with default settings before they are configured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
-    // The store has only a hash of its cluster. The file `cluster` has the text; failing that, try the default.
+    // To read the store, we need its cluster's identity, of which it has only a hash. Try the identity in the file
+    // `cluster`, and then the default identity.
     let storedIdentity = try? readAdvisoryFile(at: directory + "/cluster")
     let candidates = [storedIdentity, Settings().clusterIdentity].compactMap(\.self)
     for other in candidates {
@@ -279,9 +288,10 @@ extension Disk {
   /// reason if the disk has failed.
   func store(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
-    completion: @escaping @Sendable (String?) -> Void
+    completion: @escaping @Sendable (_ failure: String?) -> Void
   ) {
-    // At shutdown, other threads run the remaining work items while this thread may still be busy.
+    // At shutdown, the pool calls the remaining work items as cancelled, on other threads. They must not touch the
+    // file, which the disk's thread may still be writing.
     thread.submit { [self] work in
       guard work == .active else { return }
       let failure = put(stamp, lineage, timeLeft: timeLeft, votes: votes)
@@ -291,44 +301,45 @@ extension Disk {
 
   /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
-    guard markPending(path) else { return }
+    guard beginUnlessRunning(path) else { return }
     thread.submit { [self] work in
-      defer { state.withLockedValue { $0.pending[path] = nil } }
+      defer { state.withLockedValue { $0.runningSince[path] = nil } }
       guard work == .active else { return }
       if let reason = try? checkForFailure() { return onFailure(reason) }
       if hasError(directory + "/cluster") { writeClusterName() }
     }
   }
 
-  /// Begins to overwrite and sync one block of the file `probe`, if it is time to or the last probe has failed.
+  /// Starts a probe if one is due, or if the last one failed. A probe overwrites and syncs one block of the file
+  /// `probe`.
   func probeIfDue(at now: Instant) {
     let path = directory + "/probe"
     let probedAt = state.withLockedValue { $0.probedAt }
     let isDue = now - probedAt >= Disk.probeInterval
     guard isDue || hasError(path) else { return }
-    guard markPending(path) else { return }
+    guard beginUnlessRunning(path) else { return }
     state.withLockedValue { $0.probedAt = now }
     probeQueue.async { [self] in
       if ownsDirectory { trackingErrors(of: path) { try Disk.probe(path) } }
-      state.withLockedValue { $0.pending[path] = nil }
+      state.withLockedValue { $0.runningSince[path] = nil }
     }
   }
 
   private static func probe(_ path: String) throws {
-    // Open the file each time, because only that checks its owner.
+    // Open the file anew for each probe, because its ownership is checked only on opening.
     let file = try FileDescriptor.openPrivate(path, creates: true)
     try file.closeAfter {
-      // Some file systems skip a block that is unchanged or has only zeros.
+      // Write a random byte other than zero, because some file systems skip a block that is unchanged or all zeros.
       try file.overwrite([UInt8](repeating: UInt8.random(in: 1...255), count: DiskFormat.blockSize), at: 0)
       try file.sync()
     }
   }
 
   /// Notes that a check or a probe of this file begins. Returns false if the last one has not ended.
-  private func markPending(_ path: String) -> Bool {
+  private func beginUnlessRunning(_ path: String) -> Bool {
     state.withLockedValue { state in
-      guard state.pending[path] == nil else { return false }
-      state.pending[path] = Instant.sinceBoot
+      guard state.runningSince[path] == nil else { return false }
+      state.runningSince[path] = Instant.sinceBoot
       return true
     }
   }
@@ -340,13 +351,14 @@ extension Disk {
       guard state.failure == nil else { return nil }
       // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
-      guard let since = state.pending.values.min(), now - since >= Disk.hangTime else { return recent }
+      guard let since = state.runningSince.values.min(), now - since >= Disk.hangTime else { return recent }
       return "the disk of \(directory) has not answered for \(Disk.hangTime.formatted)"
     }
     return detail.map { Alarm(.diskDegraded, $0) }
   }
 
-  /// Writes the cluster's name beside the store, which has only its hash, so that an error can name it.
+  /// Writes the cluster's identity to the file `cluster`. The store has only a hash, and a later start with other
+  /// settings needs the text for its error message.
   private func writeClusterName() {
     let file = directory + "/cluster"
     trackingErrors(of: file) {
@@ -357,8 +369,9 @@ extension Disk {
 
   /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.
   private func put(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String? {
-    // The first check avoids writing into a restored backup; the last ensures that a restart finds the write.
-    if let reason = awaitCheck() { return reason }
+    // Check before the write, so that we never write into a restored backup. Check again afterwards, so that we confirm
+    // only a write that a restart will find.
+    if let reason = checkUntilConclusive() { return reason }
     let (offset, block) = state.withLockedValue { $0.store.next(stamp, lineage, timeLeft: timeLeft, votes: votes) }
     let start = Instant.sinceBoot
     do {
@@ -370,11 +383,12 @@ extension Disk {
       state.syncs.add(.sinceBoot - start)
       state.expect(block, at: offset)
     }
-    return awaitCheck()
+    return checkUntilConclusive()
   }
 
-  /// Checks the file until a check succeeds or the node stops. Returns the reason if the disk has failed.
-  private func awaitCheck() -> String? {
+  /// Repeats the check until it is conclusive or the node stops. Returns the reason for a failure, or nil if all is
+  /// well.
+  private func checkUntilConclusive() -> String? {
     while true {
       do {
         return try checkForFailure()
@@ -414,11 +428,12 @@ extension Disk {
 
   /// Whether the path leads to our file, and not to another one that has taken its name.
   private func isInPlace() throws -> Bool {
-    let named = try FilePath(path).stat(followTargetSymlink: false)
-    return named.deviceID == opened.deviceID && named.inode == opened.inode
+    let atPath = try FilePath(path).stat(followTargetSymlink: false)
+    return atPath.deviceID == opened.deviceID && atPath.inode == opened.inode
   }
 
-  /// Whether the directory is certainly still ours. One that was replaced may be another node's, so we must not write.
+  /// Whether the directory is certainly still ours. If it was replaced, it may be another node's, and we must not write
+  /// there.
   private var ownsDirectory: Bool { (try? isInPlace()) == true }
 
   /// Records a transient error for the alarm. Nil records that the error is over.
@@ -539,7 +554,8 @@ extension Disk {
   /// After an error, the next call tries again.
   func storeMembers(_ members: [RememberedMember]) {
     let microsecondsPerMinute: UInt64 = 60_000_000
-    // Round to minutes, because the computed times differ by some microseconds at each call.
+    // Round to minutes. The times of loss are recomputed for each call and vary by microseconds, so without rounding we
+    // would rewrite the file every time.
     let members = members.prefix(Disk.maximumMembers).map { member in
       let roundedTime = member.lost.map { $0 - $0 % microsecondsPerMinute }
       return RememberedMember(address: member.address, lost: roundedTime)
@@ -577,8 +593,9 @@ extension Disk {
     }
   }
 
-  /// Deletes the list. If we only ignored it, one later start without `--join none` would lead a copy of the
-  /// directory back to the original cluster, with everything that was written to the copy meanwhile.
+  /// Deletes the list of members, as is needed when the directory is a copy from another cluster. Ignoring the list
+  /// would not be enough: a later start without `--join none` would rejoin the original cluster, and bring along
+  /// everything that was written to the copy.
   private static func forgetMembers(in directory: String, closing file: FileDescriptor) throws(StartError) {
     let path = directory + "/members"
     try mappingErrors(path, closing: file) {

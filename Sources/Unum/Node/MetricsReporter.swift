@@ -29,13 +29,14 @@ public struct MetricsReporter: Service {
     self.interval = interval
   }
 
-  /// Reports until a graceful shutdown or the task's cancellation, and then one last time, as not ready.
+  /// Reports until a graceful shutdown or the task's cancellation. A final report then sets `unum_ready` to 0.
   public func run() async {
     var series = ReportedSeries(factory: factory, dimensions: dimensions)
     repeat {
       series.update(read())
     } while await waitForNextReport()
-    // The node stops after the reporter, so it may still be ready.
+    // The node stops after the reporter, so it may still be ready now. The backend would then show it as ready for
+    // ever.
     let finalMetrics = read().map { metric in
       guard metric.name == "unum_ready" else { return metric }
       return Metric.gauge(metric.name, metric.help, 0)

@@ -19,7 +19,8 @@ extension UnumNode {
     return status
   }
 
-  /// What the node knows without asking anybody, and so without a verdict; nil before its start.
+  /// The status from the node's own knowledge; nil before its start. It asks no members, so it has no verdict on the
+  /// cluster.
   package var localStatus: ClusterStatus? {
     let knewValue = current != nil
     return snapshot.map { status(from: $0, knowsValue: knewValue) }
@@ -43,6 +44,7 @@ extension UnumNode {
 
   /// Why the node is not ready, and its faults that have not lasted long enough to be alarms.
   private func problems(in snapshot: StatusSnapshot, besides alarms: [Alarm]) -> [String] {
+    // Only this node's own alarms have a detail.
     let raised = alarms.filter { $0.detail != nil }.map(\.kind)
     var problems: [String] = []
     let readiness = detailedReadiness

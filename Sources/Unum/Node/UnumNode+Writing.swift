@@ -1,4 +1,5 @@
-// The node as a `ValueStore`, and the same requests with callbacks, which the HTTP interface makes without a task.
+// The node's conformance to `ValueStore`. The requests also have forms with callbacks, so that the HTTP interface needs
+// no task for them.
 
 import NIOConcurrencyHelpers
 public import UnumCore
@@ -38,7 +39,7 @@ extension UnumNode: ValueStore {
 extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
 
-  /// Lets the writes that `body` submits share a round of the voters, or a push. `body` must not block.
+  /// Lets the writes that `body` submits share one consensus round, or one push to the members. `body` must not block.
   package func batchRequests(_ body: () -> Void) {
     guard let agent else { return body() }
     agent.batchRequests(body)
@@ -55,7 +56,8 @@ extension UnumNode {
     agent.write(write, by: writer, completion: completion)
   }
 
-  /// Makes a write, and calls back once it has the copies that it wants, or the wait for them is cancelled.
+  /// Makes a write, and waits until as many members hold it as `write.copies` demands. `cancellation` ends that wait
+  /// early.
   package func submit(
     _ write: Write, by writer: History.Source, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
@@ -78,6 +80,7 @@ extension UnumNode {
       agent.waitForCopies(
         of: written.stamp, isForced: wasForced && !hasVoters, goal, within: max(remaining, .zero), until: cancellation
       ) { copiesResult in
+        // A warning means that the write could not be forced. Carry it over to the final result.
         guard let warning = written.warning else { return completion(copiesResult) }
         completion(copiesResult.notForced(warning: warning))
       }
@@ -114,13 +117,15 @@ extension UnumNode {
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
 
-  /// The agent, unless the disk has failed. The core would refuse the write too, but would report an unknown outcome.
+  /// The agent, unless the disk has failed. Refusing a write here tells the client that nothing was written. The core
+  /// would refuse it too, but would report its outcome as unknown.
   private var writingAgent: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
 }
 
 extension UnumNode {
-  /// Makes a request unless the task is cancelled, and waits for its result. A later cancellation ends the wait with
-  /// this error, unless the request has registered an action of its own. The core still finishes the request.
+  /// Makes a request unless the task is cancelled, and waits for its result. If the task is cancelled during the wait,
+  /// this throws `error`, although the core still finishes the request. A request can replace that behaviour by calling
+  /// `whenCancelled`.
   private func result(
     ifCancelled error: StoreError, of request: (RequestCancellation, @escaping WriteCompletion) -> Void
   ) async throws(StoreError) -> WriteResult {
@@ -149,10 +154,11 @@ extension UnumNode {
     await waitBriefly(until: { hasBegun })
   }
 
-  /// Waits as a write does, if the node is starting and does not know the value yet.
+  /// Waits four seconds at most for a starting node to learn the cluster's value.
   package func waitBrieflyForValue() async { await waitBriefly(until: { readiness != .starting || current != nil }) }
 
-  /// Waits for a condition, at most as long as a write waits for the cluster's value, plus 1 s for sockets and disk.
+  /// Waits for a condition during the node's start. The timeout covers the join, plus 1 s to open the sockets and the
+  /// disk.
   private func waitBriefly(until condition: () -> Bool) async {
     let timeout = configuration.tuning.joinTimeout + .seconds(1)
     _ = await changes(of: [.readiness, .value]).wait(atMost: timeout, until: condition)

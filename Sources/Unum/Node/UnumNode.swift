@@ -68,7 +68,9 @@ public final class UnumNode: Service {
   /// - Throws: a ``StartError`` if a setting, a port or the directory cannot be used.
   public func run() async throws {
     try await run { [self] in
-      begin(http: configuration.httpPort.map { Address(ipv4: 0, port: $0) }, isOpen: false)
+      // We know only the port of the application's server, so assume that it listens on 0.0.0.0.
+      let http = configuration.httpPort.map { Address(ipv4: 0, port: $0) }
+      begin(http: http, isOpen: false)
       try? await gracefulShutdown()
     }
   }
@@ -92,7 +94,7 @@ public final class UnumNode: Service {
       try await serve()
       await agent.stop()
     } catch {
-      if self.agent == nil { phase.withLockedValue { $0 = .failed(error) } }
+      if !hasBegun { phase.withLockedValue { $0 = .failed(error) } }
       await opened?.stop()
       published.change(.readiness) { $0.show(.leaving) }
       throw error
@@ -135,9 +137,10 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while the node has only its initial value and the cluster may hold another: until it has read its disk
-  /// and, with seeds or a size above 1, until it has heard the cluster's value or finished waiting for it. Before the
-  /// node is ready, it may be the older value from its disk.
+  /// It is nil while the node has only its initial value and may still learn another. The node first reads its disk. If
+  /// it has seeds or a size above 1, it then waits until it hears the cluster's value, or gives up.
+  ///
+  /// Before the node is ready, this may be an outdated value from its disk.
   public var current: Stamp? {
     let stamp = heldStamp
     if stamp.generation > configuration.initialGeneration { return stamp }
@@ -146,8 +149,8 @@ extension UnumNode {
     return heldStamp
   }
 
-  /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's
-  /// start. It stays at zero while voters have yet to agree on the end.
+  /// The time until ``current`` expires, as this node measures it. It is nil unless the node has started and holds a
+  /// timed write. With voters, it stays at zero until they have agreed that the write has expired.
   public var timeLeft: Duration? {
     guard heldStamp.timer != nil else { return nil }
     return agent?.timeLeft
@@ -157,7 +160,7 @@ extension UnumNode {
   /// stamp while ``current`` is nil.
   ///
   /// The sequence ends with the node, or as soon as the reading service is told to stop. A service group stops its
-  /// services from last to first, so list those that read this after the node.
+  /// services from last to first, so list the node before any service that reads this sequence.
   public var updates: Updates<Stamp> { Updates(of: [.value, .readiness], in: published) { [self] _ in current } }
 
   /// Whether the node's value can be trusted now.
@@ -173,8 +176,8 @@ extension UnumNode {
   /// and departed members stay listed for an hour.
   public var members: [Member] { snapshot?.members ?? [] }
 
-  /// An event for each current member, and then one for each change. A slow reader skips what is over by the time it
-  /// reads, such as a short suspicion. The sequence ends as ``updates`` does.
+  /// An event for each current member, and then one for each change. A slow reader misses short-lived states, such as a
+  /// suspicion that was soon refuted. The sequence ends as ``updates`` does.
   public var memberEvents: MemberEvents { MemberEvents(node: self) }
 
   /// The UDP address that this node advertises, which others can use as a seed; nil before its start.
@@ -208,8 +211,8 @@ extension UnumNode {
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
-  /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and three seconds if no
-  /// seed responds. A node with a size and without a value waits until it has met a majority.
+  /// Returns once the node is `ready` or `alone`. That takes milliseconds in a running cluster, or three seconds if no
+  /// seed responds. If a size is configured and the node has no value, it waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
 
@@ -224,7 +227,7 @@ extension UnumNode {
     throw StoppedError()
   }
 
-  /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
+  /// Checks for a watchdog that the node's loop runs and its lock can be taken. If either hangs, this never returns.
   /// - Throws: the loop's error if it has been shut down.
   public func checkLiveness() async throws {
     try await loop.submit { [self] in _ = agent?.checkLiveness() }.get()
@@ -252,16 +255,17 @@ extension UnumNode {
     return agent?.timeLeft(of: stamp)
   }
 
-  /// How the node became ready, also while it drains; nil if it does not serve clients.
+  /// The node's connectivity if it serves clients, which a draining node still does; otherwise nil.
   package var serving: Connectivity? { published.serving }
 
-  /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
+  /// Whether the node's value may be shown to clients. See `PublishedState.knowsValue`.
   package var knowsValue: Bool { published.knowsValue }
 
-  /// The node's stamp, also while that is only its initial value.
+  /// The node's stamp. Unlike ``current``, it shows the initial value while the node waits for the cluster's.
   package var heldStamp: Stamp { published.stamp }
 
-  /// Whether ``current`` is nil, given a reading of ``heldStamp``. Takes no lock after a write.
+  /// Whether `stamp`, just read from ``heldStamp``, is only an initial value that the disk or the cluster may yet
+  /// replace. For a written stamp, this takes no lock.
   private func lacksValue(holding stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration else { return false }
     let size = configuration.size ?? 1
@@ -272,7 +276,7 @@ extension UnumNode {
     }
     if knowsValue { return false }
     guard let agent else { return true }
-    // The core may have a new stamp that is not published yet.
+    // Ask about this very stamp: the core may have just ended its wait by learning a newer one.
     return !agent.hasSettled(on: stamp)
   }
 
@@ -294,7 +298,8 @@ extension UnumNode {
   package var memberChanges: UInt64 { published.memberChanges }
 
   private func metrics(with status: StatusSnapshot) -> [Metric] {
-    // Prometheus would rename a label `cluster` wherever the targets have one, as they often do on Kubernetes.
+    // The label is not called `cluster`. On Kubernetes, scrape targets often have a label of that name, and Prometheus
+    // would then rename ours.
     let clusterInfo = Metric.gauge(
       "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,
       labels: [("unum_cluster", configuration.cluster)])
@@ -319,7 +324,7 @@ extension UnumNode {
   /// A number that grows with each change of any topic.
   package var stateVersion: UInt64 { published.version }
 
-  /// Starts a replay of the events within `last`, about one member or all.
+  /// Starts a replay of recent events. See `Tracer.trace` for the parameters.
   package func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
     guard let agent else { throw .off }
     return try agent.trace(last: last, about: member)

@@ -35,7 +35,8 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
 }
 
 extension MemberEvent {
-  /// The changes between two member lists. Round trips and copies do not count, because they change all the time.
+  /// The changes between two member lists. A member's round-trip time and its copy of the value are ignored, because
+  /// they change all the time.
   package static func between(_ old: [Member], and new: [Member]) -> [MemberEvent] {
     var unmatched = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }
     var events: [MemberEvent] = []

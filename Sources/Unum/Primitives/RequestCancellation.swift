@@ -3,11 +3,11 @@ import NIOConcurrencyHelpers
 /// Lets a departing client cancel one request. Every method may be called on any thread.
 package final class RequestCancellation: Sendable {
   private enum State {
-    case open((@Sendable () -> Void)?)
+    case open(onCancel: (@Sendable () -> Void)?)
     case cancelled
   }
 
-  private let state = NIOLockedValueBox(State.open(nil))
+  private let state = NIOLockedValueBox(State.open(onCancel: nil))
 
   package init() {}
 
@@ -17,7 +17,7 @@ package final class RequestCancellation: Sendable {
     }
   }
 
-  /// Cancels the request: the client no longer wants a result, or wants it now.
+  /// Cancels the request, because the client has gone or will wait no longer.
   package func cancel() {
     let action = state.withLockedValue { state -> (@Sendable () -> Void)? in
       guard case .open(let action) = state else { return nil }
@@ -31,7 +31,7 @@ package final class RequestCancellation: Sendable {
   package func whenCancelled(_ action: @escaping @Sendable () -> Void) {
     let isCancelled = state.withLockedValue { state in
       guard case .open = state else { return true }
-      state = .open(action)
+      state = .open(onCancel: action)
       return false
     }
     if isCancelled { action() }

@@ -1,9 +1,11 @@
 // Selects the address that a node advertises, as a pure function of the machine's addresses and routes.
 //
 // The route to a seed is the best evidence of which address others can reach, because that is where the cluster is. But
-// the kernel chooses a source for connections that last minutes, and a member's address must last for months. So a
-// route only selects an interface, and there we take a stable address. Rejected: the host name's address (on many
-// systems 127.0.1.1) and the first interface as first choice (often a container bridge).
+// the kernel may choose a temporary source address for that route, and a member's address must last for months. So we
+// use the route only to select an interface, and then take a stable address of that interface.
+//
+// We rejected using the host name's address, which is 127.0.1.1 on many systems. We also rejected preferring the first
+// interface, which is often a container bridge.
 
 package struct AddressSelector: Sendable {
   private let bound: Address
@@ -13,7 +15,8 @@ package struct AddressSelector: Sendable {
   private var targets: [Target] = []
   /// Whether some seed or member is on another machine.
   private var hasRemotePeers = false
-  /// Whether some seed does not resolve. It may well be on another machine: without a network, no name resolves.
+  /// Whether some seed does not resolve. Such a seed may be on another machine, because no name resolves while the
+  /// network is down.
   private var hasUnresolvedSeed = false
 
   private struct Target {
@@ -22,7 +25,8 @@ package struct AddressSelector: Sendable {
     var mayBeLoopback = false
   }
 
-  /// How many addresses to try of each seed, and of the members. There may be thousands, but a few find a route.
+  /// How many addresses to try for each seed, and how many members to try. There may be thousands, but a few are enough
+  /// to find a route.
   private static let maximumTargetsPerSource = 8
   /// Addresses that only the default route leads to: 203.0.113.1 and 2001:db8::1 (documentation, RFC 5737 and 3849).
   private static let defaultRouteProbes = [
@@ -43,8 +47,8 @@ package struct AddressSelector: Sendable {
     }
     for (seed, addresses) in seeds {
       guard let host = HostPort(seed, defaultPort: DefaultPort.gossip)?.host else { continue }
-      // Many systems resolve their own name to loopback, and a shared list of seeds names this node too. Others cannot
-      // reach that address, so only a seed that is explicitly loopback may select it.
+      // A shared list of seeds includes this machine's own name, which many systems resolve to loopback. Other machines
+      // could not reach us there. So a seed may select loopback only if it is `localhost` or an IP literal.
       let isExplicit = host == "localhost" || Address(ip: host, port: 0) != nil
       targets += candidates(addresses).map {
         Target(address: $0, source: .route(seed: seed), mayBeLoopback: isExplicit)
@@ -70,7 +74,8 @@ package struct AddressSelector: Sendable {
         return advertised(stable, source: target.source)
       }
     }
-    // No route has helped, so take any address. Only the operator's scope may select one that is not routable.
+    // No route has selected an address, so take any. Loopback and link-local addresses qualify only if the operator has
+    // named their interface or network.
     var candidates = usable
     if scope == nil { candidates.removeAll { $0.address.isLoopback || $0.address.isLinkLocal } }
     let firstStable = candidates.first { $0.state == .stable }
@@ -110,10 +115,11 @@ package struct AddressSelector: Sendable {
     return best
   }
 
-  /// Whether the network is not up yet: the cluster is on other machines, and this address has no route to them.
+  /// Whether to wait for the network rather than accept `found`, the result of `best`. That is the case if the cluster
+  /// may be on other machines, and we have no address with a route to them.
   package func isPremature(_ found: AdvertisedAddress?) -> Bool {
     guard let found else { return hasRemotePeers || hasUnresolvedSeed }
-    // `best` gives this source only to an address that no route has selected.
+    // The source `.interface` marks the last resort of `best`: an address that no route has selected.
     guard case .interface = found.source else { return false }
     return hasRemotePeers
   }
@@ -130,7 +136,8 @@ package struct AddressSelector: Sendable {
     }
   }
 
-  /// Prefers a stable address on the route's interface to the route's own source, if possible one in the same network.
+  /// Picks an address of the same interface as `routeSource`. It prefers stable addresses, and among them the one that
+  /// shares the longest prefix with `routeSource`.
   private func stableAddress(near routeSource: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
     -> InterfaceAddress?
   {

@@ -12,12 +12,13 @@ import UnumText
 extension AdvertisedAddress {
   package typealias LookUp = @Sendable (HostPort, any EventLoop) -> EventLoopFuture<[Address]>
 
-  /// The timeout for looking up all seeds. A node must start without its name server, before its supervisor kills it
-  /// for being slow. Name servers in the same network respond in milliseconds, or after one retry.
+  /// The timeout for looking up all seeds. If the name server is down, the node must still start before its supervisor
+  /// kills it for being slow. Name servers in the same network respond in milliseconds, or after one retry.
   package static let lookupTimeout: TimeAmount = .seconds(2)
 
-  /// How long to wait for an address that leads to seeds on other machines. A longer wait would cover slower
-  /// routers, but a machine that never gets an address still has local clients, and systemd aborts a start after 90 s.
+  /// How long to wait for an address that leads to seeds on other machines. A longer wait would cover slower routers.
+  /// But it would also delay the local clients of a machine that never gets an address, and systemd aborts a start
+  /// after 90 s.
   package static let networkTimeout: Duration = .seconds(30)
 
   /// Checks the configured address, or finds one at which the bound socket can be reached. All waiting ends at once if
@@ -37,9 +38,9 @@ extension AdvertisedAddress {
       let advertisedPort = port == 0 ? bound.port : port
       return AddressSelector(bound: bound, port: advertisedPort, scope: scope, seeds: Array(zip(seeds, found)))
     }
-    func within(_ scope: InterfaceFilter, port: UInt16) async throws -> AdvertisedAddress {
+    func bestAddress(in scope: InterfaceFilter, port: UInt16) async throws -> AdvertisedAddress {
       if let found = best(await makeSelector(scope, port: port)) { return found }
-      // A container host has hundreds of addresses, and the error is one line.
+      // List only a few addresses: a container host has hundreds, and the error must fit in one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
         in: scope.description, bound: bound,
@@ -47,9 +48,9 @@ extension AdvertisedAddress {
     }
     switch configured {
     case .literal(let address): return try checked(address, bound: bound)
-    case .network(let network, let port): return try await within(.network(network), port: port)
+    case .network(let network, let port): return try await bestAddress(in: .network(network), port: port)
     case .name(let name) where machine.contains(where: { $0.interface == name.host }):
-      return try await within(.interface(name.host), port: name.port)
+      return try await bestAddress(in: .interface(name.host), port: name.port)
     case .name(let name):
       let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
       let resolved = try address(of: name, among: Array(found.joined()), bound: bound)
@@ -67,7 +68,8 @@ extension AdvertisedAddress {
     }
   }
 
-  /// The timeout for the advertised host name: two of the resolver's retries, because the node cannot start without it.
+  /// The timeout for looking up the advertised host name. The node cannot start without the result, so we allow the
+  /// system's resolver two retries.
   private static let ownNameTimeout: TimeAmount = .seconds(15)
 
   private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
@@ -84,7 +86,8 @@ extension AdvertisedAddress {
     return AdvertisedAddress(address: address, source: .configured)
   }
 
-  /// The address that a host name stands for: one of this machine's if possible, else presumably a gateway's.
+  /// Picks one of a host name's addresses, preferably an address of this machine. Any other presumably belongs to a
+  /// gateway that forwards to us.
   private static func address(of name: HostPort, among resolved: [Address], bound: Address) throws(StartError)
     -> Address
   {
@@ -111,11 +114,11 @@ extension AdvertisedAddress {
   private static func addresses(
     _ lookUps: [EventLoopFuture<[Address]>], loop: any EventLoop, within time: TimeAmount
   ) async -> [[Address]] {
-    // A promise may be completed twice; the second time does nothing.
+    // Each look-up races with `giveUp` to complete its promise. NIO ignores whichever comes second.
     let promises = lookUps.map { _ in loop.makePromise(of: [Address].self) }
-    let retract: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
+    let giveUp: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
     for (lookUp, promise) in zip(lookUps, promises) { promise.completeWith(lookUp) }
-    let timeout = loop.scheduleTask(in: time, retract)
+    let timeout = loop.scheduleTask(in: time, giveUp)
     defer { timeout.cancel() }
     return await withTaskCancellationOrGracefulShutdownHandler {
       var found: [[Address]] = []
@@ -125,7 +128,7 @@ extension AdvertisedAddress {
       }
       return found
     } onCancelOrGracefulShutdown: {
-      retract()
+      giveUp()
     }
   }
 }

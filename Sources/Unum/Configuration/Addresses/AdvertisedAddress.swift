@@ -54,9 +54,10 @@ package struct AdvertisedAddress: Equatable, Sendable {
     }
   }
 
-  /// The port at which other nodes reach an HTTP socket with this address; 0 if they cannot. A loopback socket's port
-  /// is withheld, because other nodes would be refused there, or reach another process on their own machine. Any other
-  /// socket may be reachable through a port mapping.
+  /// The HTTP port to advertise, given the address to which the HTTP server is bound; 0 advertises none.
+  ///
+  /// A server on loopback is advertised only if the node itself is on loopback. Other machines could not reach such a
+  /// server. A server on any other address may be reachable, if only through a port mapping.
   package func httpPort(of bound: Address?) -> UInt16 {
     guard let bound else { return 0 }
     if bound.isLoopback, !address.isLoopback { return 0 }

@@ -6,7 +6,8 @@ package enum ConfiguredAddress: Equatable, Sendable {
   case literal(Address)
   /// The machine's address in this network, whichever that is at the time.
   case network(Subnet, port: UInt16)
-  /// The current address of the interface with this name; if there is none, a host name that is looked up once.
+  /// The name of an interface, which stands for its current address. If no interface has this name, it is taken as a
+  /// host name, and looked up once.
   case name(HostPort)
 }
 
@@ -51,6 +52,7 @@ extension ConfiguredAddress {
       self = .literal(address)
       return
     }
+    // The port is optional here. `isPlausible` rejects port 0, so give it any other default.
     guard Self.mayBeInterface(name.host) || HostPort.isPlausible(text, defaultPort: 1) else { return nil }
     self = .name(name)
   }
@@ -58,7 +60,8 @@ extension ConfiguredAddress {
   /// The kernel's `IFNAMSIZ`, without the terminating zero.
   private static let maximumInterfaceNameSize = 15
 
-  /// Whether an interface could have this name. A VLAN's ends in a number, as in `eth0.100`, which no host name does.
+  /// Whether an interface could have this name. This accepts VLAN interfaces such as `eth0.100`, which are not valid
+  /// host names, because they end in a number.
   private static func mayBeInterface(_ name: String) -> Bool {
     guard let initial = name.first, initial.isLetter else { return false }
     return name.utf8.count <= maximumInterfaceNameSize && !name.contains(":")
@@ -79,7 +82,7 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
 
   package func contains(_ address: Address) -> Bool {
     guard address.isIPv4 == base.isIPv4 else { return false }
-    // An IPv4 address is stored in its mapped form, after a fixed prefix.
+    // An IPv4 address is stored as `::ffff:a.b.c.d`, so all IPv4 addresses have their first 96 bits in common.
     let mappedPrefixLength = 128 - base.bitWidth
     return address.bitsInCommon(with: base) >= mappedPrefixLength + length
   }

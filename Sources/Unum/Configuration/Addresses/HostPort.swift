@@ -32,7 +32,8 @@ extension Address {
 
   var familyName: String { isIPv4 ? "IPv4" : "IPv6" }
 
-  /// Whether the IP address is reachable, whatever the port: it is not unspecified, multicast or broadcast.
+  /// Whether the IP address names one host, rather than being unspecified, multicast or broadcast. Port 1 is a
+  /// placeholder, because `isReachable` also rejects port 0.
   var isUnicastHost: Bool { with(port: 1).isReachable }
 
   /// 127.0.0.1 with this port.
@@ -91,7 +92,8 @@ extension HostPort {
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
   private static let maximumNameSize = 253
 
-  /// Parses strictly: only the characters that a host or a port may have, and brackets only around IPv6.
+  /// Parses text that an operator has typed. This is stricter than `init(_:defaultPort:)`: it allows only the
+  /// characters of hosts and ports, and allows brackets only around IPv6.
   init?(typed text: String, defaultPort: UInt16) {
     guard text.utf8.allSatisfy(HostPort.isAllowed) else { return nil }
     self.init(text, defaultPort: defaultPort)

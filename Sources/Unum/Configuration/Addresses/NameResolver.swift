@@ -1,7 +1,8 @@
 // Looks up the configured seeds when the node asks: all IPv4 and IPv6 addresses of each, off the event loops.
 //
-// Results are not cached, because nodes seldom ask, and seeds move. Rejected: NIO's own resolver, which gives one
-// address of each family, whereas a name in a compose file or of a headless service stands for all of its members.
+// Results are not cached, because nodes seldom ask, and seeds move. We do not use NIO's own resolver, because it gives
+// only one address of each family. We need them all: in Docker Compose, or with a headless Kubernetes service, one name
+// stands for all members.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -26,8 +27,8 @@ package final class NameResolver: Sendable {
     var unresolved: [Int: String] = [:]
   }
 
-  /// The limit for one name: as many addresses as a 64 KB response over TCP holds. The node chooses which of them
-  /// to contact and when, so that the name server's ordering does not matter.
+  /// The limit for one name: as many addresses as a 64 KB response over TCP holds. The node gets them all and chooses
+  /// which to contact, so the name server's ordering does not matter.
   private static let maximumAddresses = 4096
 
   /// Makes a resolver that leaves out the addresses to which a socket at `bound` cannot send.

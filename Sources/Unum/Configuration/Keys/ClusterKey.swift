@@ -37,7 +37,8 @@ package struct ClusterKey: EncryptionKey {
 }
 
 extension ClusterKey {
-  /// Derives one process's key. The purpose omits the wire version, because nodes of two versions can share a cluster.
+  /// Derives one process's key. The derivation does not depend on the wire version, because nodes of two versions can
+  /// share a cluster.
   package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
     let salt = boot.high.bigEndianBytes + boot.low.bigEndianBytes
     return GCMKey(key: derived(for: "unum datagram 1", cluster: cluster, salt: salt))
@@ -52,7 +53,7 @@ private struct GCMKey: ProcessKey {
     guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(EncryptedDatagram.nonceSize)),
       let combined = try? AES.GCM.seal(body, using: key, nonce: nonce, authenticating: datagram).combined
     else { return false }
-    // `combined` begins with the nonce.
+    // The header ends with the nonce, and `combined` begins with it. Keep only one copy.
     datagram.removeLast(EncryptedDatagram.nonceSize)
     datagram += combined
     return true

@@ -22,8 +22,9 @@ package final class DatagramEncryption: Sendable {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return datagrams }
       var system = SystemRandomNumberGenerator()
-      // One salt for the whole batch is safe: counters differ, and a clone of this process would repeat these nonces
-      // only for the same bytes.
+      // A nonce consists of a counter and this salt. The salt protects against a cloned virtual machine, which repeats
+      // our counters. One salt per batch is enough: a clone made during the batch would reuse its nonces only to
+      // encrypt the same bytes, which is harmless.
       let salt: UInt32 = system.next()
       return datagrams.compactMap { bytes, target in
         guard let ciphertext = encryption?.encrypt(bytes, salt: salt) else { return nil }
@@ -63,9 +64,12 @@ package final class DatagramEncryption: Sendable {
     keysInUse?.add(to: &members)
   }
 
-  /// This machine's addresses that cannot be spoofed from the network, without ports. The kernel drops spoofed packets
-  /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. A node that is its own only seed, at
-  /// such an address or behind a gateway, therefore waits 3 s to become ready.
+  /// This machine's addresses that cannot be spoofed from the network, without ports. We accept our own datagrams only
+  /// from these addresses; from any other, they count as replays.
+  ///
+  /// The kernel drops outside packets that claim a loopback or local IPv4 source, but not those that claim a local IPv6
+  /// source. So IPv6 addresses are left out. The cost falls on a node whose only seed is its own IPv6 address, or its
+  /// address on a gateway: it drops its own join, and waits 3 s to become ready.
   private static func findLocalHosts() -> Set<Address> {
     let devices = (try? System.enumerateDevices()) ?? []
     let hosts = devices.compactMap(\.address).compactMap { Address($0)?.with(port: 0) }

@@ -7,8 +7,8 @@
 //       36     n  the plaintext, encrypted with AES-256-GCM
 //     36+n    16  the tag
 //
-// The key is derived from the cluster's key, the hash and the salt, so each notify has its own. Random nonces alone
-// would not do: a large cluster sends more than the 2^32 messages that GCM then allows for one key.
+// Each notify has its own key, derived from the cluster's key, the hash and the salt. A single key would not do: with
+// random nonces, GCM allows only 2^32 messages per key, and a large cluster sends more.
 //
 // The plaintext always has 113 bytes, so that its size reveals nothing. A later version may append more.
 //
@@ -33,7 +33,8 @@ package enum NotifyBody {
   private static let saltOffset = 8
   private static let nonceOffset = saltOffset + 16
 
-  /// Whether a body claims to be for this cluster. That needs no key, so a node without one can tell too.
+  /// Whether a body claims to be for this cluster. The cluster's hash is not encrypted, so a node without keys can
+  /// check this too.
   package static func isFor(cluster: String, _ body: [UInt8]) -> Bool {
     body.starts(with: Hash.of(cluster).bigEndianBytes)
   }

@@ -1,8 +1,9 @@
 // Encrypts or signs the notifies that this node posts over HTTP, and decrypts or verifies those of other nodes.
 //
-// Neither form has a timestamp, because nodes whose clocks differ by days work together. Anybody who records a notify
-// can replay it, but merging a stamp twice changes nothing, and a cluster that starts over with its first value needs a
-// new key (see `SECURITY.md`).
+// Notifies carry no timestamp, because nodes must work together even if their clocks differ by days. So anybody who
+// records a notify can replay it. That is harmless, because merging a stamp twice changes nothing. The exception is a
+// cluster that starts over from its initial value: an old stamp would win there, so that cluster needs a new key (see
+// `SECURITY.md`).
 
 import Crypto
 package import UnumCore

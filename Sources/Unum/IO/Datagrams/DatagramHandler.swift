@@ -15,7 +15,8 @@ final class DatagramHandler: ChannelInboundHandler {
   /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
   private var loadShedder = LoadShedder()
-  /// The last datagram read. It is delivered when the next one, or the end of this read, shows whether more follow.
+  /// The last datagram read. We delay its delivery, because the receiver must be told whether more follow. We know that
+  /// only at the next datagram, or at the end of the read.
   private var pending: (bytes: [UInt8], sender: Address)?
 
   init(
@@ -30,7 +31,7 @@ final class DatagramHandler: ChannelInboundHandler {
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
-    // The kernel records arrival times only after the first query for one.
+    // The kernel starts recording arrival times only when first asked for one. Ask now, and ignore the result.
     _ = context.channel.withSocket(SocketCalls.ageOfLastDatagram)
   }
 

@@ -1,9 +1,10 @@
-// Sends some of the joins to seeds from short-lived sockets. All work is on the loop of the usual socket.
+// Sends some of the joins to seeds from short-lived sockets. All work is on the loop of the node's main UDP socket,
+// called the usual socket here.
 //
 // A seed's address may be load-balanced over many nodes, as a Kubernetes service is. Connection tracking picks a
 // backend for the first datagram from a port, and keeps it while more follow. If every join left from the node's own
-// port, all would reach one backend, often the node itself. So most joins leave from a new port. Not all do, because a
-// stateless firewall lets responses in only at the node's own port.
+// port, all would reach one backend, often the node itself. So most joins leave from a new port. Some still leave from
+// the node's own port, because a stateless firewall lets responses in only there.
 
 import NIOCore
 import NIOPosix
@@ -31,11 +32,12 @@ final class EphemeralJoinSockets: Sendable {
   private static let cycle = 3
   /// The limit of open sockets: enough for a few seeds contacted every second. Each costs a file descriptor.
   static let maximumOpen = 8
-  /// The size at which `turns` is cleared: twice the addresses of one name, so only seeds that keep moving reach it.
+  /// The size at which `turns` is cleared. It is twice the resolver's limit for one name, so `turns` grows this large
+  /// only if the seeds' addresses keep changing.
   private static let maximumTurns = 8192
 
-  /// `lifetime` is how long a socket waits for responses. The last one is a seed's notice that it cannot reach our
-  /// advertised address, after a second or two.
+  /// `lifetime` is how long a socket waits for responses. The slowest response takes a second or two: it is a seed's
+  /// notice that it cannot reach our advertised address.
   init(beside usual: UDPTransport, lifetime: TimeAmount = .seconds(3)) {
     self.usual = usual
     self.lifetime = lifetime
@@ -56,16 +58,19 @@ final class EphemeralJoinSockets: Sendable {
         continue
       }
       let turn = takeTurn(of: datagram.to)
-      if turn > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
+      let usesNewPort = turn > 0
+      if usesNewPort { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
     }
     return parts
   }
 
-  /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. A node
-  /// with another key can recognise us only by our source address, and stays unready only while it does.
+  /// Sends the next joins to `source` from the usual socket. Call it when a datagram from `source` cannot be decrypted.
+  ///
+  /// That peer has another key, so it cannot read our joins either, and recognises us only by our source address and
+  /// port. It must keep recognising us, because it stays unready only while it sees an incompatible seed.
   func keepUsualPort(for source: Address) {
     guard state.value.turns[source] != nil else { return }
-    // Counting up from here gives a whole cycle of turns at 0 or below.
+    // The next turns are -2, -1 and 0, so a whole cycle of joins leaves from the usual socket.
     state.value.turns[source] = 1 - EphemeralJoinSockets.cycle
   }
 

@@ -1,8 +1,9 @@
 // The UDP socket of a node, which binds itself again if it ever closes. All its work is on one loop.
 //
-// It reads through NIO, many datagrams per wake-up, and writes by `sendto`. Rejected: writing through NIO, which closes
-// the channel on most send errors (a member gossips an impossible address, a route is gone for a second). Here a send
-// error is only counted, and sending never waits: if the socket buffer is full, the datagram is dropped.
+// It reads through NIO, many datagrams per wake-up, and writes by `sendto`. We do not write through NIO, because it
+// closes the channel on most send errors. Such errors are routine: a member may gossip an impossible address, or a
+// route may be gone for a second. Here a send error is only counted, and sending never waits: if the socket buffer is
+// full, the datagram is dropped.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -12,7 +13,7 @@ import UnumCore
 
 package final class UDPTransport: Sendable {
   /// Receives each datagram on the loop: its bytes, its source, and whether another from the same read follows at once.
-  package typealias Receiver = @Sendable ([UInt8], Address, Bool) -> Void
+  package typealias Receiver = @Sendable (_ bytes: [UInt8], _ source: Address, _ moreFollow: Bool) -> Void
 
   package let loop: any EventLoop
   /// The bound address, with the real port; an unspecified address stays unspecified.
@@ -46,13 +47,15 @@ package final class UDPTransport: Sendable {
     package var rebinds: UInt64 = 0
   }
 
-  /// The bytes reserved for each datagram read: more than any of ours, so a truncated one still counts as too long.
+  /// The buffer size for reading one datagram. It exceeds our largest valid datagram, so a datagram that is truncated
+  /// to this size is still rejected as too long.
   private static let slotSize = 2048
   /// The receive buffer: room for about 2,700 datagrams while the process is paused. The kernel doubles this number,
   /// and charges 768 bytes for each small datagram. It grants what `net.core.rmem_max` allows, and allocates on demand.
   private static let receiveBuffer = 1 << 20
-  /// The send buffer. The kernel keeps a datagram to an unused address in our own network for three seconds, and
-  /// charges it to the socket. In a smaller buffer, pings to such addresses could crowd out a write.
+  /// The send buffer. A datagram to an unused address in the local network occupies this buffer for three seconds,
+  /// while the kernel looks for the host. Pings to such addresses could fill a smaller buffer, leaving no room to
+  /// gossip a write.
   private static let sendBuffer = 1 << 20
   /// The bounds of the backoff before binding again. The first few tries come within the 0.85 s after which others
   /// would declare this node dead.
@@ -85,6 +88,7 @@ package final class UDPTransport: Sendable {
       let attempt = state.value.socket?.withDescriptor {
         SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
+      // `attempt` is a nested optional. The outer nil means no descriptor; the inner nil means success.
       guard let failure = attempt else { return .socketNotConnected }
       if failure == nil { state.value.selfTest = selfTest }
       return failure
@@ -93,8 +97,8 @@ package final class UDPTransport: Sendable {
     return try? await sending.get()
   }
 
-  /// Whether this is the test datagram, which the receiver must not see. Runs on the loop.
-  private func isSelfTest(_ bytes: [UInt8]) -> Bool {
+  /// Returns whether this is the test datagram, and if so stops expecting it. Runs on the loop.
+  private func consumeSelfTest(_ bytes: [UInt8]) -> Bool {
     guard let selfTest = state.value.selfTest, selfTest == bytes else { return false }
     state.value.selfTest = nil
     return true
@@ -200,7 +204,7 @@ extension UDPTransport {
     let handler = DatagramHandler(
       receiver: { [weak self] bytes, source, moreFollow in self?.state.value.receiver?(bytes, source, moreFollow) },
       dropped: state.value.dropped,
-      isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
+      isSelfTest: { [weak self] in self?.consumeSelfTest($0) ?? false },
       countError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {
       try channel.pipeline.syncOperations.addHandler(handler)
@@ -221,8 +225,8 @@ extension UDPTransport {
   private func rebind(after delay: TimeAmount) {
     loop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
       guard let self, !state.value.isClosed else { return }
-      guard let socket = try? SocketAddress(localAddress) else { return }
-      UDPTransport.bootstrap(for: localAddress, loop: loop).bind(to: socket).assumeIsolated().whenComplete { result in
+      guard let address = try? SocketAddress(localAddress) else { return }
+      UDPTransport.bootstrap(for: localAddress, loop: loop).bind(to: address).assumeIsolated().whenComplete { result in
         switch result {
         case .success(let channel) where self.state.value.isClosed:
           channel.close(promise: nil)

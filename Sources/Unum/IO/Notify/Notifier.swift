@@ -2,9 +2,11 @@
 // `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. A node that encrypts sends
 // members `POST /notify` with a `NotifyBody` instead. All work is on one loop.
 //
-// This is the slow fallback for the datagrams, and the only transport that the Go tutorial understands. Each peer has
-// at most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it.
-// Rejected: a client library, whose pool would hide the end of a connection. We use that to detect a crashed member.
+// This is the slow fallback for the datagrams. It also reaches nodes of Kuba Martin's Go tutorial (see the README),
+// which understand none of our datagrams. Each peer has at most one request in flight. Behind that request we queue
+// only the newest stamp, which supersedes all older ones.
+//
+// We use no HTTP client library. Its pool would hide when a connection ends, which is how we detect a crashed member.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -14,7 +16,7 @@ package import UnumCore
 
 package final class Notifier: Sendable {
   package enum PostResult: String, CaseIterable, Sendable {
-    /// The peer responded with 200, or is a member that is behind and waits for the voters' decision.
+    /// The peer responded with 200, or with the harmless 409 that `isDelivered` describes.
     case delivered = "delivered"
     /// The peer gave any other response.
     case rejected = "rejected"
@@ -30,7 +32,8 @@ package final class Notifier: Sendable {
   private let threads: NIOThreadPool
   private let peers: [HostPort?]
   private let name: String
-  /// The query that names the sender and its cluster: a member's address may have gone to a node of another cluster.
+  /// The query that names the sender and its cluster. The receiver needs the cluster, because a node of another cluster
+  /// may have taken over a member's address.
   private let query: String
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
@@ -45,7 +48,8 @@ package final class Notifier: Sendable {
     var isClosed = false
   }
 
-  /// Identifies a peer: a member by its UDP address, whatever its HTTP port is now, and an extra peer by its index.
+  /// Identifies a peer. A member goes by its UDP address, because its HTTP port may change. An extra peer goes by its
+  /// index in `NodeConfiguration.notifyPeers`.
   private enum Key: Hashable {
     case member(Address)
     case peer(Int)
@@ -82,8 +86,9 @@ package final class Notifier: Sendable {
     case host(HostPort)
   }
 
-  /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
-  /// large one, reuse is rare, and a hundred nodes in one process must stay within the usual limit of 1,024 open files.
+  /// How many idle connections to keep. Each round notifies two random members, so a small cluster soon reuses its
+  /// connections. A large cluster rarely would. The limit is low so that a hundred nodes in one process stay within the
+  /// usual 1,024 open files.
   private static let maximumIdleConnections = 4
   /// The limit of posts in flight to members, to guard against bugs: normally there are fewer than ten.
   private static let maximumBusy = 64
@@ -117,7 +122,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
+  /// Replaces the list of monitored members, whose connections have no idle timeout. Any thread may call it.
   package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
       let previouslyMonitored = state.value.monitored
@@ -187,8 +192,9 @@ extension Notifier {
     connect(notify, key, destination)
   }
 
-  /// Whether a post may begin. Only members count towards `maximumBusy`, so extra peers never delay them: a hung name
-  /// server keeps a peer busy for half a minute. The configuration bounds the number of extra peers.
+  /// Whether a post may begin. Only posts to members count towards `maximumBusy`. Otherwise extra peers could use up
+  /// the limit, because a hung name server keeps each of them busy for half a minute. The configuration bounds the
+  /// number of extra peers.
   private func mayBegin(_ key: Key) -> Bool {
     guard case .member = key else { return true }
     let busy = state.value.peers.count { key, peer in
@@ -212,7 +218,7 @@ extension Notifier {
         switch result {
         case .success(let connection):
           guard !state.value.isClosed else { return connection.close() }
-          // Register only once, because a connection keeps every callback until it closes.
+          // Register here rather than for each post, because a connection keeps every callback until it closes.
           connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
           deliver(connection, notify, key, isNewConnection: true)
         case .failure(let error):
@@ -266,7 +272,8 @@ extension Notifier {
     }
   }
 
-  /// Whether a response counts as delivered. With voters, a member that is behind sends 409 with its stamp as ETag.
+  /// Whether a response counts as delivered. In a cluster with voters, a member that is behind waits for the voters'
+  /// decision instead of merging our stamp. It responds with 409 and its own stamp as ETag, which counts too.
   private static func isDelivered(_ response: HTTPResponseHead, to key: Key) -> Bool {
     if case .member = key, response.status.code == 409 { return response.headers.contains(name: "ETag") }
     return response.status.code == 200
@@ -292,7 +299,8 @@ extension Notifier {
     if outcome == .delivered, case .member(let member) = key { report(.notifyDelivered(member)) }
   }
 
-  /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
+  /// Starts the idle timeout of the peer's connection. Forgets the peer instead if it has no connection, or if too many
+  /// are idle.
   private func keepIdle(_ key: Key) {
     guard state.value.peers[key]?.connection != nil else { return forget(key) }
     // A monitored member's connection has no idle timeout.

@@ -121,7 +121,8 @@ final class NotifyHandler: ChannelInboundHandler {
   /// Whether the next request may go out on the same connection.
   private(set) var isReusable = true
 
-  /// A notify's response is empty. This limit leaves room for an error page, which should not cost the connection.
+  /// The largest response body; a larger one closes the connection. The body is normally empty, but may be an error
+  /// page.
   private static let maximumBodySize = 16 * 1024
 
   func expect(_ promise: EventLoopPromise<HTTPResponseHead>) {

@@ -7,8 +7,9 @@ import NIOPosix
 enum PortProbe {
   /// Returns whether the port accepts a connection, which is closed at once; fails if nothing responds. Thread-safe.
   ///
-  /// The kernel resends a lost SYN only after a second. So we make several attempts, each of which ends when the next
-  /// begins. Only the first and the last wait for the full timeout, for distant members.
+  /// The kernel resends a lost SYN only after a second. So we start several attempts, `spacing` apart. Most time out
+  /// when the next begins. The first and the last get the full timeout, because the round trip to a distant member is
+  /// longer than `spacing`.
   /// - Parameter timeout: by default, longer than any round trip that the protocol waits for.
   static func dial(
     _ address: Address, within timeout: TimeAmount = .seconds(1), on loop: any EventLoop

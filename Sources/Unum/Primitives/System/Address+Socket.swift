@@ -27,8 +27,8 @@ extension Address {
     }
   }
 
-  /// Calls `body` with this address in the kernel's form, on the stack: as `sockaddr_in6` (an IPv4 address in its
-  /// mapped form) for an IPv6 socket, else as `sockaddr_in`.
+  /// Calls `body` with this address as a `sockaddr_in6` if `isV6`, and otherwise as a `sockaddr_in`. In a
+  /// `sockaddr_in6`, an IPv4 address becomes `::ffff:a.b.c.d`. Nothing is allocated.
   package func withSocketAddress<Result>(
     isV6: Bool, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
   ) -> Result {

@@ -7,7 +7,8 @@ package import NIOCore
 #endif
 
 extension ByteBuffer {
-  /// Searches these offsets of the readable bytes. A loop in Swift would add a tenth to the cost of a browser's read.
+  /// Finds a byte within this range of the readable bytes. It uses `memchr`, because a loop in Swift would make a
+  /// browser's request 10 % more expensive to serve.
   package func firstOffset(of byte: UInt8, in range: Range<Int>) -> Int? {
     unsafe withUnsafeReadableBytes { bytes in
       guard let base = bytes.baseAddress, range.upperBound <= bytes.count else { return nil }

@@ -45,7 +45,7 @@ package struct InterfaceAddress: Equatable, Sendable {
     while let entry = unsafe next?.pointee {
       unsafe next = entry.ifa_next
       let flags = unsafe Int(entry.ifa_flags)
-      // The family says how many of these bytes there are, and no more are read.
+      // `getifaddrs` gives no size, so pass the largest. That is safe: only as many bytes are read as the family has.
       let address = unsafe Address(socketAddress: entry.ifa_addr, size: MemoryLayout<sockaddr_in6>.size)
       guard let address, flags & Int(IFF_UP) != 0 else { continue }
       let name = unsafe String(cString: entry.ifa_name)
@@ -55,7 +55,8 @@ package struct InterfaceAddress: Equatable, Sendable {
     return found
   }
 
-  /// The flags for a carrier: IFF_RUNNING, and Linux's IFF_LOWER_UP, which comes up to a second earlier in a container.
+  /// Either of these flags shows that the link is up: IFF_RUNNING, or Linux's IFF_LOWER_UP (0x10000). In a container,
+  /// IFF_LOWER_UP is set up to a second earlier.
   private static let carrierFlags = Int(IFF_RUNNING) | 0x10000
   /// Linux's IFA_F_TENTATIVE and IFA_F_DADFAILED.
   private static let tentativeFlags = 0x40 | 0x08

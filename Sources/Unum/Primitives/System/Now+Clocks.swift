@@ -1,8 +1,10 @@
 // The two clocks of this machine, read together for each event.
 //
-// The boot-time clock keeps running while the process or the whole machine is stopped, so that a node that slept
-// through a night sees a stall, and not a silent cluster. The standard library's clocks would add an existential and
-// 128-bit arithmetic to each vDSO call.
+// The boot-time clock keeps running while the process or the whole machine is suspended. A node that wakes up can
+// therefore tell that it was paused, and does not blame the members for their silence.
+//
+// We call `clock_gettime` directly. The standard library's clocks would add an existential and 128-bit arithmetic to
+// each reading.
 
 package import UnumCore
 
@@ -16,7 +18,8 @@ extension Now {
   /// Reads both clocks, in about 40 ns each and without a system call.
   static var system: Now { Now(monotonic: .sinceBoot, wall: timeOfDay) }
 
-  /// Microseconds since 1970, or 0 for a clock before that. The core never goes below its own release date anyway.
+  /// Microseconds since 1970, or 0 for a clock before that. The core treats any time before Unum's release date as that
+  /// date anyway.
   package static var timeOfDay: UInt64 { UInt64(max(0, time(of: CLOCK_REALTIME))) }
 }
 

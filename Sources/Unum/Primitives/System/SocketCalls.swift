@@ -28,10 +28,11 @@ package enum SocketCalls {
     return unsafe poll(&request, 1, 0) > 0
   }
 
-  /// Makes a listening socket ignore new connections, while those that have begun can still be accepted.
+  /// Makes a listening socket drop new SYNs. Connections whose handshake has begun can still be accepted.
   ///
-  /// Closing a listener resets the connections in its queue, whose clients may have sent a write already. An ignored
-  /// client tries again after a second, and is refused before it has sent anything. Only Linux can do this.
+  /// Call it before closing a listener. Closing resets the connections in the accept queue, whose clients may have sent
+  /// a write already. A client whose SYN was dropped retries after a second, finds the port closed, and so knows that
+  /// it has sent nothing. Only Linux can do this.
   package static func ignoreNewConnections(on socket: CInt) {
     #if os(Linux)
       // A classic BPF program, as an array of `struct sock_filter`.
@@ -50,8 +51,8 @@ package enum SocketCalls {
     #endif
   }
 
-  /// Makes the kernel close a connection whose peer has acknowledged nothing for this long, and not after a quarter of
-  /// an hour. Accepted sockets inherit this from their listener. Only Linux does this.
+  /// Makes the kernel close a connection whose peer has acknowledged nothing for this long. The default is about 15
+  /// minutes. Accepted sockets inherit this from their listener. Only Linux does this.
   package static func setUserTimeout(_ time: Duration, on socket: CInt) {
     #if os(Linux)
       var milliseconds = CInt(clamping: time.microseconds / 1000)
@@ -70,7 +71,7 @@ package enum SocketCalls {
     }
   }
 
-  /// How long ago the last datagram read had arrived, which NIO does not pass on; zero if the system does not say.
+  /// The time since the kernel received the datagram that we read last; zero if unknown. NIO does not expose it.
   static func ageOfLastDatagram(on socket: CInt) -> Duration {
     #if os(Linux)
       // SIOCGSTAMP, which Swift does not import.

@@ -7,8 +7,9 @@ struct AlarmFormatter {
   let configuration: NodeConfiguration
   /// The node's address, if it is known. The advice about a wrong address depends on its source.
   let advertised: AdvertisedAddress?
-  /// The seeds as the protocol numbers them, and why some have no address now.
+  /// The configured seeds, without duplicates.
   var seeds: [String] = []
+  /// Why a seed's name does not resolve, by its index in `seeds`.
   var unresolved: [Int: String] = [:]
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
@@ -17,14 +18,14 @@ struct AlarmFormatter {
     }
     return [
       disk,
-      voters(health),
-      health.addressComplaint.map(address),
-      cutOff(health),
-      seed(health),
-      forcing(health),
+      consensusFault(health),
+      health.addressComplaint.map(addressFault),
+      cutOffFault(health),
+      incompatibleSeed(health),
+      cannotForce(health),
       keys.flatMap(keyChange),
       duplicateVoter(health),
-      initialValues(health),
+      differingInitialValues(health),
       health.blockedMember.map(blocked),
     ].compactMap(\.self)
   }
@@ -35,7 +36,7 @@ struct AlarmFormatter {
     Alarm(kind, detail, remedy: configuration.message(remedy ?? kind.remedy, about: settings))
   }
 
-  private func voters(_ health: HealthSnapshot) -> Alarm? {
+  private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
     let detail = "writes and linearizable reads fail, because \(problem.description(listing: status.voters))"
     guard problem == .noSeat else { return alarm(.noQuorum, detail, remedy: problem.remedy, about: problem.settings) }
@@ -44,7 +45,7 @@ struct AlarmFormatter {
     return alarm(.noSeat, detail, remedy: remedy, about: problem.settings)
   }
 
-  private func address(_ complaint: AddressComplaint) -> Alarm {
+  private func addressFault(_ complaint: AddressComplaint) -> Alarm {
     let address = advertised.map { " \($0.address) (\($0.source.description))" } ?? ""
     guard complaint.problem == .unreachable else {
       return alarm(
@@ -52,7 +53,8 @@ struct AlarmFormatter {
         remedy: "Advertise an address that leads here", about: [.advertise])
     }
     var remedy = Alarm.Kind.addressUnreachable.remedy
-    // The members' own retries keep the gateway's entry alive, so it never expires.
+    // A configured address may be a gateway's port mapping, whose connection tracking may still lead to our previous
+    // process. The members' retries keep that stale entry alive, so the operator must delete it.
     if let advertised, advertised.source == .configured {
       remedy +=
         ". If a port mapping does, its gateway may still track connections to the previous process: run "
@@ -72,7 +74,7 @@ struct AlarmFormatter {
     return alarm(.duplicateVoter, detail, about: [.name])
   }
 
-  private func initialValues(_ health: HealthSnapshot) -> Alarm? {
+  private func differingInitialValues(_ health: HealthSnapshot) -> Alarm? {
     guard let other = health.otherInitialValue, health.latest.generation == 0 else { return nil }
     let detail =
       "member \(UntrustedText.name(other.name)) \(other.address) started with \(other.value), and this node with "
@@ -91,13 +93,13 @@ struct AlarmFormatter {
     return Alarm(.gossipBlocked, detail)
   }
 
-  private func cutOff(_ health: HealthSnapshot) -> Alarm? {
-    guard var fault = waiting(health) ?? minority(health) else { return nil }
+  private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
+    guard var fault = stillWaitingToJoin(health) ?? inMinority(health) else { return nil }
     if health.areSeedsSilent, health.incompatiblePeer == nil { fault.detail?.append("; \(silentSeeds)") }
     return fault
   }
 
-  private func waiting(_ health: HealthSnapshot) -> Alarm? {
+  private func stillWaitingToJoin(_ health: HealthSnapshot) -> Alarm? {
     if health.readiness == .starting, health.areSeedsSilent {
       return alarm(.cutOff, "this node still waits for the cluster's value", about: [.seeds])
     }
@@ -108,7 +110,7 @@ struct AlarmFormatter {
         + "it goes on after a minute)", about: [.seeds, .size, .startsAlone])
   }
 
-  private func minority(_ health: HealthSnapshot) -> Alarm? {
+  private func inMinority(_ health: HealthSnapshot) -> Alarm? {
     guard health.isCutOff else { return nil }
     let risk = "so the value may be out of date"
     if health.consensus != nil {
@@ -140,7 +142,7 @@ struct AlarmFormatter {
     return text
   }
 
-  private func seed(_ health: HealthSnapshot) -> Alarm? {
+  private func incompatibleSeed(_ health: HealthSnapshot) -> Alarm? {
     guard let peer = health.incompatiblePeer else { return nil }
     guard case .blockedByPeer = health.readiness else {
       let detail = "\(peer.description); this node goes on without it"
@@ -151,7 +153,7 @@ struct AlarmFormatter {
     return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings + [.startsAlone])
   }
 
-  private func forcing(_ health: HealthSnapshot) -> Alarm? {
+  private func cannotForce(_ health: HealthSnapshot) -> Alarm? {
     guard let reason = health.cannotForceReason else { return nil }
     if reason == .beforeRelease {
       return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")

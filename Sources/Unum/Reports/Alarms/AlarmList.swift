@@ -7,8 +7,9 @@ struct AlarmList {
   private struct Entry {
     /// When the present fault began.
     var since: Instant?
+    /// The present fault, once it has lasted long enough to be an alarm.
     var raised: Alarm?
-    /// The alarm as the log has it. It lags behind while lines are limited.
+    /// The alarm as last logged. It lags behind `raised` while the rate limit applies.
     var logged: Alarm?
     /// The rate limit: no line may raise this kind of alarm before then.
     var quietUntil = Instant(microseconds: 0)
@@ -62,7 +63,7 @@ struct AlarmList {
     return LogLine(.alarm(kind), "\(alarm.headline). \(alarm.remedy)").event("alarm_raised", ["alarm": kind.name])
   }
 
-  /// The minimum time between two lines that raise the same kind of alarm, which may flap or change its details. The
-  /// periodic log of members has the same interval.
+  /// The minimum time between two lines that raise the same kind of alarm. Without it, an alarm that flaps or keeps
+  /// changing its details would flood the log. The periodic log of members has the same interval.
   private static let logSpacing: Duration = .seconds(5)
 }

@@ -1,12 +1,15 @@
 // The last values that a node held, and where each came from.
 //
-// A write only appends to a ring buffer; text, order and the status of writes are worked out when somebody asks.
-// Threads may deliver a write and its loss in either order, so losses have their own ring, and name writes by their
-// stamps. The writer is not gossiped, which would cost every datagram; `unum history` asks the members instead.
+// A write only appends to a ring buffer; text, order and the status of writes are worked out when somebody asks. A loss
+// is the news that one of our writes was, or may have been, overwritten. Threads may deliver a write and its loss in
+// either order, so losses have their own ring, and refer to writes by their stamps.
 //
-// A run is a series of stamps with the same value and timer, as from a lock's holder or a periodic job. However long a
-// run is, it takes one entry for each writer here, and one for all stamps from other nodes. So a run does not push the
-// real changes out of the ring.
+// Only the node that accepted a write knows the writer. Gossiping the writer would enlarge every datagram, so
+// `unum history` asks all members instead.
+//
+// A run is a series of stamps with the same value and timer, as from a lock's holder or a periodic job. Repetitions
+// within a run are folded: they are counted in an existing entry. A run has one entry for each of this node's writers,
+// and one for all stamps from other nodes. So a run does not push the real changes out of the ring.
 
 import NIOCore
 import UnumCore
@@ -22,11 +25,11 @@ package struct History: Sendable {
     case client(Client)
     /// A write inside the process.
     case application
-    /// A member's datagram, or a client's notify under this name.
+    /// A datagram or an HTTP notify, with its sender's name. `via` is the HTTP client, and nil for a datagram.
     case notifier(String, via: Client?)
     /// The stamp that the node started with.
     case disk, initial
-    /// The replacement of a stamp that was above the ceiling after the clock was set back.
+    /// The node's clock was set back, which put its stamp above the `GenerationCeiling`. This stamp replaced that one.
     case clock
     /// The end of a timed write.
     case timer
@@ -79,22 +82,25 @@ package struct History: Sendable {
     case replaced(through: Stamp)
   }
 
-  /// The size of each ring. It holds months of manual writes, in 50 kB. More would make each response longer, and a
-  /// program that writes in a loop fills any ring.
+  /// The size of each ring. It holds months of manual writes, in 50 kB. A larger ring would make each response longer,
+  /// and a program that writes in a loop would still fill it.
   private static let limit = 500
 
   /// How many entries of a run name their client's address. Further clients share one entry for each token, because a
-  /// job may run on every host, or at a new address each time. More would leave less room for changes.
+  /// job may run on every host, or at a new address each time. A higher limit would leave less room in the ring for
+  /// real changes.
   private static let runLimit = 4
 
-  /// The entries of earlier processes, oldest first. Their outcomes are final: the core tracks only its own writes.
+  /// The entries of earlier processes, oldest first. Their outcomes are final, because the core tracks only the writes
+  /// of this process.
   private var restored: CircularBuffer<HistoryEntry>
   private var values = CircularBuffer<Value>()
-  /// The lost writes. Those of a run are combined, so that this ring reaches back about as far as `values`.
+  /// The lost writes. Losses within one run are combined, so that this ring reaches back about as far as `values`.
   private var losses = CircularBuffer<Loss>()
   private var newest = Stamp.minimum
   private var newestSource = Source.initial
-  /// The last generation that changed the value, or may have because we did not see the one before it.
+  /// The last generation that changed the value. A generation after a gap counts too, because the writes that we missed
+  /// may have had another value.
   private var lastChange: UInt64 = 0
   private(set) var revision = Revision()
 
@@ -114,7 +120,7 @@ package struct History: Sendable {
   @discardableResult
   mutating func add(_ stamp: Stamp, from source: Source, isForced: Bool = false, at time: UInt64) -> Bool {
     let hasSameContent = stamp.hasSameContent(as: newest)
-    // With voters, a write that was made here may first arrive from another node.
+    // With voters, a write that was made here may first arrive from another node. Correct its source now.
     if stamp == newest, !source.isNotifier { newestSource = source }
     if stamp > newest {
       // A forced write skips generations by design.
@@ -133,10 +139,13 @@ package struct History: Sendable {
     }
     append(value)
     revision.changes += 1
-    return stamp.timer != nil && hasSameContent && source.isNotifier
+    let repeatsTimedWrite = stamp.timer != nil && hasSameContent
+    let namesNewWriter = !source.isNotifier
+    return repeatsTimedWrite && !namesNewWriter
   }
 
-  /// How this stamp came to the node, without naming a client; nil unless it is the newest, and came after the start.
+  /// Describes how this stamp came to the node, without naming a client. Returns nil for any stamp but the newest, and
+  /// for the stamp that the node started with.
   func origin(of stamp: Stamp) -> String? {
     guard stamp == newest else { return nil }
     return switch newestSource {
@@ -147,8 +156,11 @@ package struct History: Sendable {
     }
   }
 
-  /// Counts the value in its source's entry of the current run, and returns whether it did. If the run is full, it
-  /// removes the client's address from the value.
+  /// Tries to count the value as a repetition of an entry with the same source in the current run. Returns whether it
+  /// did.
+  ///
+  /// Once the run has `runLimit` entries, new clients are told apart only by token. This function then removes the
+  /// address from `value`, so that the caller appends an entry that those clients can share.
   private mutating func fold(_ value: inout Value) -> Bool {
     var runStart = values.count
     while runStart > 0, values[offset: runStart - 1].stamp.hasSameContent(as: value.stamp) {
@@ -188,6 +200,7 @@ package struct History: Sendable {
     case .valueChanged(_, let stamp, let notifier, let isForced):
       return add(stamp, from: .notifier(notifier, via: client), isForced: isForced, at: time())
     case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
+    // The replacement is lower than the discarded stamp, so `newest` must be reset before adding it.
     case .stampGivenUp(_, let stamp):
       newest = .minimum
       add(stamp, from: .clock, at: time())
@@ -201,6 +214,7 @@ package struct History: Sendable {
 
   private mutating func add(_ loss: Loss) {
     revision.changes += 1
+    // Combine the loss with the previous one if it continues that one; otherwise append it.
     switch (losses.last, loss) {
     case (.replaced(let earlier), .replaced(let last)) where earlier < last: losses[offset: losses.count - 1] = loss
     case (.unknown(let earlierCount, let earlier), .unknown(let count, let stamp))
@@ -217,12 +231,13 @@ package struct History: Sendable {
     HistoryEntry.markingBits(in: entriesByAge(of: node).sorted { $0.stamp < $1.stamp })
   }
 
-  /// The values in the order in which they came, and will be dropped.
+  /// The values in order of arrival, oldest first.
   func entriesByAge(of node: String) -> [HistoryEntry] {
     var entries = values.map {
       HistoryEntry($0.stamp, from: $0.source, isForced: $0.isForced, at: $0.time, on: node, repeated: $0.repeated)
     }
-    // With voters, a write here also arrives as an agreed value, or as the end of a timer if it equals that.
+    // With voters, a local write is recorded twice: as a write, and as the value that the voters agreed on. The second
+    // entry has the origin `notifier`, or `timer` if the stamp equals a timer's end. Remove those duplicates.
     let written = Set(entries.filter(\.isWrite).flatMap { [$0.stamp, $0.lastStamp] })
     entries.removeAll { entry in
       guard entry.origin == .notifier || entry.origin == .timer else { return false }

@@ -20,7 +20,7 @@ public struct HistoryEntry: Codable, Sendable {
     case timer
   }
 
-  /// What became of a write that no longer leads to the value, as far as its node can tell.
+  /// How a write was lost, as far as the node that accepted it can tell.
   @nonexhaustive public enum WriteStatus: String, Codable, Sendable {
     /// A concurrent write overwrote the write.
     case overwritten
@@ -108,8 +108,10 @@ public struct HistoryEntry: Codable, Sendable {
 
   func beginsOrEnds(with other: Stamp) -> Bool { other == stamp || other == lastStamp }
 
-  /// Merges the entries of several nodes: every write, and for each other stamp an entry that knows its writer, or else
-  /// the first. The result is in the order of the stamps, which decides which write wins; the clocks may differ.
+  /// Merges the histories of several nodes. Every write is kept. Any other stamp keeps one entry: preferably one that
+  /// names the writer, otherwise the earliest.
+  ///
+  /// The result is ordered by stamp rather than time, because stamps decide which write wins, and clocks may differ.
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let stamps = Set(entries.map(\.stamp))
     let splitEntries = entries.flatMap { $0.split(around: stamps, among: entries) }
@@ -133,8 +135,8 @@ public struct HistoryEntry: Codable, Sendable {
     return (one.time, one.node) < (other.time, other.node)
   }
 
-  /// Of different writes in one generation, at most one was kept. If no node has said which, as after a restart, their
-  /// outcomes are unknown.
+  /// Marks different writes of the same generation as `unknown`. At most one of them survived, but no node has reported
+  /// which, perhaps because it has restarted.
   private static func markingCollisions(in entries: [HistoryEntry]) -> [HistoryEntry] {
     var marked = entries
     let unmarkedWrites = entries.indices.filter { entries[$0].isWrite && entries[$0].outcome == nil }
@@ -147,9 +149,11 @@ public struct HistoryEntry: Codable, Sendable {
     return marked
   }
 
-  /// Splits the repetitions off into a second entry if another value came in between, as on the other side of a
-  /// partition. One of the repetitions has then changed the value back. The second entry begins with the first
-  /// repetition that is known to follow the other value, or else with the last repetition.
+  /// Splits this entry in two if another value was written between its repetitions.
+  ///
+  /// For example, this node repeats the value 1 in generations 5 to 9, while the other side of a partition writes 2 in
+  /// generation 7. The merged history must show 1, 2, and 1 again. The second entry for 1 begins with the first
+  /// repetition known to follow the 2. If no node has recorded such a repetition, it begins with generation 9.
   private func split(around stamps: Set<Stamp>, among entries: [HistoryEntry]) -> [HistoryEntry] {
     guard repeatedUntil != nil else { return [self] }
     let interruptions = stamps.filter { spans($0) && !$0.hasSameContent(as: stamp) }
@@ -169,8 +173,9 @@ public struct HistoryEntry: Codable, Sendable {
     return [before, after]
   }
 
-  /// Finds the first repetition after `other` that another node has recorded; this entry has only the last one's stamp.
-  /// A stamp counts as a repetition if it came from this entry's node, and no other entry of that node spans it.
+  /// Finds this entry's first repetition after `other`. The entry itself keeps only its first and last stamps, so we
+  /// search what other nodes received from its node. A stamp within the range of another entry of that node is skipped,
+  /// because it may be another writer's.
   private func firstCopy(after other: Stamp, among entries: [HistoryEntry]) -> HistoryEntry? {
     let sameContent = entries.filter { $0.stamp.hasSameContent(as: stamp) }
     let otherEntriesOfNode = sameContent.filter { $0.node == node && $0.stamp != stamp }
@@ -202,7 +207,8 @@ public struct HistoryEntry: Codable, Sendable {
         kept.append(entry)
       }
     }
-    // Other nodes may know of repetitions that no writer's node has told us about. Anybody may have made those.
+    // A node may have received later repetitions than any that the writers' nodes list. Their writer is unknown, so
+    // they must not be added to an entry that names a writer.
     for entry in run where entry.origin == .notifier {
       let isNewest = kept.allSatisfy { $0.lastStamp < entry.lastStamp }
       guard isNewest else { continue }
@@ -210,6 +216,7 @@ public struct HistoryEntry: Codable, Sendable {
       if kept[last].knowsWriter {
         kept.append(entry.lastRepetition)
       } else {
+        // Both nodes may have counted the same repetitions, so do not add the counts. At least one is new.
         kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
       }
     }
@@ -227,7 +234,8 @@ public struct HistoryEntry: Codable, Sendable {
     }
   }
 
-  /// Whether both are writes by one writer. The node counts, because 127.0.0.1 is another machine on each.
+  /// Whether both entries are surviving writes by the same writer. They must also be from the same node, because an
+  /// address such as 127.0.0.1 means a different machine on each node.
   private func repeatsWrite(of earlier: HistoryEntry) -> Bool {
     let hasSameWriter = (origin, from, token, forced) == (earlier.origin, earlier.from, earlier.token, earlier.forced)
     let isKept = outcome == nil && earlier.outcome == nil
@@ -244,6 +252,7 @@ public struct HistoryEntry: Codable, Sendable {
     return forced == nil || earlier.forced == true
   }
 
+  /// Sets the number of repetitions to `count`, and lets them end with the later of the two entries.
   private mutating func extend(to other: HistoryEntry, count: UInt64) {
     let last = other.lastStamp > lastStamp ? other.latest : latest
     if count > 0 { repeatedUntil = Repetition(count: count, generation: last.generation, time: last.time) }
@@ -284,7 +293,8 @@ public struct HistoryEntry: Codable, Sendable {
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
-  /// The value. It names the changed bit only if the old or the new value has more than three digits, as the page does.
+  /// The value. If exactly one bit has changed, that bit is named too, unless both the old and the new value have at
+  /// most three digits. The web page follows the same rule.
   private var valueDescription: String {
     guard let bit = changedBit else { return stamp.valueDescription }
     let mask: Int64 = 1 << bit

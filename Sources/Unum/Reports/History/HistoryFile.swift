@@ -1,7 +1,8 @@
 // Keeps the history across restarts, in the file `history` of the data directory.
 //
-// The file has the entries of `/history` as JSON, and is replaced as a whole. That happens on a queue of its own,
-// because clients' writes wait for the disk's thread. Rejected: appending, which would need a second way to shorten it.
+// The file has the entries of `/history` as JSON, and is replaced as a whole. Saving has its own queue, because on the
+// disk's thread it would delay clients' writes. We rejected appending: the file would still have to be rewritten now
+// and then, to keep it short.
 
 import Dispatch
 import NIOConcurrencyHelpers
@@ -32,7 +33,8 @@ final class HistoryFile: Sendable {
   private static let name = "history"
   /// How many bytes to read at most: about twice a full history with the longest names.
   private static let sizeLimit = 1 << 20
-  /// How long repetitions alone stay unsaved. A shorter time would let a lock's renewals wear the disk.
+  /// How long to postpone a save if the only news is repetitions of the same value. A shorter time would let a lock's
+  /// renewals wear the disk.
   private static let repetitionInterval: Duration = .seconds(60)
 
   /// The entries that the file held at the start.
@@ -49,14 +51,15 @@ final class HistoryFile: Sendable {
     let content = disk.load(HistoryFile.name, limit: HistoryFile.sizeLimit) { text in
       guard let content = JSON.value(Content.self, from: text) else { throw ContentError.damaged }
       guard content.cluster == disk.cluster else { throw ContentError.otherCluster }
-      // The generations may begin again, and the old entries would then pass for the newest.
+      // A history without a stored value means that the file `value` was removed. Generations may then start over, and
+      // the old entries would sort after the new ones.
       guard disk.written != nil else { throw ContentError.valueRemoved }
       return content
     }
     restored = content?.entries ?? []
   }
 
-  /// Begins to save the history if it is time to, unless the disk is still busy with an earlier one.
+  /// Starts a save if one is due and none is in progress.
   func saveIfDue(_ history: History, at now: Instant) {
     let state = state.withLockedValue { $0 }
     guard !state.isSaving else { return }

@@ -6,7 +6,8 @@ extension DetailedReadiness {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
-  /// How the node became ready, if it serves clients. A node that lacks its seat or disk is unready but may serve.
+  /// The node's connectivity if it serves clients; otherwise nil. Two kinds of unready node may still serve: a voter
+  /// that waits for its seat, and a node whose disk has failed.
   package var serving: Connectivity? {
     switch self {
     case .ready(let connectivity), .withoutSeat(let connectivity): connectivity
@@ -73,7 +74,8 @@ extension IncompatiblePeer {
     }
   }
 
-  /// What to do; nil for the usual remedy. Adding or changing a key in one step would partition a running cluster.
+  /// What the operator should do; nil for the alarm's default remedy. Keys change in three steps, because a single step
+  /// would partition a running cluster.
   var remedy: String? {
     switch reason {
     case .noKey:

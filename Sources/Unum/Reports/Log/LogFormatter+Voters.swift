@@ -1,4 +1,4 @@
-// What the log, the errors and `/members` say about the voters, all from the states that the voters measure.
+// The texts about the voters' states, shared by the log, the errors and `/members`.
 
 import Logging
 package import UnumCore

@@ -1,8 +1,8 @@
 // Turns the node's reports into lines of the log, with one pure function, so that a table can test every line.
 //
-// Names of members and notifiers are untrusted bytes. A name that could be mistaken for something else, or that has a
-// newline or a terminal's control characters, is quoted and escaped, so nobody can forge a line, or an entry within
-// one. A message says everything that its metadata does, because the log's first reader is a person at a terminal.
+// Names of members and notifiers are untrusted bytes. A name is quoted and escaped if it has a newline or control
+// characters, or could be mistaken for something else. So nobody can forge a line, or an item of a list. A message says
+// everything that its metadata does, because the log's first reader is a person at a terminal.
 
 import Logging
 package import UnumCore
@@ -13,7 +13,8 @@ package struct LogFormatter: Sendable {
 
   package init(seeds: [String]) { self.seeds = seeds }
 
-  /// The line that names the sender of a write with an unknown outcome. If it takes effect later, it has no writer.
+  /// The line for a write whose outcome is unknown. It is logged with the client, and is our only record of that
+  /// client: if the write takes effect later, the node can no longer tell who made it.
   static let writeUndecided = LogLine(
     .event(.info), "The outcome of a client's write is unknown; it may still take effect"
   ).event("write_undecided")
@@ -24,7 +25,7 @@ package struct LogFormatter: Sendable {
     return newValueLine(stamp, notifier: localNotifier).event("value_written", stamp)
   }
 
-  /// The lines for a report: one, or for a summary one for the members and one for the state.
+  /// The lines for a report. A summary has two, for the members and the value. Every other report has one.
   package func lines(for report: Report) -> [LogLine] {
     if case .summary(let members, let active, let stamp) = report {
       return [
@@ -80,7 +81,8 @@ package struct LogFormatter: Sendable {
     return UntrustedText.name(name)
   }
 
-  /// Whether a name is this word or a lookalike: I and 1 resemble l, and other scripts have letters like ours.
+  /// Whether a name could be mistaken for this word. Case is ignored, `I` and `1` pass for `l`, and any character
+  /// outside ASCII passes for any letter.
   private static func looks(_ name: String, like word: String) -> Bool {
     let letters = Array(name.unicodeScalars)
     guard letters.count == word.unicodeScalars.count else { return false }
@@ -108,7 +110,8 @@ package struct LogFormatter: Sendable {
     }
   }
 
-  /// The line of members, as in the Go tutorial: `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`.
+  /// The line of members, in the format of the Go tutorial that the README names:
+  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`.
   private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
     let entries = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }
     let list = entries.joined(separator: ", ")

@@ -23,7 +23,7 @@ package struct LogLine: Equatable, Sendable {
     case event(Logger.Level)
     /// A risk that the operator has chosen, or a likely mistake in the node's settings.
     case configuration
-    /// One of the two facts that the status shows as notes.
+    /// A fact that the status shows as a note: a member's clock is ahead, or the cluster's size is set too low.
     case note(Logger.Level)
     case alarm(Alarm.Kind)
   }

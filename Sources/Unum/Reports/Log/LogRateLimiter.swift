@@ -6,11 +6,12 @@ import Logging
 import UnumCore
 
 struct LogRateLimiter: Sendable {
-  /// How many lines of a kind may come at once: more values than a person writes by hand, and every member that a small
-  /// cluster loses when a partition begins. After that, each kind gets one line a second.
+  /// How many lines of a kind may come at once. That is enough for a person's manual writes, and for all the members
+  /// that a small cluster loses in a partition. After that, each kind gets one line a second.
   static let burst = 32
 
-  /// These are arrays, because each write of a flood comes here, and searching a few kinds is quicker than hashing.
+  /// Arrays rather than dictionaries: every write does a look-up here, and searching a few kinds is quicker than
+  /// hashing.
   private var buckets: [(kind: String, bucket: TokenBucket)] = []
   private var dropped: [(kind: String, level: Logger.Level, count: UInt64)] = []
 

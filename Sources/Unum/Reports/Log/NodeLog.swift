@@ -23,7 +23,8 @@ final class NodeLog: Sendable {
   private let published: StatePublisher
   let formatter: LogFormatter
   private let limits = NIOLockedValueBox(LogRateLimiter())
-  /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
+  /// The greatest stamp so far, used only with voters. A local write is then reported twice, in either order: as the
+  /// voters' decision, and as our client's result. Only the first report is logged as a new value.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// The newest value, if its line is suppressed. The line counts as dropped once a later value has come.
   private let unlogged = NIOLockedValueBox<NewValue?>(nil)
@@ -121,7 +122,8 @@ final class NodeLog: Sendable {
   /// Logs the value that the node holds, if the rate limit has suppressed its line.
   func writeUnloggedValue() {
     guard let value = unlogged.withLockedValue({ $0.take() }) else { return }
-    guard value.stamp.value == published.stamp.value else { return countDropped(value.kind) }
+    let isStillCurrent = value.stamp.value == published.stamp.value
+    guard isStillCurrent else { return countDropped(value.kind) }
     write(line(for: value), by: value.writer)
   }
 

@@ -6,7 +6,8 @@ struct PublishedState {
   /// The readiness that the protocol has announced last. It goes on changing while the node drains.
   private var announced = DetailedReadiness.starting
   private var isDraining = false
-  /// Whether the node serves clients, or did when its stop began.
+  /// Whether the value may be shown to clients. It is true while the node serves, and keeps its last state once the
+  /// node leaves.
   private(set) var knowsValue = false
   var memberChanges: UInt64 = 0
   var alarms: [Alarm] = []
@@ -19,7 +20,7 @@ struct PublishedState {
 
   /// The readiness that `/readyz` reports.
   var readiness: DetailedReadiness { isDraining ? .leaving : announced }
-  /// How the node became ready; nil if it does not serve clients. Draining does not change it.
+  /// The node's connectivity if it serves clients, which a draining node still does; otherwise nil.
   var serving: Connectivity? { announced.serving }
 
   /// Shows the node as leaving at once, before the protocol hears of the stop.

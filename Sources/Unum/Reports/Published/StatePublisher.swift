@@ -1,8 +1,8 @@
 // A node's published state, under its own lock, and the subscribers that wait for changes.
 //
-// A change wakes only the subscribers that have read the state since the last one. Nothing is queued for them: they
-// read again, and get the newest state. So a thousand writes a second cost no more wake-ups than the readers have time
-// for. Rejected: a stream of events for each reader, which makes every write pay for every reader.
+// A subscriber is woken once, and then not again until it has read the state. No changes are queued: it simply reads
+// the newest state. So a thousand writes a second cost no more wake-ups than the readers have time for. Rejected: a
+// stream of events for each reader, which makes every write pay for every reader.
 
 import NIOConcurrencyHelpers
 import ServiceLifecycle
@@ -57,8 +57,9 @@ final class StatePublisher: Sendable {
     for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
-  /// Changes the state for a caller that holds a lock, and returns the wakeups to yield after releasing it. Waking a
-  /// task takes the task's own lock, which is also held while the task's cancellation calls the node.
+  /// Changes the state, and returns the wakeups instead of yielding them. A caller that holds the node's lock must
+  /// release it first, or risk a deadlock. Waking a task takes that task's lock, and a task that is being cancelled
+  /// holds its own lock while it waits for the node's.
   func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [Wakeup] {
     state.withLockedValue { state in
       body(&state.published)
@@ -98,6 +99,7 @@ final class StatePublisher: Sendable {
 
 /// A subscriber that is called back, and so needs no task.
 package final class ChangeListener {
+  /// Sets the topics that the subscriber waits for. An empty set unsubscribes it.
   private let register: (ChangeKinds) -> Void
 
   fileprivate init(register: @escaping (ChangeKinds) -> Void) { self.register = register }
