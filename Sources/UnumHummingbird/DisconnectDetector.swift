@@ -1,7 +1,8 @@
 // Detects that a waiting client has disconnected, in an application's own server. `UnumServer` sees that by itself.
 //
 // Hummingbird does not cancel a handler when its client disconnects. It offers `consumeWithInboundCloseHandler`, but
-// then serves no more requests on that connection. So detection starts late, and short waits keep their connections.
+// then serves no more requests on that connection. We therefore install that handler only after `delay`, so that the
+// connection of a short request can be reused.
 
 import HTTPTypes
 import Hummingbird
@@ -18,9 +19,10 @@ struct DisconnectDetector: Sendable {
   let delay: Duration
   private let hasBegun = NIOLockedValueBox(false)
 
-  /// Runs the operation. The client's watch ends if it disconnects or the server stops; the wait for its write ends
-  /// only `HTTPLimits.finishingTime` after the stop, or when the task is cancelled.
-  @concurrent func watch<Result>(during operation: @concurrent () async throws -> Result) async rethrows -> Result {
+  /// Runs the operation, and ends the client's waits when needed. A disconnect or a graceful shutdown ends a stream or
+  /// a long poll at once. A write may wait for another `HTTPLimits.finishingTime` after the shutdown. Cancelling the
+  /// task ends all waits.
+  @concurrent func monitor<Result>(during operation: @concurrent () async throws -> Result) async rethrows -> Result {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { try? await detect() }
       tasks.addTask { try? await endWaitsAtStop() }
@@ -37,6 +39,7 @@ struct DisconnectDetector: Sendable {
   }
 
   private func detect() async throws {
+    // Detection only serves to free a slot, so wait until the client has one.
     repeat { try await CancellableTimer.sleep(for: delay) } while !client.isWaiting
     guard hasConnection else { return }
     hasBegun.withLockedValue { $0 = true }
@@ -63,11 +66,13 @@ struct DisconnectDetector: Sendable {
     }
   }
 
-  /// Whether the body still leads to a connection; it does not in a router's test, or if a middleware made a new
-  /// request. Hummingbird requires a connection but has no API to test for one, so we reflect, and say no if in doubt.
+  /// Whether the request's body is backed by a connection. It is not in a router's test, or if a middleware made a new
+  /// request. `consumeWithInboundCloseHandler` requires a connection, but Hummingbird has no API to test for one. So we
+  /// use reflection, and return false if in doubt.
   private var hasConnection: Bool { DisconnectDetector.holdsConnection(request.body, depth: 4) }
 
-  /// Searches by reflection, four levels deep: the body's storage, its case's values, an optional, and its content.
+  /// Searches a value's children by reflection. The connection is four levels below the body: in the storage enum, its
+  /// associated values, an optional, and that optional's content.
   private static func holdsConnection(_ value: Any, depth: Int) -> Bool {
     if String(describing: type(of: value)) == "NIOAsyncChannelRequestBody" { return true }
     guard depth > 0 else { return false }

@@ -12,7 +12,7 @@ extension UnumRoutes {
   ///
   /// Your server must limit connections and the size of a request's head. If your context is a
   /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
-  /// traces to their own machine.
+  /// traces to clients on the node's machine.
   /// - Parameters:
   ///   - router: the router or group that gets the routes.
   ///   - routes: the routes to add; leave out those whose paths you use yourself. Members look for `notify` at the root
@@ -52,12 +52,13 @@ extension UnumRoutes {
     }
     let detector = DisconnectDetector(request: request, client: client, delay: configuration.disconnectDetectionDelay)
     let arguments = context.parameters.getCatchAll()
-    let routeResponse = await detector.watch {
+    let routeResponse = await detector.monitor {
       await self.response(to: head, for: route, argumentCount: arguments.count, body: body, from: client)
     }
     var response = Response(routeResponse, watchedBy: detector)
     guard request.method == .head else { return response }
-    // A stream has no length. With any status but 204, Hummingbird's encoder would add a length or a last chunk.
+    // The response to HEAD of a stream must have neither a length nor a last chunk. Hummingbird's encoder adds one of
+    // the two unless the status is 204.
     if routeResponse.stream != nil { response.status = .noContent }
     return response.createHeadResponse()
   }
@@ -73,7 +74,7 @@ extension Response {
   private static func body(of response: RouteResponse, watchedBy detector: DisconnectDetector) -> ResponseBody {
     guard let stream = response.stream else { return ResponseBody(byteBuffer: ByteBuffer(string: response.body)) }
     return ResponseBody(contentLength: nil) { writer in
-      try await detector.watch {
+      try await detector.monitor {
         try await stream { text in
           if !text.isEmpty { try await writer.write(ByteBuffer(string: text)) }
         }

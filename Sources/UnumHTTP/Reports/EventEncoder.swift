@@ -20,7 +20,9 @@ struct StreamPosition: Equatable, Sendable {
   /// The greatest stamp that the client has, from here or from another node.
   var seen: Stamp?
   var hasBegun = false
+  /// The node's state as last sent to the client.
   var state: Readiness?
+  /// The number of the last log line that was sent.
   var logLine: UInt64 = 0
   /// The members as the client will know them, once it has got `unsent`.
   var members: [Member] = []
@@ -29,13 +31,13 @@ struct StreamPosition: Equatable, Sendable {
   /// Whether to send this stamp to the client, which may have got a newer one from another node.
   fileprivate func needs(_ stamp: Stamp) -> Bool {
     guard let seen else { return true }
-    return stamp.isUpdate(to: seen)
+    return stamp.isNew(toHolderOf: seen)
   }
 }
 
 /// Encodes the events of all streams of one node.
 final class EventEncoder: Sendable {
-  /// The events that lead from one position to the next.
+  /// The events that take a client from one position to the next.
   private final class Step: Sendable {
     let from: StreamPosition
     let to: StreamPosition
@@ -54,17 +56,19 @@ final class EventEncoder: Sendable {
     var steps: [Step] = []
   }
 
-  /// How long a step is shared. A timer's `left_ms` and the members' round trips change without an event, and are at
-  /// most this old. Some thousand streams get a step in that time.
+  /// How long a step stays cached: long enough to send it to a few thousand streams. It must expire, because a timer's
+  /// `left_ms` and the members' round-trip times change without a new `stateVersion`.
   static let cacheTime: Duration = .milliseconds(20)
   /// How many steps to remember: a few positions for each of the usual sets of topics. Each stream searches them.
   private static let maximumCachedSteps = 16
-  /// The maximum for one piece. Encoding them takes a millisecond, in which a server's loop serves nobody else.
+  /// The maximum number of member events in one piece. Encoding that many takes a millisecond, in which a server's loop
+  /// serves nobody else.
   static let membersPerPiece = 32
 
   private let node: UnumNode
   private let cache = NIOLockedValueBox(Cache())
-  /// One copy of the member list for all streams, made once per change, because making it holds up the protocol.
+  /// One copy of the member list for all streams, made once per change, because the node cannot gossip while it makes
+  /// the list.
   private let memberList = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
 
   init(node: UnumNode) { self.node = node }
@@ -130,7 +134,8 @@ final class EventEncoder: Sendable {
     // the last piece.
     let isLastPiece = position.unsent.count <= Self.membersPerPiece
     if isLastPiece {
-      let current = members(forcingRefresh: position.members.isEmpty)
+      let isNewStream = position.members.isEmpty
+      let current = members(forcingRefresh: isNewStream)
       if current != position.members { position.unsent += MemberEvent.between(position.members, and: current) }
       position.members = current
     }
@@ -155,7 +160,7 @@ final class EventEncoder: Sendable {
   private func event(about change: MemberEvent) -> String {
     switch change {
     case .changed(var member):
-      // Omit the role, because no event follows when it changes.
+      // Omit the role. A change of role causes no event, so the client's copy would become stale.
       member.role = nil
       if node.current == nil { member.stamp = nil }
       return event("member", member)
@@ -170,12 +175,13 @@ final class EventEncoder: Sendable {
 
 extension Stamp {
   /// Whether a client that has `clientStamp` should get this stamp. Usually that means that this stamp is newer.
-  func isUpdate(to clientStamp: Stamp) -> Bool {
+  func isNew(toHolderOf clientStamp: Stamp) -> Bool {
     if self > clientStamp { return true }
     // Generation 0 is only some node's initial value, so any other stamp replaces it.
     if clientStamp.generation == 0, self != clientStamp { return true }
     guard self < clientStamp else { return false }
-    // A generation above the ceiling is a mistake, or belongs to a stamp that the cluster has discarded.
+    // The client's stamp is higher than ours. We replace it only if its generation is impossibly high (see
+    // `GenerationCeiling`): the client has then made a mistake, or holds a stamp that the cluster has discarded.
     let ceiling = GenerationCeiling(wall: Now.timeOfDay, released: Settings().released)
     return clientStamp.generation > ceiling.forMembers
   }

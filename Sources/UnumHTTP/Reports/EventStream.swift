@@ -15,21 +15,22 @@ struct EventStream: Sendable {
   var position: StreamPosition
   let slot: WatcherRegistry.Slot
   /// Whether the tokens are still those that let the client in.
-  let isAllowed: @Sendable () -> Bool
+  let areTokensUnchanged: @Sendable () -> Bool
 
-  /// The changes that wake the stream. Readiness is always one, because it changes when the node learns the value.
+  /// The changes that wake the stream. They always include readiness, which changes when the node learns the value.
   var topics: ChangeKinds { position.topics.union(.readiness) }
 
   /// Whether the stream has another piece without a further change.
   var hasMore: Bool { !position.unsent.isEmpty }
 
-  /// The events that the client does not have yet. Without any, it is a heartbeat if one is due, and otherwise nil.
+  /// The events that the client does not have yet. If there are none, returns a heartbeat if one is due, and otherwise
+  /// nil. If the tokens have changed, cancels the slot and returns nil instead of the events.
   mutating func nextPiece(isHeartbeatDue: Bool) -> StreamPiece? {
     guard let piece = encoder.advance(&position) else {
       return isHeartbeatDue ? Self.heartbeat : nil
     }
     // Check after reading, or the client could see a value that was written after its token was revoked.
-    if isAllowed() { return piece }
+    if areTokensUnchanged() { return piece }
     slot.cancellation.cancel()
     return nil
   }
@@ -53,6 +54,7 @@ struct EventStream: Sendable {
       defer { tasks.cancelAll() }
       var stream = self
       while await changes.next() {
+        // Every wakeup sends at least a heartbeat, so nil means that the tokens have changed.
         guard let piece = stream.nextPiece(isHeartbeatDue: true) else { break }
         try await write(piece.text)
         if stream.hasMore { changes.wakeup.yield() }

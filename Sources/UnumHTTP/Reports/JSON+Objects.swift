@@ -5,7 +5,7 @@ import UnumCore
 import UnumText
 
 extension JSON {
-  /// The fields of a status, with its sentences about the count and the voters, which the page shows.
+  /// The fields of a status, plus two sentences for the page: who holds the value, and who can vote.
   struct Status: Encodable {
     private enum CodingKeys: CodingKey { case summary, votersSummary }
 

@@ -7,8 +7,8 @@ enum MembersText {
   /// Up to this many members, the table lists all of them. A longer table would not fit a terminal of 24 lines.
   private static let maximumShortTableRows = 20
 
-  /// The whole report: the cluster's name, any trouble, the table, and lines on convergence, timer, voters, lost
-  /// writes. A long table has the active members first, and one line for those that are gone, unless `showsAll` is set.
+  /// The whole report: the cluster's name, any trouble, the table of members, and some closing facts. A long table
+  /// lists the active members, and only counts the others. With `showsAll`, it lists the others at the end.
   static func text(_ status: ClusterStatus, showsAll: Bool = false) -> String {
     var listedMembers = status.members
     var omittedMembers: [Member] = []
@@ -24,8 +24,8 @@ enum MembersText {
     var title = "Cluster \(UntrustedText.name(status.cluster))"
     if let size = status.size { title += ", of size \(size)" }
     let troubles = StatusText.lines(status.problems + StatusText.alarms(status))
-    let table = table(of: listedMembers, in: status) + folded(omittedMembers)
-    let facts = StatusText.lines(StatusText.facts(status) + [collisions(status.node)])
+    let table = table(of: listedMembers, in: status) + omissionLine(for: omittedMembers)
+    let facts = StatusText.lines(StatusText.facts(status) + [overwrittenWritesSentence(status.node)])
     return [title, troubles, table, facts].joined(separator: "\n")
   }
 
@@ -45,7 +45,7 @@ enum MembersText {
   }
 
   /// One line in place of the rows of these members; empty without any.
-  private static func folded(_ members: [Member]) -> String {
+  private static func omissionLine(for members: [Member]) -> String {
     guard !members.isEmpty else { return "" }
     var counts: [String] = []
     for status in MemberStatus.allCases {
@@ -73,7 +73,7 @@ enum MembersText {
     ]
   }
 
-  private static func collisions(_ node: ClusterStatus.NodeDetails) -> String? {
+  private static func overwrittenWritesSentence(_ node: ClusterStatus.NodeDetails) -> String? {
     let overwritten = node.overwrittenWrites
     guard overwritten > 0 || node.unknownWrites > 0 else { return nil }
     let noun = node.sets == 1 ? "write" : "writes"

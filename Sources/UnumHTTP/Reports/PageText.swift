@@ -2,7 +2,8 @@
 //
 // The page arrives with the current value, members and log, so it is readable without JavaScript; its script keeps them
 // current. It is embedded in the program, and talks only to its node. Only styles and scripts with a fresh nonce run,
-// so injected text could not run even if the escaping missed it. Hashes, unlike a nonce, would change with every edit.
+// so injected text could not run even if the escaping missed it. The content security policy could name their hashes
+// instead, but those would change with every edit.
 
 import Logging
 import Unum
@@ -100,7 +101,8 @@ enum PageText {
     "<li><b>\(escaped(alarm.headline))</b><p>\(escaped(alarm.remedy)).</p>"
   }
 
-  /// Whether to list a member first. Rendering the page polls no members, so one whose value is unknown does not count.
+  /// Whether to list a member first. An unknown value is no sign of trouble here, because the page does not ask the
+  /// members for their values.
   private static func isInTrouble(_ member: Member) -> Bool {
     member.status == .suspect || member.status == .dead || member.convergence == .behind
   }

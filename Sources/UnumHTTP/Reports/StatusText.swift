@@ -1,6 +1,7 @@
 // A cluster's status as text, for `/status` and `unum status`. Other views take their sentences from here too.
 //
-// A client renders what a server has sent, so all text is untrusted, and not only the names.
+// The CLI prints a status that a server has sent, and cannot trust any text in it. So we escape whole lines, as well as
+// the members' names.
 
 package import Unum
 import UnumText
@@ -31,10 +32,10 @@ package enum StatusText {
     [value(status), timer(status.stamp, status.timeLeft), voters(status)] + status.notes.map { "Note: \($0)" }
   }
 
-  /// The status as JSON, with the count's sentence as `summary`.
+  /// The status as JSON. Its `summary` says who holds the value, as in "4 of 7 hold it".
   package static func json(_ status: ClusterStatus) -> String { JSON.text(JSON.Status(status: status)) }
 
-  /// A line that is safe in a terminal. The names in it are escaped already, so a harmless line stays as it is.
+  /// A line that is safe in a terminal. A harmless line stays as it is, so that the names in it are not escaped twice.
   package static func printable(_ line: String) -> String {
     UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
   }
@@ -57,6 +58,7 @@ package enum StatusText {
     }
     addClause("behind", count.behind)
     addClause("unheard", count.unheard)
+    // `gone` includes both the dead members and those that have left.
     let someHaveLeft = count.gone.count > count.dead.count
     if !someHaveLeft {
       addClause("dead", count.dead)
@@ -107,12 +109,13 @@ package enum StatusText {
       let membersUse = count == 1 ? "member uses" : "members use"
       return "Keys: \(count) active \(membersUse) \(key)"
     }
-    let groups = Dictionary(grouping: members) { member in
-      let key = member.encryptionKey?.description
-      if member.isActive { return "\(key ?? "none") on" }
-      return "\(key ?? "unknown") on the dead"
-    }
-    let clauses = groups.map { label, group in "\(label) \(folded(group.map(\.name)))" }
+    let activeMembers = members.filter(\.isActive)
+    let deadMembers = members.filter { !$0.isActive }
+    let activeByKey = Dictionary(grouping: activeMembers) { $0.encryptionKey?.description ?? "none" }
+    let deadByKey = Dictionary(grouping: deadMembers) { $0.encryptionKey?.description ?? "unknown" }
+    func names(of group: [Member]) -> String { folded(group.map(\.name)) }
+    var clauses = activeByKey.map { key, group in "\(key) on \(names(of: group))" }
+    clauses += deadByKey.map { key, group in "\(key) on the dead \(names(of: group))" }
     return "Keys: " + clauses.sorted().joined(separator: "; ")
   }
 

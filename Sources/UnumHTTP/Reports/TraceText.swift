@@ -3,12 +3,12 @@ import UnumText
 
 /// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is streamed.
 enum TraceText {
-  static func response(_ trace: Trace, about member: String?, _ format: ResponseFormat) -> RouteResponse {
+  static func response(_ trace: Trace, about memberName: String?, _ format: ResponseFormat) -> RouteResponse {
     let mediaType = format == .text ? RouteResponse.plainText : "application/json"
     var response = RouteResponse(type: mediaType)
     response.stream = { write in
       switch format {
-      case .text: try await writeText(of: trace, about: member, with: write)
+      case .text: try await writeText(of: trace, about: memberName, with: write)
       case .json: try await writeJSON(of: trace, with: write)
       }
     }
@@ -16,7 +16,7 @@ enum TraceText {
   }
 
   @concurrent private static func writeText(
-    of trace: Trace, about member: String?, with write: RouteResponse.Writer
+    of trace: Trace, about memberName: String?, with write: RouteResponse.Writer
   ) async throws {
     var isEmpty = true
     while let lines = trace.nextLines() {
@@ -27,9 +27,9 @@ enum TraceText {
       }
       try await write(text.joined())
     }
-    if isEmpty, let member {
+    if isEmpty, let memberName {
       try await write(
-        "Nothing in this time mentions \(UntrustedText.name(member)); /members lists the names and addresses.\n")
+        "Nothing in this time mentions \(UntrustedText.name(memberName)); /members lists the names and addresses.\n")
     }
     let summary = trace.finish()
     let end =
@@ -41,7 +41,7 @@ enum TraceText {
   /// Writes one JSON object in pieces: the array `lines`, and then the fields of the summary.
   @concurrent private static func writeJSON(of trace: Trace, with write: RouteResponse.Writer) async throws {
     try await write(#"{"lines":["#)
-    var comma = ""
+    var separator = ""
     while let lines = trace.nextLines() {
       guard !lines.isEmpty else { continue }
       let objects = lines.map { line in
@@ -54,8 +54,8 @@ enum TraceText {
         return ["time": Timestamp.text(microseconds: line.time), "direction": direction, "text": line.text]
       }
       let arrayWithoutBrackets = JSON.text(objects).dropFirst().dropLast()
-      try await write(comma + arrayWithoutBrackets)
-      comma = ","
+      try await write(separator + arrayWithoutBrackets)
+      separator = ","
     }
     let summary = trace.finish()
     let end = JSON.TraceEnd(events: summary.events, tookMs: summary.time.milliseconds, exact: summary.isExact)

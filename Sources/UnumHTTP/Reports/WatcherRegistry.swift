@@ -9,7 +9,7 @@ import Unum
 import UnumText
 
 final class WatcherRegistry: Sendable {
-  /// Who waits. A watcher's wait ends when it closes its sending side, but that of a read or a write does not.
+  /// Who waits. If a client closes its sending side, a watcher stops waiting, but a read or a write goes on.
   enum Kind: String { case watchers, reads, writes }
 
   private struct Entry {
@@ -56,9 +56,10 @@ final class WatcherRegistry: Sendable {
       }
     }
 
-    /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most,
-    /// if it is over its share and the new client's machine is not. An evicted client reconnects at once, so without
-    /// that condition clients would evict each other for ever.
+    /// Frees a slot for a new client at `machine`, and returns the evicted entry. Half-closed clients go first, because
+    /// they may be gone. Otherwise a machine below its share may take the oldest slot of the machine that is furthest
+    /// above its share. No other eviction is allowed: an evicted client reconnects at once, so clients would evict each
+    /// other for ever.
     mutating func makeRoom(for machine: Address) -> Entry? {
       if let oldest = halfClosed.min() { return remove(oldest) }
       guard slotCounts[machine, default: 0] < share else { return nil }
@@ -114,7 +115,7 @@ final class WatcherRegistry: Sendable {
     return Alarm(.watchMissing, "no watch named \(names) follows this node")
   }
 
-  /// Takes a slot, if need be from another machine, or throws `overloaded`.
+  /// Takes a slot, evicting another client if need be, or throws `overloaded`.
   /// - Parameter failingName: the untrusted name under which the client reports that it cannot apply the value.
   func enter(_ client: Client, named name: String? = nil, failingAs failingName: String? = nil) throws(RouteError)
     -> Slot

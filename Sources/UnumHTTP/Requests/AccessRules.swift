@@ -1,7 +1,8 @@
 // Which requests a client may make: tokens, each with a scope.
 //
 // A client sends its token with each request (RFC 6750). Without any tokens, everybody may do everything. There are no
-// passwords, whose slow hash would cost a thousand writes, and no sessions, since clients often switch nodes.
+// passwords, whose slow hash would take as long as a thousand writes, and no sessions, since clients often switch
+// nodes.
 
 import HTTPTypes
 import Unum
@@ -38,11 +39,11 @@ struct AccessRules: Equatable, Sendable {
     anonymousRights = rights
   }
 
-  /// The rights of a client with these Authorization values. If `isEncrypted`, members must sign their notifies, and
-  /// an unsigned notify needs a token, even if writes need none.
-  func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
+  /// The rights of a client with these Authorization values. If `requiresSignedNotifies`, an unsigned notify needs a
+  /// token, even if writes need none.
+  func rights(_ fields: [String] = [], requiresSignedNotifies: Bool = false) -> AccessRights {
     var rights = anonymousRights
-    if isEncrypted, !opensNotify { rights.remove(.notify) }
+    if requiresSignedNotifies, !opensNotify { rights.remove(.notify) }
     return rights.union(rightsOfToken(in: fields))
   }
 
@@ -57,7 +58,8 @@ struct AccessRules: Equatable, Sendable {
     return rights
   }
 
-  /// The name of the token in these fields, if it has one. Only for clients that are already authorized.
+  /// The name of the token in these fields, if it has one. The search does not take constant time, so use it only for
+  /// clients that are already authorized.
   func nameOfToken(in fields: [String]) -> String? {
     guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return nil }
     return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name

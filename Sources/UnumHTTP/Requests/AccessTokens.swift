@@ -41,8 +41,8 @@ public struct AccessTokens: Sendable {
 
   /// Reads the text of a token file.
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
-  ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Unless
-  ///   some token is for reading, everybody may read.
+  ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Reading
+  ///   needs a token only if the file has one with the scope `read`.
   /// - Throws: a `SecretError` if a line is something else, or there is no token.
   public init(text: String) throws(SecretError) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
@@ -91,15 +91,16 @@ public struct AccessTokens: Sendable {
           problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
           remedy: "use \(minimumHexadecimalDigits) or more, as from openssl rand -hex 16")
       }
-      let ownerName = hasName ? try name(words[2], in: number) : nil
+      let ownerName = hasName ? try name(words[2], onLine: number) : nil
       tokens.append(AccessToken(scope, token, name: ownerName))
     }
     guard !tokens.isEmpty else { throw SecretError(problem: "has no token", remedy: remedy) }
     return tokens
   }
 
-  /// Parses a token's name. It must be shorter than any token, so that a second token in its place is never shown.
-  private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretError) -> String {
+  /// Parses a token's name. Names appear in the history, so a name must be shorter than any token. Otherwise a second
+  /// token, put on the line by mistake, would be published as a name.
+  private static func name(_ word: ArraySlice<UInt8>, onLine line: Int) throws(SecretError) -> String {
     let hasValidCharacters = word.allSatisfy { isTokenCharacter($0) || $0 == UInt8(ascii: "@") }
     guard hasValidCharacters, word.count < AccessToken.minimumLength else {
       throw SecretError(

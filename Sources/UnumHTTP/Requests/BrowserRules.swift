@@ -4,14 +4,15 @@
 // prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
 // Browsers say where a request comes from, in fields that no page can forge, but only to addresses that they trust:
 // `localhost`, 127.0.0.1, and anything over HTTPS. To other addresses they send a GET without those fields, whether a
-// user typed it or another site's image asked for it. There a browser, which we recognise by its User-Agent, may write
-// only with POST, which always has an Origin. curl, probes, services and peers never notice these rules.
+// user typed it or another site's image asked for it. At such addresses we recognise a browser by its User-Agent, and
+// let it write only with POST, which always has an Origin field. curl, probes, services and peers never notice these
+// rules.
 //
 // In Firefox and Safari a page can change its User-Agent, but it cannot suppress Accept-Language. So a request with
 // that field may come from a page, and must use one of the node's allowed host names.
 //
-// Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser checks it only
-// after it has sent a simple request.
+// Rejected: refusing all writes with GET, because users expect `GET /set/5` to work. Also rejected: relying on CORS
+// alone, because a browser checks CORS only after it has sent a simple request, when the write is done.
 
 import HTTPTypes
 import NIOHTTP1
@@ -48,8 +49,9 @@ private struct BrowserFields {
 
   var isBrowser: Bool { hasBrowserOnlyField || hasBrowserUserAgent }
 
-  /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
-  /// Sec-Fetch-Mode, which browsers send only together with Sec-Fetch-Site.
+  /// Whether this may be a browser, even one with a false User-Agent, which Accept-Language gives away. Node.js sends
+  /// Accept-Language too, so we exempt requests with its Sec-Fetch-Mode. That is safe: a browser that sends
+  /// Sec-Fetch-Mode also sends Sec-Fetch-Site, and so counts as `isBrowser`.
   var mayBeBrowser: Bool { isBrowser || hasLanguageButNoMode }
 }
 
@@ -94,7 +96,8 @@ struct BrowserRules: Sendable {
   /// Refuses a browser's request for an unknown host name, and its cross-site writes.
   func check(_ request: RouteRequest) throws(RouteError) {
     let fields = BrowserFields(request.fields)
-    // Monitors that ask whether a node is ready often pose as browsers.
+    // Monitors that ask whether a node is ready often use a browser's User-Agent, so /livez and /readyz ignore that
+    // field.
     let isForMonitors = request.specification.isProbe && request.specification.rights.isEmpty
     let needsCheck = isForMonitors ? fields.hasBrowserOnlyField : fields.mayBeBrowser
     guard needsCheck else { return }
@@ -107,7 +110,8 @@ struct BrowserRules: Sendable {
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
     guard changesState(request) else { return }
-    // A false User-Agent does not help another site's page: setting it needs CORS, which adds an Origin field.
+    // `mayBeBrowser` is not needed here. Another site's page can fake its User-Agent only in a CORS request, whose
+    // Origin field makes `isBrowser` true.
     guard fields.isBrowser else { return }
     guard let reason = reasonToRefuseWrite(fields, host) else { return }
     throw RouteError(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
@@ -120,9 +124,10 @@ struct BrowserRules: Sendable {
     return request.specification.effect != .reads
   }
 
-  /// Whether browsers may use this host name. Otherwise anyone could point a name here, and share our origin.
+  /// Whether browsers may use this host name. If we allowed every name, an attacker could point a domain at this node,
+  /// and browsers would treat the attacker's pages as ours.
   private func isAllowed(host authority: Authority) -> Bool {
-    if authority.isNumeric { return true }
+    if authority.isIPAddress { return true }
     let isLocalhost = authority.host == "localhost" || authority.host.hasSuffix(".localhost")
     return isLocalhost || names.contains(authority.host)
   }

@@ -8,13 +8,14 @@ import UnumCore
 import UnumText
 
 extension RouteRequest {
-  private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
-  private static let valueForms = "\(integer), or up to 64 bits after 0x or 0b"
+  private static let integerDescription = "an integer from \(Int64.min) to \(Int64.max)"
+  private static let valueDescription = "\(integerDescription), or up to 64 bits after 0x or 0b"
   /// The maximum size of a body with a value: room for 64 binary digits, and for the whitespace around them.
   private static let maximumValueBodySize = 80
 
-  func write(hasVoters: Bool) throws(RouteError) -> Write {
-    // A client that sends this header believes that retries are safe, and would add twice.
+  func parseWrite(hasVoters: Bool) throws(RouteError) -> Write {
+    // A client that sends Idempotency-Key believes that retries are safe. We remember no keys, so a retried `/add`
+    // would add twice.
     if hasVoters, fields["idempotency-key"] != nil {
       throw RouteError(
         .badRequest, "idempotency_key",
@@ -76,10 +77,10 @@ extension RouteRequest {
     return (bit, arguments[1] == "on")
   }
 
-  /// Parses `for=` and `then=`. The second needs the first.
+  /// Parses `for=` and `then=`. `then=` is valid only together with `for=`.
   private func timer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
-    let duration = try time("for", in: Stamp.Timer.durations)
-    let then = try parameter("then", is: RouteRequest.valueForms) { Int64(valueText: $0) }
+    let duration = try self.duration("for", allowed: Stamp.Timer.durations)
+    let then = try parameter("then", is: Self.valueDescription) { Int64(valueText: $0) }
     if then != nil, duration == nil {
       throw .badRequest("Nothing was done: then= needs for=, the time after which it follows, as in for=30m&then=0.")
     }
@@ -98,7 +99,7 @@ extension RouteRequest {
     guard !text.isEmpty else { throw noValue }
     guard let value = Int64(valueText: text) else {
       throw .badRequest(
-        "A value is \(RouteRequest.valueForms), as in \(specification.path)/5, and \(quoted(text)) is not.")
+        "A value is \(Self.valueDescription), as in \(specification.path)/5, and \(quoted(text)) is not.")
     }
     return value
   }
@@ -113,7 +114,7 @@ extension RouteRequest {
   private func bodyText() throws(RouteError) -> String {
     guard let body else { return "" }
     guard body.readableBytes <= RouteRequest.maximumValueBodySize else {
-      throw .badRequest("Nothing was written: a value is \(RouteRequest.integer), and the body is longer than that.")
+      throw .badRequest("Nothing was written: a value is \(Self.integerDescription), and the body is longer than that.")
     }
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
   }
@@ -133,9 +134,9 @@ extension RouteRequest {
     return arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
   }
 
-  /// Decrypts the body. The cluster is checked first, because a notifier takes a 401 as a sign that the member it
-  /// wanted to reach is alive.
-  func notify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
+  /// Decrypts the body. We check the cluster before the key. The sender takes a 401 as a sign that its member is alive,
+  /// so a node of another cluster must never respond with 401.
+  func parseNotify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
     let bytes = Array(buffer: body ?? ByteBuffer())
     guard NotifyBody.isFor(cluster: cluster, bytes) else {
       throw RouteError(.conflict, "other_cluster", "This notify is for another cluster.")
@@ -147,12 +148,12 @@ extension RouteRequest {
   }
 
   /// Parses an unencrypted notify: `/notify/<value>/<generation>` and its query.
-  func notify() throws(RouteError) -> NotifyContent {
+  func parseNotify() throws(RouteError) -> NotifyContent {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
     }
     guard let value = Int64(arguments[0]) else {
-      throw .badRequest("A value is \(RouteRequest.integer), and \(quoted(arguments[0])) is not.")
+      throw .badRequest("A value is \(Self.integerDescription), and \(quoted(arguments[0])) is not.")
     }
     guard let generation = UInt64(arguments[1]) else {
       throw .badRequest("A generation is an integer from 0 to \(UInt64.max), and \(quoted(arguments[1])) is not.")
@@ -160,14 +161,15 @@ extension RouteRequest {
     guard self["wait"] == nil else {
       throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.")
     }
-    // People and the Go tutorial send no lineage.
+    // Only Unum nodes send a `Lineage`. A notify from curl or from the Go tutorial's program has none.
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
     // Truncate a long name instead of refusing it, so that the value that comes with it is not lost.
     let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumNameLength)
     return (Stamp(generation: generation, value: value, timer: try notifiedTimer()), lineage, notifier)
   }
 
-  /// The timer of a notify. A notify names a whole stamp, so `then=` has no default.
+  /// The timer of a notify. Unlike `/set`, a notify must give `then=` with `for=`, because it describes an existing
+  /// stamp exactly.
   private func notifiedTimer() throws(RouteError) -> Stamp.Timer? {
     let (duration, then) = try timer()
     guard let duration else { return nil }
@@ -178,7 +180,7 @@ extension RouteRequest {
   /// How long the node may wait for the voters and then for copies; nil if the client does not say.
   func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
     let allowedTimes = hasVoters ? WaitTime.forVoters : WaitTime.withoutVoters
-    guard let time = try time("timeout", in: allowedTimes) else { return nil }
+    guard let time = try duration("timeout", allowed: allowedTimes) else { return nil }
     guard try isLinearizable() || isWrite else {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")

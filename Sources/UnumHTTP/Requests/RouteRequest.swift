@@ -75,10 +75,12 @@ final class RouteRequest: Sendable {
     return ResponseFormat.isAccepted(anyOf: ["text/html"], by: fields["accept"])
   }
 
-  /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
-  /// takes 401 as a sign that its member is alive. So anybody may get the error, which therefore omits our name.
+  /// Refuses a request that is meant for another cluster. This comes before any check of tokens: the sender of a notify
+  /// takes a 401 as a sign that its member is alive, so a node of another cluster must not send one. Clients without a
+  /// token can thus get this error, so it omits our cluster's name.
   func checkCluster(_ cluster: String) throws(RouteError) {
-    // Compare bytes, as the cluster's hash in a datagram does.
+    // Compare bytes, as the hash of the cluster's name in a datagram does. `==` would ignore differences in Unicode
+    // normalisation.
     let mismatch = parameters.first { name, value in name == "cluster" && !value.utf8.elementsEqual(cluster.utf8) }
     guard let mismatch else { return }
     throw RouteError(
@@ -87,7 +89,7 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a token sent in cleartext, whether it is valid or not.
-  func checkEncryption() throws(RouteError) {
+  func refuseCleartextToken() throws(RouteError) {
     guard client.avoidsTLS else { return }
     let hasToken = fields.values("authorization").contains { AccessRules.token(in: $0) != nil }
     if hasToken { throw .tokenInClear }
@@ -127,6 +129,7 @@ final class RouteRequest: Sendable {
         throw .badRequest("Nothing was done: \(name)= is given more than once.")
       }
     }
+    // Only validate: `init` has read the format already, but ignores an invalid one.
     _ = try parameter("format", is: "json or text", ResponseFormat.init(rawValue:))
   }
 
@@ -140,8 +143,9 @@ final class RouteRequest: Sendable {
       "Nothing was done: \(specification.path) has no \(subject); it takes \(validNames).")
   }
 
-  /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a write that never ends.
-  /// Other bodies, such as those of webhooks, are allowed. The large context of a flag is not searched.
+  /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a permanent write instead
+  /// of a timed one. Other bodies, such as those of webhooks, are allowed. Large bodies, which only flag evaluations
+  /// may have, are not searched.
   private func refuseParametersInBody() throws(RouteError) {
     guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.maximumBodySize else { return }
     let fieldNames = FormBody.fieldNames(in: bytes, fields: fields)
@@ -164,7 +168,7 @@ final class RouteRequest: Sendable {
     try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
   }
 
-  func time(_ name: String, in range: ClosedRange<Duration>) throws(RouteError) -> Duration? {
+  func duration(_ name: String, allowed range: ClosedRange<Duration>) throws(RouteError) -> Duration? {
     try parameter(name, is: "\(range.formatted), as in 1500ms, 30s or 1.5m") { Duration(text: $0, in: range) }
   }
 

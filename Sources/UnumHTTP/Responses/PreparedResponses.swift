@@ -10,7 +10,8 @@ final class PreparedResponses: Sendable {
     case value(isJSON: Bool)
     /// One flag, with its variant or its error.
     case flag(FeatureFlag, outcome: String)
-    /// All flags, with the outcome of the rollout, and the path of the stream that they name.
+    /// All flags. The response varies with the rollout's outcome, and with the path of the event stream that it
+    /// advertises.
     case allFlags(outcome: String, stream: String?)
   }
 
@@ -26,7 +27,8 @@ final class PreparedResponses: Sendable {
     var responses: [Entry] = []
   }
 
-  /// The size of the cache. There are some 80 kinds; only a mount under a wildcard path could make more.
+  /// The size of the cache. There are some 80 kinds; there are more only if an application mounts the routes under a
+  /// wildcard, which varies the stream's path.
   private static let maximumResponses = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
@@ -54,8 +56,8 @@ final class PreparedResponses: Sendable {
   /// requires the date. `nosniff` keeps browsers from running a response as a script, and `same-origin` from giving it
   /// to another site.
   ///
-  /// No cache may store a response. A stamp's ETag is the same for text and JSON, and while a timer runs down, so a
-  /// `304` would let a cache reuse the wrong body.
+  /// No cache may store a response. One ETag stands for several bodies: text or JSON, with any time left on a timer.
+  /// After a `304`, a cache could therefore reuse the wrong body.
   func commonFields(in state: Readiness) -> ResponseFields {
     let now = Now.timeOfDay
     let second = now / 1_000_000

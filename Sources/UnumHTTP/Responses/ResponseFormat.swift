@@ -2,7 +2,8 @@
 enum ResponseFormat: String, Sendable {
   case text, json
 
-  /// Negotiates the format (RFC 9110, section 12.5.1): `format=`, else JSON if Accept names it, else text, as for curl.
+  /// Negotiates the format (RFC 9110, section 12.5.1). The parameter `format=` wins. Without it, the format is JSON if
+  /// Accept names JSON, and otherwise text, which is what curl gets.
   init(of target: RequestTarget, _ fields: RequestFields) {
     let parameter = target.parameters.first { $0.name == "format" }
     if let parameter, let format = ResponseFormat(rawValue: parameter.value) {

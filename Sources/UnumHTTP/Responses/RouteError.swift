@@ -1,7 +1,7 @@
 // An HTTP error: plain text, or problem details (RFC 9457).
 //
-// The status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
-// client may try another node. After a 504, something was or may have been.
+// The status says whether anything was written. After a 503 or a 4xx, nothing was written, and the client may try
+// another node; the only exception is the reason `overwritten`. After a 504, the write took effect or may have.
 
 import HTTPTypes
 import Unum
@@ -18,6 +18,7 @@ struct RouteError: Error, Sendable {
   var fields = ResponseFields()
   /// The receipt of a write that waited for copies.
   var receipt: Receipt?
+  /// What a write asked for and did not achieve, although it was applied.
   var shortfalls: [Shortfall] = []
   /// The current stamp, if it caused the error.
   var current: Stamp?
@@ -63,7 +64,7 @@ struct RouteError: Error, Sendable {
   static let tokenNeedsTLS = RouteError(
     .forbidden, "tls_needed", "This needs a token, and from other machines this node takes tokens only over https://.")
 
-  /// The error for a token in cleartext. The token is already exposed, but the refusal gets the client fixed.
+  /// The error for a token in cleartext. The token is already exposed, but the refusal makes its owner notice.
   static let tokenInClear = RouteError(
     .forbidden, "tls_needed",
     "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "

@@ -30,7 +30,7 @@ package struct RouteResponse: Sendable {
     }
   }
 
-  /// A response in text or JSON. The caller ends its sentences with a newline.
+  /// A response in text or JSON. A newline is appended to the JSON, but not to the text.
   init(_ format: ResponseFormat, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
     switch format {
     case .text: self.init(text(), type: RouteResponse.plainText)
@@ -47,6 +47,7 @@ package struct RouteResponse: Sendable {
       switch format {
       case .text: value
       case .json where stamp.timer != nil: JSON.text(JSON.WithTimeLeft(stamp, timeLeft)) + "\n"
+      // For example, {"generation":7,"text":"5","value":5} and a newline.
       case .json: #"{"generation":\#(String(stamp.generation)),"text":"\#(value)","value":\#(value)}\#n"#
       }
   }
@@ -54,7 +55,8 @@ package struct RouteResponse: Sendable {
   /// All header fields except those that frame the body.
   package var headerFields: HTTPFields { fields.parsed + commonFields.parsed }
 
-  /// Appends the response as HTTP/1.1; of a stream, only the head. NIO's encoder would cut read throughput by a third.
+  /// Appends the response as HTTP/1.1. For a stream, it appends only the head. NIO's encoder would cut read throughput
+  /// by a third.
   func write(to bytes: inout [UInt8], isHead: Bool) {
     if status.code == 200 {
       // The usual status line needs no interpolation.

@@ -1,5 +1,6 @@
-// The result of a route's handler: a response, or what the handler waits for. A handler never suspends, so
-// `UnumServer` can call it on the event loop, and needs a task only for a report, or while the node starts.
+// The result of a route's handler: a response, or what the handler waits for. A handler never suspends, so `UnumServer`
+// can call it on the event loop. A task is needed only for a slow report such as `/status`, or for a brief wait such as
+// that for the node's start.
 
 import Unum
 
@@ -26,6 +27,7 @@ final class LongPoll: Sendable {
   let request: RouteRequest
   let clientStamp: Stamp
   let time: Duration
+  /// The request's place among the limited number of watchers. It is cancelled if the client leaves or is evicted.
   let slot: WatcherRegistry.Slot
 
   init(_ request: RouteRequest, after clientStamp: Stamp, for time: Duration, in slot: WatcherRegistry.Slot) {
@@ -37,7 +39,7 @@ final class LongPoll: Sendable {
 
   func hasUpdate(at node: UnumNode) -> Bool { node.heldStamp > clientStamp }
 
-  /// Waits in the caller's task, for an application's server.
+  /// Waits in the caller's task. Only an application's own server does this; `UnumServer` uses its `Broadcaster`.
   func wait(at node: UnumNode) async {
     defer { slot.leave() }
     let changes = node.changes(of: .value)

@@ -1,7 +1,7 @@
 // OpenFeature's remote evaluation protocol (OFREP 0.3), so that stock SDKs read the value in any language.
 //
-// After any error an SDK returns the application's default. So a node that does not know the value responds with an
-// error, and never with its initial value.
+// A node that does not know the cluster's value yet responds with an error, and never with its initial value. The error
+// makes the SDK fall back on the default that the application has chosen.
 
 import HTTPTypes
 import NIOCore
@@ -53,7 +53,8 @@ extension UnumRoutes {
   private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FeatureFlagMetadata) -> RouteResponse {
     // The rollout is the only flag that depends on the context in the request's body.
     let rollout = FeatureFlag.rollout.evaluate(stamp.value, for: request.body).with(metadata)
-    // A web client keeps its ETag when another user signs in, so the tag must cover all that depends on the context.
+    // A web client keeps its ETag when another user signs in, and the rollout may differ for that user. So the tag
+    // includes the rollout's outcome.
     let tag = "\"\(stamp.text)-\(metadata.state.rawValue)-\(rollout.outcome)\""
     if let clientTags = request.fields["if-none-match"], clientTags.contains(tag) {
       var notModified = RouteResponse(status: .notModified)

@@ -1,5 +1,5 @@
-// Dispatches an authorized request to its handler. The handlers of get, set and notify are in `UnumRoutes+Value`, that
-// of flags is in `UnumRoutes+Flags`, and all others are here.
+// Dispatches an authorized request to its handler. Get, set and notify are handled in `UnumRoutes+Value`, flags in
+// `UnumRoutes+Flags`, and all other routes here.
 
 import HTTPTypes
 import NIOConcurrencyHelpers
@@ -14,11 +14,11 @@ extension UnumRoutes {
     switch request.route {
     case .get: try get(request)
     case .check: try check(request)
-    case .set, .add: try write(request)
+    case .set, .add: try set(request)
     case .notify: try notify(request)
     case .watch: try watch(request)
     case .trace: .task { [self] () async throws(RouteError) in try trace(request) }
-    // Decoding a large context takes up to a millisecond.
+    // Decoding a large body takes up to a millisecond, which is too long for the event loop.
     case .flags where request.bodySize > HTTPLimits.maximumBodySize:
       .task { [self] () async throws(RouteError) in .ready(flags(request)) }
     case .flags: .ready(flags(request))
@@ -65,7 +65,8 @@ extension UnumRoutes {
     PageText.summary(stamp, timeLeft: stamp.flatMap(node.timeLeft(of:)), hasVoters: node.hasVoters)
   }
 
-  /// Handles `/status`. It takes no watcher's slot, because operators need it most when a node is full.
+  /// Handles `/status`. The request waits for other members, but does not count towards the limit on watchers, because
+  /// operators need the status most when a node is full.
   private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
     guard let status = await pollMembers(until: request.client.writeCancellation) else {
       throw .retryable("not_ready", "This node has not started, or is stopping. Ask another node.")
@@ -73,14 +74,15 @@ extension UnumRoutes {
     return response(with: status, request.format) { StatusText.text($0) + "\n" }
   }
 
-  /// Asks all members for their status; nil if cancelled. In a large cluster this takes longer than a shutdown may
-  /// wait.
+  /// Asks all members for their status; nil if cancelled. A shutdown must be able to cancel the poll, which takes a
+  /// long time in a large cluster.
   private func pollMembers(until cancellation: RequestCancellation) async -> ClusterStatus? {
     let (results, sink) = AsyncStream.makeStream(of: ClusterStatus?.self)
     cancellation.whenCancelled { sink.finish() }
     return await withTaskGroup(of: Void.self) { [node] tasks in
       tasks.addTask { sink.yield(try? await node.status()) }
       defer { tasks.cancelAll() }
+      // Take the one result, unless the cancellation finishes the stream first.
       for await result in results { return result }
       return nil
     }
@@ -110,8 +112,8 @@ extension UnumRoutes {
     return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
   }
 
-  /// Handles `/readyz`. Anybody may ask, but only a client that may read learns the cluster's name, by which
-  /// clients choose their nodes.
+  /// Handles `/readyz`. Anybody may ask. A client with read access also gets the cluster's name, so that it can choose
+  /// nodes of the right cluster.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let state = node.detailedReadiness
     let format = request.format
@@ -132,18 +134,18 @@ extension UnumRoutes {
   /// Handles `/check`, for probes and proxies. The response omits the value, because a proxy may pass it on.
   private func check(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let isExpected = try request.expectation()
-    let status = try request.parameter("else", is: "a status from 400 to 499, or 503", Self.checkFailureStatus)
+    let failureStatus = try request.parameter("else", is: "a status from 400 to 499, or 503", Self.parseFailureStatus)
     return try withCurrentStamp { stamp throws(RouteError) in
       guard isExpected(stamp.value) else {
         throw RouteError(
-          status ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
+          failureStatus ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
       }
       return .ready(RouteResponse(request.format, text: "ok\n", json: ["ok": true]))
     }
   }
 
   /// Parses the status that the client wants for a failed check.
-  private static func checkFailureStatus(_ text: String) -> HTTPResponse.Status? {
+  private static func parseFailureStatus(_ text: String) -> HTTPResponse.Status? {
     guard let code = Int(countText: text) else { return nil }
     guard (400..<500).contains(code) || code == 503 else { return nil }
     return HTTPResponse.Status(code: code, reasonPhrase: "Check Failed")
@@ -160,10 +162,12 @@ extension UnumRoutes {
       // A placeholder, which makes the head omit Content-Length. The `EventStream` below supplies the body.
       response.stream = { _ in }
       guard !request.isHead else { return .ready(response) }
-      // Remember the tokens before `takeWatcherSlot` checks them, so that no change goes unnoticed.
-      let isAllowed = makeTokensUnchangedCheck()
+      // The stream ends when the tokens change. Remember them before `takeWatcherSlot` authorizes the client: in the
+      // other order, we would miss a revocation between the two steps.
+      let areTokensUnchanged = makeTokensUnchangedCheck()
       let slot = try takeWatcherSlot(for: request)
-      return .events(response, EventStream(encoder: events, position: position, slot: slot, isAllowed: isAllowed))
+      return .events(
+        response, EventStream(encoder: events, position: position, slot: slot, areTokensUnchanged: areTokensUnchanged))
     }
   }
 
@@ -177,16 +181,17 @@ extension UnumRoutes {
     if isForFlags { topics.insert(.readiness) }
 
     var seen = try request.stamp("after")
-    // A browser that reconnects repeats its old `after=`, and says in Last-Event-ID how far it got. That field is
-    // ignored for a flag provider, which must hear of each change even if the cluster has started over.
+    // A browser that reconnects repeats its old `after=`, and says in Last-Event-ID how far it got. We ignore
+    // Last-Event-ID for an OpenFeature provider. If the cluster has started over with lower generations, the provider's
+    // old stamp would hide all changes from it.
     if !isForFlags, let lastEventID = request.fields["last-event-id"] {
       seen = Stamp(text: lastEventID) ?? seen
     }
     return StreamPosition(topics: topics, isForFlags: isForFlags, seen: seen)
   }
 
-  /// Handles `/trace`, by default only on the node's machine, because traces show all messages. A local proxy connects
-  /// from loopback for everybody, but usually adds a header that says so.
+  /// Handles `/trace`. Traces show all messages, so by default only clients on the node's machine get them. A proxy on
+  /// that machine makes every client look local, so we also refuse requests with a header such as `Forwarded`.
   private func trace(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     guard configuration.showsTraces || request.isFromThisMachine else {
       throw RouteError(
@@ -195,7 +200,7 @@ extension UnumRoutes {
         about: [.showsTraces])
     }
     // A minute is what people mean by "just now".
-    let last = try request.time("last", in: WaitTime.ofTrace) ?? .seconds(60)
+    let last = try request.duration("last", allowed: WaitTime.ofTrace) ?? .seconds(60)
     do {
       let trace = try node.trace(last: last, about: request["about"])
       return .ready(TraceText.response(trace, about: request["about"], request.format))

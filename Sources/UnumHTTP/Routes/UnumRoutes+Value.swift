@@ -18,15 +18,17 @@ import UnumText
 // MARK: /get
 
 extension UnumRoutes {
-  /// Handles `/get`. With `after=<stamp>&wait=<time>` it is a long poll, which waits for a newer stamp.
+  /// Handles `/get`. With `after=<stamp>&wait=<time>` it is a long poll, which waits for a newer stamp. Long polls have
+  /// a section at the end of this file, which a first reading can skip.
   func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    // Most reads have no parameters. They skip the steps below, whose closures would double their allocations.
+    // Most reads have no parameters. This fast path saves them the closures below, which would double their
+    // allocations. (`node.current` is nil until the node knows the cluster's value.)
     if request.target.parameters.isEmpty, let stamp = node.current {
       return .ready(readResponse(to: request, with: stamp))
     }
 
     let clientStamp = try request.stamp("after")
-    let waitTime = try request.time("wait", in: WaitTime.withoutVoters)
+    let waitTime = try request.duration("wait", allowed: WaitTime.withoutVoters)
     if waitTime != nil, clientStamp == nil {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
@@ -62,11 +64,12 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   /// Handles `/set`, and also `/add`, which differs only in the `Write` that it asks for.
-  func write(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    let write = try request.write(hasVoters: node.hasVoters)
+  func set(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    let write = try request.parseWrite(hasVoters: node.hasVoters)
     guard request["seen"] != nil else { return try submit(write, for: request) }
 
-    // `seen=` names a stamp that the client got elsewhere. The node needs it first, so that the write is newer.
+    // `seen=` names a stamp that the client got from another node. We first wait until this node has that stamp too, so
+    // that the write gets a higher generation.
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       try submit(write, for: request)
     }
@@ -74,7 +77,8 @@ extension UnumRoutes {
 
   /// Gives a write to the node, and responds when the node has the result.
   private func submit(_ write: Write, for request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    // With `wait=`, the result comes only once other members have copies. Slots limit how many such writes wait.
+    // With `wait=`, the result comes only once other members have copies. Such a write takes one of a limited number of
+    // slots, and is refused if it gets none.
     let waitsForCopies = write.copies != nil
     let slot = waitsForCopies ? try waitingWrites.enter(request.client) : nil
 
@@ -97,7 +101,8 @@ extension UnumRoutes {
 
   /// The new value, with the write's warning if it has one. After a wait for copies, the JSON also counts the copies.
   private func writeResponse(to request: RouteRequest, _ result: WriteResult, waitedForCopies: Bool) -> RouteResponse {
-    // The token may have been revoked while the write waited, and an add or a bit change reveals the whole value.
+    // The client's access token may have been revoked while the write waited. We then hide the new value, which the
+    // client does not know if it only added a number or changed a bit.
     guard allows(.read, in: request) else { return redactedWriteResponse(result, request.format) }
 
     return response(about: result.stamp) { timeLeft in
@@ -135,15 +140,16 @@ extension UnumRoutes {
       if case .failure(let error) = result, mayReveal(error, to: request) {
         throw mergeError(error, generation: generation)
       }
-      // No body, so that a client that never reads one, like the original Go tutorial's, can reuse its connection.
+      // Send no body. The notifier of the Go tutorial (see the README) never reads bodies, and an unread body would
+      // keep it from reusing its connection.
       return .ready(RouteResponse(status: .ok))
     }
   }
 
   /// Reads a notify from its encrypted body, or else from its path and query.
   private func notifyContent(of request: RouteRequest) throws(RouteError) -> NotifyContent {
-    guard request.isEncryptedNotify else { return try request.notify() }
-    return try request.notify(decryptedWith: node.notifyKeys, cluster: node.configuration.cluster)
+    guard request.isEncryptedNotify else { return try request.parseNotify() }
+    return try request.parseNotify(decryptedWith: node.notifyKeys, cluster: node.configuration.cluster)
   }
 
   /// Whether the sender of a notify may learn of this error. An error that depends on the current stamp hints at the
@@ -156,6 +162,8 @@ extension UnumRoutes {
     return allows(.read, in: request)
   }
 
+  /// Explains why a notify failed. Generations have a ceiling, because no write could follow the highest possible
+  /// generation. The ceiling rises with the clock, so there is always room for more writes (see `GenerationCeiling`).
   private func mergeError(_ error: StoreError, generation: UInt64) -> RouteError {
     guard let ceiling = error.ceiling else { return RouteError(error) }
     return RouteError(
@@ -173,7 +181,8 @@ extension UnumRoutes {
     _ request: RouteRequest, after clientStamp: Stamp, for waitTime: Duration
   ) throws(RouteError) -> ResponseOrWait {
     let mayWait = waitTime > .zero && !request.isHead
-    if !mayWait || node.heldStamp.isUpdate(to: clientStamp) {
+    // `heldStamp` is the same as `current`, but not optional. By now the node knows the value.
+    if !mayWait || node.heldStamp.isNew(toHolderOf: clientStamp) {
       return .ready(longPollResponse(to: request, after: clientStamp))
     }
     let slot = try takeWatcherSlot(for: request)
@@ -188,8 +197,8 @@ extension UnumRoutes {
   /// The value if it is new to the client, and otherwise an empty response.
   private func longPollResponse(to request: RouteRequest, after clientStamp: Stamp) -> RouteResponse {
     let stamp = node.heldStamp
-    if stamp.isUpdate(to: clientStamp) { return valueResponse(stamp, request.format) }
-    // Caches treat a 304 to an unconditional request as an error.
+    if stamp.isNew(toHolderOf: clientStamp) { return valueResponse(stamp, request.format) }
+    // 304 is valid only if the request has If-None-Match. Otherwise caches treat it as an error, so we send 204.
     let isConditional = request.fields["if-none-match"] != nil
     let status: HTTPResponse.Status = isConditional ? .notModified : .noContent
     return emptyResponse(status, about: clientStamp)

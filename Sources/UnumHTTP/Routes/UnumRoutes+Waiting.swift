@@ -12,8 +12,8 @@ extension UnumRoutes {
   /// The rest of a handler's work, given the result of a linearizable read, if there was one.
   typealias CaughtUpStep = @Sendable (_ agreedStamp: Stamp?) throws(RouteError) -> ResponseOrWait
 
-  /// Starts an operation on the node, and continues with its result. It first waits briefly for the node to start,
-  /// because an application's services start together.
+  /// Starts an operation on the node, and continues with its result. An application starts its server and its node at
+  /// the same time, so a request may arrive before the node has started. It then waits briefly.
   func perform(_ start: @escaping ResponseOrWait.Operation, then next: @escaping ResponseOrWait.Step) -> ResponseOrWait
   {
     let operation = ResponseOrWait.operation(start, then: next)
@@ -53,7 +53,7 @@ extension UnumRoutes {
 
     guard let missingStamp else { return try next(nil) }
     guard node.hasVoters else { return try waitForGossip(of: missingStamp, for: request, then: next) }
-    // Consensus orders a write after every stamp that was seen, so only a read has to catch up.
+    // The voters place a new write after all earlier ones, even if this node is behind. So only a read has to catch up.
     if request.isWrite { return try next(nil) }
     return readFromVoters(timeout: timeout, then: next)
   }
@@ -91,13 +91,15 @@ extension UnumRoutes {
       let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
       slot.leave()
       guard hasCaughtUp else { throw .behind }
-      // If the process has stalled, the client may have given up, and its write must not begin now.
+      // A request that is much older than the wait allows means that the process has stalled. The client may have given
+      // up and written something else since, so its old write must not begin now.
       guard request.age < WaitTime.forSeen * 2 else { throw .behind }
       return try next(nil)
     }
   }
 
-  /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
+  /// Takes a watcher's slot, and authorizes the request again. A change of the tokens cancels all existing slots, but
+  /// would miss this request if it came between the first authorization and now.
   func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, named: request["name"], failingAs: request["failing"])
     try authorize(request)

@@ -24,17 +24,18 @@ public final class UnumRoutes: Sendable {
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait for a change at once. Each takes 10 KB, or up to 90 with a huge request.
+    /// How many clients may wait for a change at once. Each takes 10 KB, or up to 90 KB with a huge request.
     public var watchers = 1024
-    /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
-    /// counts as one machine.
+    /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all
+    /// connections. A proxy counts as one machine.
     public var connectionsPerClient: Int?
     /// The limit on connections other than watchers. Waiting writes may use half, and waiting reads an eighth.
     var connections = HTTPLimits.defaultConnections
     /// The names (`/watch?name=`) of the watchers that must be connected. The node raises an alarm if one is missing.
     package var expectedWatches: [String] = []
-    /// How long a request waits in an application's router before disconnect detection starts, which prevents the reuse
-    /// of its connection. It is longer than most waits for copies, but too short for stale slots to pile up.
+    /// How long a request waits in an application's router before we start to detect a disconnect. After that, its
+    /// connection cannot be reused (see `DisconnectDetector`). A second is enough for most writes that wait for copies.
+    /// A longer delay would let clients that are gone fill the slots.
     package var disconnectDetectionDelay: Duration = .seconds(1)
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
@@ -61,6 +62,7 @@ public final class UnumRoutes: Sendable {
   let prepared = PreparedResponses()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
+  /// The `Unum-Cluster` header, which names the node's cluster.
   let clusterField: ResponseFields
   /// The port at which the server of these routes serves TLS, if it does.
   let securePort = NIOLockedValueBox<UInt16?>(nil)
@@ -111,10 +113,10 @@ public final class UnumRoutes: Sendable {
   package func warnIfOpen(_ routes: Set<UnumRoute>) {
     let writingRoutes = routes.map(\.specification).filter { $0.effect != .reads }
     let openPaths = writingRoutes.filter { allows($0.rights) }.map(\.path)
-    if !openPaths.isEmpty { warn(ofOpen: openPaths.sorted().joined(separator: " or ")) }
+    if !openPaths.isEmpty { warn(thatAnyoneCanWriteAt: openPaths.sorted().joined(separator: " or ")) }
   }
 
-  func warn(ofOpen place: String) {
+  func warn(thatAnyoneCanWriteAt place: String) {
     let warning = "Anyone who can reach \(place) can replace the value: require a token"
     node.logger.warning(
       "\(node.configuration.message(warning, about: [.tokens]))", metadata: ["event": "unauthenticated"])
@@ -128,11 +130,12 @@ extension UnumRoutes {
   func handle(_ request: RouteRequest) -> ResponseOrWait {
     do {
       try request.checkCluster(node.configuration.cluster)
-      try request.checkEncryption()
+      try request.refuseCleartextToken()
       try request.checkMethod()
       try browsers.check(request)
+      // OPTIONS gets only the headers that `finished` adds. Health probes are the exception: they treat it as GET.
       if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
-      // The page's script asks the user for a token.
+      // A browser without read access gets an empty page, whose script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
       // An encrypted notify needs no token: its handler refuses it unless one of the node's keys decrypts it.
       if request.isEncryptedNotify { return try dispatch(request) }
@@ -144,8 +147,9 @@ extension UnumRoutes {
     }
   }
 
-  /// Runs the next step of a request that has waited, and turns an error into its response. The tokens may have changed
-  /// meanwhile, so a read is authorized again, after the step has read the value.
+  /// Runs the next step of a request that has waited, and turns an error into its response. The client's token may have
+  /// been revoked meanwhile, so a read is authorized again. That check comes after the step, so that the client cannot
+  /// get a value that was written after the revocation.
   func resume(_ request: RouteRequest, with step: () throws(RouteError) -> ResponseOrWait) -> ResponseOrWait {
     let result = Result(catching: step)
     do {
@@ -166,7 +170,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Makes an error's response, with the ETag of the stamp that caused it, or of a write that was applied anyway.
+  /// Makes an error's response. Its ETag is the stamp that caused the error, if any. If a write was applied despite the
+  /// error, the ETag is that write's stamp.
   private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
     var problem = problem
     if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.detailedReadiness.settings }
@@ -203,7 +208,8 @@ extension UnumRoutes {
     let request = RouteRequest(
       route, head.method, RequestTarget(head.uri), argumentCount: argumentCount, fields: RequestFields(head.headers),
       body: body, client: client)
-    var result = body == nil ? refuse(request, .bodyTooLong) : handle(request)
+    let isBodyTooLong = body == nil
+    var result = isBodyTooLong ? refuse(request, .bodyTooLong) : handle(request)
     while true {
       switch result {
       case .ready(let response): return finished(response, to: request)
@@ -265,8 +271,8 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
-    let isEncrypted = needed.contains(.notify) && node.notifyKeys?.areRequired == true
-    let granted = access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }
+    let requiresSignedNotifies = needed.contains(.notify) && node.notifyKeys?.areRequired == true
+    let granted = access.withLockedValue { $0.rights(authorization, requiresSignedNotifies: requiresSignedNotifies) }
     return granted.contains(needed)
   }
 
@@ -286,7 +292,8 @@ extension UnumRoutes {
   func authorize(_ request: RouteRequest) throws(RouteError) {
     if allows(request.specification.rights, in: request) { return }
     if request.route == .notify, isSignedByMember(request) { return }
-    // A 401 would invite the client to send its token in clear. Members' notifies carry none, and rely on the 401.
+    // A 401 would invite the client to send its token in cleartext, so we ask for TLS instead. Notifies still get the
+    // 401: members never send tokens, and they take a 401 as a sign that this node is alive.
     if request.client.avoidsTLS, request.route != .notify { throw .tokenNeedsTLS }
     let rules = access.withLockedValue { $0 }
     let authorization = request.fields.values("authorization")
@@ -294,7 +301,9 @@ extension UnumRoutes {
   }
 
   private func isSignedByMember(_ request: RouteRequest) -> Bool {
-    guard let signature = request.fields["unum-signature"], let notify = try? request.notify() else { return false }
+    guard let signature = request.fields["unum-signature"], let notify = try? request.parseNotify() else {
+      return false
+    }
     guard let keys = node.notifyKeys else { return false }
     return keys.isValidSignature(signature, for: notify.stamp, notify.lineage, by: notify.notifier)
   }
@@ -304,8 +313,9 @@ extension UnumRoutes {
     let authorization = request.fields.values("authorization")
     if authorization.isEmpty { return (request.client.address, nil) }
     let name = access.withLockedValue { $0.nameOfToken(in: authorization) }
-    // A command that takes its token from the node's own file says so, because the token may be another person's. Only
-    // local clients may claim this, or a thief could hide the name of a stolen token.
+    // The CLI may borrow a token from the node's own token file, and then sends Unum-Shared-Token. That token may be
+    // another person's, so the history omits its name. We believe the header only from local clients, or a thief could
+    // hide the name of a stolen token. "admin" is not a person, but a name that `unum keygen` gives.
     let namesPerson = name != nil && name != "admin"
     if namesPerson, request.fields["unum-shared-token"] == "true", request.isFromThisMachine {
       return (request.client.address, "a shared file")

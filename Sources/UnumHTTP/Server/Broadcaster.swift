@@ -1,8 +1,8 @@
 // Delivers each change to a server's watchers (its streams and long polls), on their event loop.
 //
-// The node has one listener for all of them, so a write costs the protocol the same with any number of watchers. A pass
+// The node has one listener for all of them, so the node's own work for a write does not grow with their number. A pass
 // visits every watcher once, and each gets what is newest at its turn. Changes that come meanwhile share the next pass.
-// A pass runs in slices, between which the loop serves everybody else.
+// A pass is split into time slices, with pauses in which the loop serves other clients.
 //
 // Rejected: a task for each watcher. NIO reads its sockets only when no task is queued, so under steady writes a
 // thousand such tasks kept the node from responding to anybody.
@@ -24,8 +24,8 @@ final class Broadcaster {
   /// The maximum duration of a slice on a busy loop. There a slice gets a quarter of the time that other work took
   /// since the previous slice. Otherwise a flood of requests would delay a pass for minutes.
   static let maximumSliceTime: TimeAmount = .milliseconds(20)
-  /// The minimum time between two slices. NIO runs all timers that are due before it reads any socket, so the next
-  /// slice must not be due when NIO looks again.
+  /// The minimum time between two slices. NIO runs all timers that are due before it reads any socket. If the next
+  /// slice were due at once, NIO would never get to the sockets.
   static let minimumPause: TimeAmount = .microseconds(40)
 
   private let loop: any EventLoop
@@ -35,14 +35,15 @@ final class Broadcaster {
   private var topics: ChangeKinds = []
   private var watchers: [any Watcher] = []
   private var indices: [ObjectIdentifier: Int] = [:]
-  /// The watchers that the present pass has yet to visit, from the last to the first.
+  /// The watchers that the present pass has yet to visit. The next one is at the end of the array.
   private var pass: [any Watcher] = []
   /// Whether the next pass visits all watchers, or only those in `requestedVisits`.
   private var isFullPassRequested = false
   private var requestedVisits: [ObjectIdentifier: any Watcher] = [:]
   /// Whether a slice runs or is scheduled. If two were scheduled, one would always be due, and NIO would never read.
   private var isRunning = false
-  /// The time between two slices. On a slow processor it is four times what setting the last timer took.
+  /// The time between two slices. On a slow processor, merely setting a timer may use up `minimumPause`. So we measure
+  /// how long that takes, and pause four times as long.
   private var pause = Broadcaster.minimumPause
   private var endOfPause = NIODeadline.distantPast
 
@@ -53,7 +54,7 @@ final class Broadcaster {
     listener = node.listener { loop.execute { wake.value() } }
   }
 
-  /// Adds a watcher, which must then read the node's state itself.
+  /// Adds a watcher. Adding causes no visit, so the watcher must look for earlier changes itself.
   func add(_ watcher: any Watcher, of wanted: ChangeKinds) {
     indices[ObjectIdentifier(watcher)] = watchers.count
     watchers.append(watcher)
@@ -114,12 +115,14 @@ final class Broadcaster {
       watcher.visit(at: now)
       now = clock()
     }
-    // The pause begins after the tasks that the slice has queued, which might otherwise use it up.
+    // The visits may have queued tasks on the loop. Begin the pause after those tasks, so that it is free for reading
+    // sockets.
     loop.assumeIsolated().execute { self.beginPause() }
   }
 
   private func beginPass() {
     if isFullPassRequested {
+      // The listener fires only once, so arm it again before the watchers read the state.
       listener?.listen(to: topics)
       pass = watchers.reversed()
     } else {
@@ -132,7 +135,7 @@ final class Broadcaster {
   private func beginPause() {
     let needsNextPass = isFullPassRequested || !requestedVisits.isEmpty
     if !pass.isEmpty || needsNextPass { return scheduleSlice(in: pause) }
-    pass = []
+    pass = []  // Releases the capacity.
     isRunning = false
     endOfPause = clock() + pause
   }

@@ -2,8 +2,9 @@
 //
 // At the connection limit, each new connection evicts another, and clients that connect meanwhile wait in the listen
 // backlog. 10,000 clients that all retry after a second would keep the backlog full. So we rate-limit machines that
-// have more than their share, and close their excess connections at once, which costs less. An orchestrator's probes
-// may come through the same gateway, so a connection whose first bytes ask for /livez or /readyz in time still gets in.
+// have more than their share, and close their excess connections at once, which costs less. An orchestrator's health
+// probes may come through the same gateway as the flood, and so from the same address. We therefore peek at a
+// connection's first bytes, and admit it if it asks for /livez or /readyz.
 
 import NIOCore
 import NIOPosix
@@ -19,7 +20,7 @@ final class ConnectionShedder: ChannelInboundHandler {
   private enum FirstBytes { case healthProbe, other, notArrived }
 
   private let table: ConnectionTable
-  private var evictions = TokenBucket(
+  private var evictionBudget = TokenBucket(
     perSecond: HTTPLimits.replacementsPerSecond, burst: HTTPLimits.replacementsPerSecond / 10, at: .sinceBoot)
   /// How many more connections may wait for their first bytes.
   private var freeWaitingSlots: Int
@@ -45,8 +46,8 @@ final class ConnectionShedder: ChannelInboundHandler {
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     let connection = unwrapInboundIn(data)
     let address = connection.remoteAddress.flatMap { Address($0) }
-    guard table.isOverShare(by: address) else { return context.fireChannelRead(data) }
-    let isWithinRateLimit = evictions.take(at: .sinceBoot)
+    guard table.isFullAndOverShare(for: address) else { return context.fireChannelRead(data) }
+    let isWithinRateLimit = evictionBudget.take(at: .sinceBoot)
     if isWithinRateLimit { return context.fireChannelRead(data) }
 
     switch Self.firstBytes(of: connection) {
@@ -68,9 +69,9 @@ final class ConnectionShedder: ChannelInboundHandler {
     }
   }
 
-  /// Pauses accepting when no file descriptor is left. The next connection stays in the backlog, so the loop would
-  /// spend a whole core on failures. Rejected: NIO's `AcceptBackoffHandler`, which delays the next read that somebody
-  /// requests, and after a failed accept nobody requests one.
+  /// Pauses accepting when no file descriptor is left. A connection that we fail to accept stays in the backlog, so the
+  /// loop would otherwise retry without end, and use a whole core. Rejected: NIO's `AcceptBackoffHandler`. It works by
+  /// delaying the next call of `read()`, but no such call follows a failed accept.
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     // On macOS, this error means that a client closed at once.
     if error is NIOFcntlFailedError { return }

@@ -4,7 +4,7 @@
 // request has a deadline, responses keep their order, and a client that pipelines without reading costs little memory.
 //
 // Rejected: NIO's pipelining handler, which cannot take a response as bytes and does not notice that a watcher has
-// gone; and an idle timeout, which a slow client resets with each byte that it sends.
+// gone. Also rejected: an idle timeout, which a slow client resets with each byte that it sends.
 //
 // Time is counted in sweeps: `ConnectionTable` sweeps over all connections once a second, so a request needs no timer.
 // A long poll or a stream of events needs no task: the `Broadcaster` visits it after each change and each sweep.
@@ -19,8 +19,8 @@ enum ServerPhase: Comparable, CaseIterable {
   case draining
   /// Streams and long polls end, and no new connection is made.
   case stopping
-  /// Requests that were on their way have arrived, so idle connections close, unless they are new. A listener
-  /// closes once its accept queue is empty.
+  /// Requests in flight have had time to arrive. Idle connections now close, except those that await their first
+  /// request. A listener closes once its accept queue is empty.
   case finishing
 }
 
@@ -30,13 +30,16 @@ struct ConnectionStateMachine {
     case idle(isNew: Bool)
     /// A request has begun to arrive. Can move to: held, responding, responded.
     case receiving(RequestFramer)
-    /// A write waits for the end of the loop's turn, and longer after a stall. Can move to: responding, responded.
+    /// A write waits until the loop has read all ready sockets (the end of its "turn"), so that writes start in
+    /// batches. If the process has just stalled, the write waits longer (see `turnEnded`). Can move to: responding,
+    /// responded.
     case held(RequestSummary)
     /// The routes have the request. Can move to: idle, polling, watching, streaming, responded.
     case responding(RequestSummary)
     /// A long poll waits for a change. Can move to: responding.
     case polling(RequestSummary)
-    /// The head of a stream of events is sent. A heartbeat is due at this sweep. Can move to: idle, responded.
+    /// The head of a stream of events is sent. `heartbeat` is the sweep at which the next heartbeat is due. Can move
+    /// to: idle, responded.
     case watching(ResponseFraming, heartbeat: Int)
     /// The head of a long report is sent, and a task writes the rest. Can move to: idle, responded.
     case streaming(ResponseFraming)
@@ -61,7 +64,8 @@ struct ConnectionStateMachine {
   }
 
   enum Event {
-    /// The socket is registered. A sweep may come earlier, and NIO would ignore a read that we asked for then.
+    /// The socket is registered. We must not ask for a read before this event, even after a sweep, because NIO would
+    /// ignore the call.
     case activated
     case received(ByteBuffer)
     case readCompleted
@@ -70,20 +74,23 @@ struct ConnectionStateMachine {
     case writabilityChanged(Bool)
     case headDecoded(RequestSummary)
     case requestDecoded
-    /// It is time for a held write to start. `mayBeStale` says that it may have waited while the node stalled.
+    /// It is time for a held write to start. `mayBeStale` means that the process has just stalled, so the client may
+    /// have sent the write long ago.
     case turnEnded(mayBeStale: Bool)
     /// The arriving request is malformed, or cannot be taken.
     indirect case requestFailed(RouteError)
     case holdEnded
     case responseReady(Body)
     case pollBegan
-    /// It is this watcher's turn. `isOver` says that its slot is cancelled, or that a poll has an update or timed out.
+    /// The broadcaster visits this watcher. `isOver` means that the wait must end: the watcher's slot is cancelled, or
+    /// its long poll has a new value or has timed out.
     case visited(isOver: Bool)
     case streamEnded
     case flushed
     case serverEntered(ServerPhase)
     case swept
-    /// The connection must close now. A client that waits for a response gets this problem, or 504 for a write.
+    /// The connection must close now. A client that waits for a response gets this error. A write that has begun gets
+    /// 504 instead, because it may take effect.
     indirect case aborted(RouteError)
     case closed
   }
@@ -118,7 +125,8 @@ struct ConnectionStateMachine {
     case close
   }
 
-  /// What a connection is doing, and since which sweep. The lowest is evicted first.
+  /// What a connection is doing, and since which sweep. The cases are in the order of eviction: `responded` goes first,
+  /// and `busy` last.
   enum Activity: Comparable {
     /// The last response is written, and the client has not closed the connection yet.
     case responded(since: Int)
@@ -137,7 +145,14 @@ struct ConnectionStateMachine {
     }
   }
 
-  private enum Input { case inactive, paused, reading, closed }
+  private enum Input {
+    /// The socket is not registered yet.
+    case inactive
+    /// We have not asked NIO for more bytes.
+    case paused
+    case reading
+    case closed
+  }
 
   private(set) var state = State.idle(isNew: true)
   /// The sweep at which the state, or the writability, last changed.
@@ -197,8 +212,8 @@ struct ConnectionStateMachine {
     return nil
   }
 
-  /// Adds to the backlog, which is usually empty, because we read only then. But when a client closes its sending side,
-  /// NIO reads all that the kernel holds, up to `HTTPLimits.receiveBuffer`.
+  /// Adds to the backlog. It is usually empty, because we ask for more input only when it is. But when a client closes
+  /// its sending side, NIO reads all that the kernel holds, up to `HTTPLimits.receiveBuffer`.
   private mutating func appendToBacklog(_ bytes: ByteBuffer) {
     guard takesRequests else { return }
     if backlog.readableBytes == 0 {
@@ -285,13 +300,15 @@ struct ConnectionStateMachine {
     case .polling(let request) where isOver:
       enter(.responding(request), at: sweep)
       return .respondToPoll
-    case .polling: return enforceTimeouts(at: sweep) ?? .setTimer
+    case .polling:
+      if let timeoutAction = enforceTimeouts(at: sweep) { return timeoutAction }
+      return .setTimer
     case .watching(let framing, _) where isOver: return endStream(framing, at: sweep)
     // A client that does not read skips values, and gets the newest one once it has room.
     case .watching where !isWritable: return enforceTimeouts(at: sweep)
     case .watching(let framing, let heartbeat):
-      // Events do not postpone the heartbeat, or one write would make the heartbeats of all streams fall into one
-      // sweep.
+      // Sending an event does not postpone the heartbeat. Otherwise one write would synchronise all streams, and all
+      // their heartbeats would fall into the same sweep.
       let isHeartbeatDue = sweep >= heartbeat
       if isHeartbeatDue { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
       return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: isHeartbeatDue)

@@ -1,7 +1,8 @@
 // Tracks open connections, starts their writes and flushes them together, and chooses which to evict at the limit.
 //
-// A new connection is always admitted, if need be in place of another. If it were refused, a thousand silent
-// connections would keep out the probes of an orchestrator, which would kill the process, and the value with it.
+// A new connection is always admitted, if need be in place of another. If we refused new connections, a thousand silent
+// clients could keep out the health probes. The orchestrator would then kill the process, and the value would be lost
+// with it.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -14,7 +15,7 @@ final class ConnectionTable {
   typealias Job = @concurrent @Sendable () async -> Void
 
   /// What one machine uses, so that it cannot crowd out the others.
-  private final class Share {
+  private final class MachineUsage {
     var connections = 0
     /// The memory of the machine's large bodies.
     var bodyBytes = 0
@@ -22,7 +23,7 @@ final class ConnectionTable {
 
   private struct Entry {
     let connection: HTTPConnection
-    let share: Share
+    let usage: MachineUsage
     /// Older connections have lower numbers.
     let number: Int
   }
@@ -61,7 +62,7 @@ final class ConnectionTable {
   private var connections: [ObjectIdentifier: Entry] = [:]
   /// The connections that are not subscribed to the broadcaster. Sweeps and evictions search only these.
   private var unsubscribed: [ObjectIdentifier: Entry] = [:]
-  private var machines: [Address: Share] = [:]
+  private var machines: [Address: MachineUsage] = [:]
   /// The memory of each large body, from its arrival until its response, and the sum.
   private var bodies: [ObjectIdentifier: Int] = [:]
   private var bodyBytes = 0
@@ -72,8 +73,9 @@ final class ConnectionTable {
   /// When the loop will have caught up after a stall.
   private var caughtUpAt = Instant(microseconds: 0)
 
-  /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
-  /// sooner. It takes about as long to read the backlog afterwards.
+  /// The gap between sweeps that counts as a stall. Sweeps are a second apart, so the loop has then stood still for at
+  /// least a second. Shorter stalls do not matter, because few clients give up so soon. After a stall, we allow the
+  /// same time for reading the input that has piled up.
   private static let stallThreshold: Duration = .seconds(2)
   /// How often a stop checks whether an accept queue is empty. The stop takes at most this much longer for it.
   private static let queueCheckInterval: TimeAmount = .milliseconds(10)
@@ -92,7 +94,7 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
 
-  /// Whether the process or its machine has just stalled. Input that we read now may have waited as long.
+  /// Whether the process or its machine has just stalled. Input that we read now may have been sent before the stall.
   private var hasStalled: Bool {
     let now = clock()
     return now < caughtUpAt || now - lastSweep > ConnectionTable.stallThreshold
@@ -105,8 +107,9 @@ final class ConnectionTable {
     scheduleEndOfTurn()
   }
 
-  /// Starts the connection's write at the end of the loop's turn, with all others that have arrived by then. They share
-  /// one consensus round, which the first write would otherwise have to itself. No write waits for another to arrive.
+  /// Starts the connection's write at the end of the loop's turn, with all others that have arrived by then. These
+  /// writes then share one consensus round. If the first started at once, the others would have to wait for the next
+  /// round.
   func startLater(_ connection: HTTPConnection) {
     writers.append(connection)
     scheduleEndOfTurn()
@@ -125,8 +128,8 @@ final class ConnectionTable {
     }
   }
 
-  /// Starts one write of each waiting connection. Pipelined writes make further batches, so that the node's timers run
-  /// in between. A batch costs the node one more event, which a single write can do without.
+  /// Starts one write of each waiting connection. A connection's next pipelined write goes into a later batch, so that
+  /// the node's timers run in between. A single write skips `batchRequests`, which would cost the node an extra event.
   private func startWrites() {
     func startBatch() {
       for _ in 0..<writers.count {
@@ -155,7 +158,7 @@ final class ConnectionTable {
   private var nonWatcherCount: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
-  func isOverShare(by address: Address?) -> Bool {
+  func isFullAndOverShare(for address: Address?) -> Bool {
     guard nonWatcherCount >= limits.connections else { return false }
     let machineConnections = machines[Client.machine(at: address)]?.connections ?? 0
     return machineConnections > limits.share
@@ -166,11 +169,11 @@ final class ConnectionTable {
   func add(_ connection: HTTPConnection) {
     if nonWatcherCount >= limits.connections { makeRoom() }
     let machine = Client.machine(at: connection.client.address)
-    let share = machines[machine] ?? Share()
-    machines[machine] = share
-    share.connections += 1
+    let usage = machines[machine] ?? MachineUsage()
+    machines[machine] = usage
+    usage.connections += 1
     lastNumber += 1
-    let entry = Entry(connection: connection, share: share, number: lastNumber)
+    let entry = Entry(connection: connection, usage: usage, number: lastNumber)
     connections[ObjectIdentifier(connection)] = entry
     unsubscribed[ObjectIdentifier(connection)] = entry
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
@@ -178,10 +181,10 @@ final class ConnectionTable {
 
   func remove(_ connection: HTTPConnection) {
     releaseBody(of: connection)
-    guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
+    guard let usage = connections.removeValue(forKey: ObjectIdentifier(connection))?.usage else { return }
     unsubscribed[ObjectIdentifier(connection)] = nil
-    share.connections -= 1
-    if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
+    usage.connections -= 1
+    if usage.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
     finishIfClosed()
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
@@ -196,14 +199,16 @@ final class ConnectionTable {
     broadcaster.remove(connection)
   }
 
-  /// Evicts the idlest connection, preferring those of machines that have more than their share. The spare connections
-  /// are used up before we evict a client that waits for us, or one of a machine within its share.
+  /// Evicts the idlest connection, preferring those of machines that have more than their share. If that connection is
+  /// busy, or its machine is within its share, we evict it only when the `limits.spare` extra connections are in use
+  /// too.
   private func makeRoom() {
     var lowest: (rank: EvictionRank, connection: HTTPConnection)?
     for entry in unsubscribed.values {
-      let isOverShare = entry.share.connections > limits.share
+      let isOverShare = entry.usage.connections > limits.share
       let rank = EvictionRank(isOverShare: isOverShare, activity: entry.connection.activity, number: entry.number)
       if let lowest, rank >= lowest.rank { continue }
+      // A waiting client has a slot in a `WatcherRegistry`, which does its own eviction.
       if entry.connection.client.isWaiting { continue }
       lowest = (rank, entry.connection)
     }
@@ -216,12 +221,13 @@ final class ConnectionTable {
     connection.handle(.aborted(.evicted))
   }
 
-  /// Accounts for a large body's memory. Above the limit, evicts the largest slow bodies of the machine that uses most.
+  /// Accounts for the memory of a large request or response body. While the total exceeds the limit, it drops bodies
+  /// that clients are slow to send or to read.
   func charge(_ connection: HTTPConnection, forBody bytes: Int) {
     releaseBody(of: connection)
-    guard let share = connections[ObjectIdentifier(connection)]?.share else { return }
+    guard let usage = connections[ObjectIdentifier(connection)]?.usage else { return }
     bodies[ObjectIdentifier(connection)] = bytes
-    share.bodyBytes += bytes
+    usage.bodyBytes += bytes
     bodyBytes += bytes
     while bodyBytes > HTTPLimits.maximumLargeBodyMemory {
       guard let victim = nextBodyToEvict, let event = victim.bodyEvictionEvent else { return }
@@ -233,7 +239,7 @@ final class ConnectionTable {
   func releaseBody(of connection: HTTPConnection) {
     if bodies.isEmpty { return }
     guard let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
-    connections[ObjectIdentifier(connection)]?.share.bodyBytes -= bytes
+    connections[ObjectIdentifier(connection)]?.usage.bodyBytes -= bytes
     bodyBytes -= bytes
   }
 
@@ -243,7 +249,7 @@ final class ConnectionTable {
     var highest: (rank: Rank, connection: HTTPConnection)?
     for (key, bytes) in bodies {
       guard let entry = connections[key], entry.connection.bodyEvictionEvent != nil else { continue }
-      let rank = (machineBytes: entry.share.bodyBytes, bodyBytes: bytes, age: lastNumber - entry.number)
+      let rank = (machineBytes: entry.usage.bodyBytes, bodyBytes: bytes, age: lastNumber - entry.number)
       if let highest, rank <= highest.rank { continue }
       highest = (rank, entry.connection)
     }
@@ -291,7 +297,8 @@ extension ConnectionTable {
     if !isListening { jobs.finish() }
   }
 
-  /// Ends all connections. A write that waits for copies gets its receipt so far, and any other request an error.
+  /// Ends all connections. A write that waits for copies reports the copies that it has so far. Any other request gets
+  /// an error.
   func closeAll() {
     enter(.finishing)
     for listener in listeners { listener.close(promise: nil) }

@@ -14,7 +14,7 @@ final class HTTPConnection: ChannelInboundHandler {
   private(set) var machine: ConnectionStateMachine
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
-  /// The context in front of the decoder.
+  /// The context of `RawInputHandler`, through which we feed bytes to NIO's decoder.
   fileprivate var decoderContext: ChannelHandlerContext?
   /// The present request, from its head until its response.
   private var request: IncomingRequest?
@@ -30,20 +30,21 @@ final class HTTPConnection: ChannelInboundHandler {
   /// When the last timer for a poll fires. A later poll uses that timer too, unless it needs an earlier one.
   private var timerDeadline = NIODeadline.distantPast
   private var isFlushDue = false
-  /// Whether `handle` is running. Actions cause events, and an action must end before the next request begins.
+  /// Whether `handle` is running. An action may call `handle` again. Only the outermost call asks for further actions,
+  /// so that the next request cannot begin in the middle of an action.
   private var isAdvancing = false
 
   /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
   private static let maximumReusedBufferSize = 1024
   /// How long a write is held after a stall: long enough for the loop to see which clients have closed.
   private static let holdTime: TimeAmount = .milliseconds(10)
-  /// How long before its deadline a poll gets a timer: two sweeps. Most polls end earlier, and NIO would search all of
-  /// its timers to cancel one, so these timers are set late and never cancelled.
+  /// How long before its deadline a poll gets a timer: two sweeps. Cancelling a timer makes NIO search all of its
+  /// timers, so we never cancel one. Instead we set it late, when most polls have ended already.
   private static let timerHorizon: TimeAmount = .seconds(2)
   /// A stream buffers little, so that a client that does not read skips values instead of getting stale ones later.
   private static let streamWaterMark = ChannelOptions.Types.WriteBufferWaterMark(low: 512, high: 1024)
-  /// The cap on what one response counts towards the memory limit. A large cluster's members may exceed the whole
-  /// limit.
+  /// The cap on what one response counts towards the memory limit. Without a cap, a large cluster's `/members` response
+  /// could exceed the whole limit by itself.
   private static let maximumResponseCharge = HTTPLimits.maximumLargeBodyMemory / 4
 
   init(client: Client, table: ConnectionTable) {
@@ -63,7 +64,8 @@ final class HTTPConnection: ChannelInboundHandler {
 
   var activity: ConnectionStateMachine.Activity { machine.activity(at: table.sweepCount) }
 
-  /// The event that frees a large body; nil unless the client is slow to send one, or to read one.
+  /// The event that makes this connection drop its large body. There is one only while a request is still arriving, or
+  /// while the client is not reading a response.
   var bodyEvictionEvent: ConnectionStateMachine.Event? {
     if case .receiving = machine.state { return .requestFailed(.tooManyBodies) }
     return machine.isWritable ? nil : .aborted(.evicted)
@@ -124,12 +126,14 @@ final class HTTPConnection: ChannelInboundHandler {
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     if error is IOError { return context.close(promise: nil) }
+    // `invalidEOFState` means that the input ended within a request, which the state machine handles by itself.
     if let error = error as? HTTPParserError, error != .invalidEOFState { handle(.requestFailed(RouteError(error))) }
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
     if context.channel.isWritable {
       writablePromise.take()?.succeed()
+      // Between requests, any charge is for the last response, which the client is now reading.
       if request == nil { table.releaseBody(of: self) }
     }
     handle(.writabilityChanged(context.channel.isWritable))
@@ -145,6 +149,7 @@ final class HTTPConnection: ChannelInboundHandler {
       } else {
         .stream
       }
+    // The action `.respond` takes the response from this property. If the request was aborted, we discard it below.
     self.response = consume response
     handle(.responseReady(body))
     self.response = nil
@@ -258,7 +263,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
     guard framing.hasBody, let stream = response.stream else { return }
     try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: Self.streamWaterMark)
-    output = ByteBuffer()
+    output = ByteBuffer()  // A stream does not use this buffer, so free it.
     if case .watching = machine.state {
       subscribe()
     } else {
@@ -285,22 +290,23 @@ final class HTTPConnection: ChannelInboundHandler {
   /// Sends a piece of a stream. The future succeeds once the connection has room for more.
   private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
     if let piece = StreamPiece(text) { send(piece.bytes(isChunked: isChunked)) }
-    guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+    let isOpen = context != nil
+    guard isOpen else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
     if !machine.isWritable { writablePromise = table.loop.makePromise() }
     return writablePromise?.futureResult ?? table.loop.makeSucceededVoidFuture()
   }
 
-  /// Writes, and flushes at the end of the loop's turn; or at once, if that may make room for the next response. A
-  /// large response is flushed at once too, because behind TLS only flushed bytes make the connection unwritable.
+  /// Writes the bytes, and usually flushes at the end of the loop's turn. There are two exceptions. An unwritable
+  /// connection is flushed at once, to make room for the next response. So is a large response, because with TLS,
+  /// back-pressure counts only flushed bytes.
   private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) {
     guard let context else {
       promise?.fail(ChannelError.ioOnClosedChannel)
       return
     }
     context.write(NIOAny(bytes), promise: promise)
-    guard machine.isWritable, bytes.readableBytes <= HTTPConnection.maximumReusedBufferSize else {
-      return context.flush()
-    }
+    let isLarge = bytes.readableBytes > HTTPConnection.maximumReusedBufferSize
+    if isLarge || !machine.isWritable { return context.flush() }
     if !isFlushDue { table.flushLater(self) }
     isFlushDue = true
   }
@@ -322,7 +328,8 @@ extension HTTPConnection: Watcher {
     var isPollOver = false
     if let poll { isPollOver = now >= poll.deadline || poll.wait.hasUpdate(at: table.routes.node) }
     handle(.visited(isOver: isPollOver || slot.cancellation.isCancelled))
-    // Sending is most of a visit's time, so it must count towards the broadcaster's time slice.
+    // Flush now, and not at the end of the loop's turn. Sending is most of a visit's cost, and must count towards the
+    // broadcaster's time slice.
     flush()
   }
 

@@ -72,7 +72,7 @@ final class IncomingRequest {
     return try checked(host: host)
   }
 
-  /// Validates a host. The error does not repeat it, because a token may precede it, as passwords do in a URL.
+  /// Validates a host. The error does not quote the text, which may contain a secret, as in `token@node1`.
   private static func checked(host: String) throws(RouteError) -> String {
     guard Authority(host) != nil else {
       throw .badRequest("A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")
@@ -80,8 +80,8 @@ final class IncomingRequest {
     return host
   }
 
-  /// Reduces the target to a path and a query, in ASCII. A server must take `http://host/get` too, whose host overrides
-  /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
+  /// Reduces the target to a path and a query, in ASCII. A server must also accept `OPTIONS *`, and a whole URL such as
+  /// `http://host/get`. The URL's host then replaces Host in `fields` (RFC 9112, section 3.2.2).
   private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, _ fields: inout RequestFields)
     throws(RouteError)
     -> String

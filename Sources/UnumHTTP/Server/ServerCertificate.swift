@@ -30,7 +30,8 @@ public struct ServerCertificate: Sendable {
   /// How long before the expiry the alarm may begin: two weeks, which leave time to renew by hand.
   private static let maximumNoticeSeconds = 14 * 86_400
 
-  /// Checks that the key belongs to the certificate. It may be outside its dates; its server then raises an alarm.
+  /// Checks that the key belongs to the certificate. The certificate may be expired or not yet valid; the server then
+  /// raises an alarm.
   /// - Parameters:
   ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
   ///   - key: in PEM format, without a passphrase.
@@ -46,7 +47,8 @@ public struct ServerCertificate: Sendable {
     // RFC 8996 forbids the older versions.
     configuration.minimumTLSVersion = .tlsv12
     configuration.applicationProtocols = ["http/1.1"]
-    // `HTTPConnection` decides how long a client has to close, and an evicted one must lose its socket at once.
+    // Do not wait for the client to confirm the TLS shutdown. `HTTPConnection` has a timeout of its own for closing,
+    // and an evicted client's socket must close at once.
     configuration.shutdownTimeout = .zero
     do {
       context = try NIOSSLContext(configuration: configuration)
@@ -85,8 +87,8 @@ extension ServerCertificate {
     return isValid ? "is valid until \(expiry)" : "expired at \(expiry)"
   }
 
-  /// The alarm of a server that presents this certificate. For a short-lived certificate it begins only in the last
-  /// quarter of the lifetime, because automatic renewal usually comes when a third is left.
+  /// The alarm if this certificate is invalid or expires soon. Automatic renewal usually comes when a third of the
+  /// lifetime is left, so we never warn before the last quarter.
   var alarm: Alarm? {
     guard isValid else {
       return Alarm(

@@ -1,12 +1,14 @@
 // A node with its HTTP interface on a port of its own, as the program `unum` runs it.
 //
-// The server runs the node, because their starts and stops interleave. Members learn the port with the node's first
-// datagram. To stop, the node first says that it is not ready, and may keep serving for a while, so that load balancers
-// notice. Then the server finishes what clients began, and only then does the node leave, so their writes still spread.
+// The server runs the node, because their starts and stops interleave. The HTTP port must be bound before the node
+// starts, because the node's first datagram announces it. To stop, the node first says that it is not ready, and may
+// keep serving for a while, so that load balancers notice. Then the server finishes the requests in progress. The node
+// leaves the cluster last, so that it can still spread the final writes.
 //
-// Rejected: Hummingbird as the server. A native route there served 0.42 to 0.58 times as many reads a second as the Go
-// tutorial, and this server about 1.5 times as many. It also has no deadline for a whole request and no share of the
-// connections for each client, so it needed a second server in front. `UnumHummingbird` mounts the same routes there.
+// Rejected: Hummingbird as the server. In reads per second, a native Hummingbird route reached 0.42 to 0.58 times the
+// rate of the Go tutorial (see the README); this server reaches about 1.5 times. Hummingbird also has no deadline for a
+// whole request and no share of the connections for each client, so it needed a second server in front.
+// `UnumHummingbird` mounts the same routes in an application's router.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -24,7 +26,7 @@ public final class UnumServer: Service {
     /// server serves only this machine, and members elsewhere learn no port.
     public var address: String
     /// A second address, in the same form, that serves TLS and needs a ``certificate``. Both addresses share the
-    /// limits. If this one is set, ``address`` refuses tokens from other machines.
+    /// limits. With a secure address, the plain ``address`` refuses tokens from other machines.
     public var secureAddress: String?
     /// The certificate that ``secureAddress`` presents, until ``UnumServer/replaceCertificate(with:)``.
     public var certificate: ServerCertificate?
@@ -75,8 +77,8 @@ public final class UnumServer: Service {
   /// - Parameters:
   ///   - node: do not run it yourself; the server does.
   ///   - configuration: where and how to serve.
-  ///   - eventLoopGroup: all connections are on one of these loops, since two were slower on two cores. It should not
-  ///     be the node's, or heavy HTTP load may delay acks and get the node suspected.
+  ///   - eventLoopGroup: all connections are on one of these loops, because two loops were slower on two cores.
+  ///     Avoid the node's own loop, or heavy HTTP load may delay acks and get the node suspected.
   public init(
     node: UnumNode, configuration: Configuration = Configuration(),
     eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
@@ -109,7 +111,7 @@ public final class UnumServer: Service {
   public var secureAddress: Address? { bound.withLockedValue { $0[.secureAddress] } }
 
   /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
-  /// - Throws: if the new certificate is outside its dates while the present one is valid. Try again when it is valid.
+  /// - Throws: if the new certificate is expired or not yet valid, while the present one is still valid.
   public func replaceCertificate(with new: ServerCertificate) throws(ServerCertificate.LoadError) {
     guard let present = certificate.withLockedValue({ $0 }) else { return }
     if !new.isValid, present.isValid {
@@ -145,6 +147,7 @@ public final class UnumServer: Service {
   /// - Throws: a loop's error if it has been shut down.
   public func checkLiveness() async throws {
     try await node.checkLiveness()
+    // Read the stamp as a request would, so that we also hang if that read hangs.
     try await loop.submit { [node] in _ = node.heldStamp }.get()
   }
 
@@ -187,7 +190,8 @@ public final class UnumServer: Service {
       .serverChannelOption(.socketOption(.so_sndbuf), value: HTTPLimits.sendBuffer)
       .serverChannelInitializer { [limits] channel in
         channel.eventLoop.makeCompletedFuture {
-          // A stream's heartbeats fit into the socket's buffer, so only the kernel sees that the client's host is gone.
+          // If a watcher's machine vanishes, our small heartbeats still fit into the socket's buffer, so we notice
+          // nothing. Let the kernel close a connection whose data stays unacknowledged.
           _ = channel.withSocket { SocketCalls.setUserTimeout(.seconds(HTTPLimits.blockedSeconds), on: $0) }
           try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
         }
@@ -246,6 +250,6 @@ public final class UnumServer: Service {
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
-    if isOpen, !secureAddress.isLoopback { routes.warn(ofOpen: "HTTPS at \(secureAddress)") }
+    if isOpen, !secureAddress.isLoopback { routes.warn(thatAnyoneCanWriteAt: "HTTPS at \(secureAddress)") }
   }
 }

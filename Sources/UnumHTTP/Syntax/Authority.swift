@@ -1,7 +1,8 @@
 import Unum
 
-/// The host and optional port in a request's Host field or target. Text that two parsers might read differently is
-/// refused (RFC 9112, section 3.2), because a proxy in front may route by it, and `BrowserRules` depends on the host.
+/// The host and optional port in a request's Host field or target. We refuse text that two parsers might read
+/// differently (RFC 9112, section 3.2). Otherwise a proxy could route a request by one host while `BrowserRules` checks
+/// another.
 struct Authority: Equatable {
   /// The host in lower case; an IPv6 address keeps its brackets.
   let host: String
@@ -36,7 +37,7 @@ struct Authority: Equatable {
   }
 
   /// Whether this is an IP address, which DNS cannot rebind.
-  var isNumeric: Bool { Authority.isIPAddress(host) }
+  var isIPAddress: Bool { Authority.isIPAddress(host) }
 
   private static func isIPAddress(_ host: String) -> Bool {
     let anyPort: UInt16 = 1

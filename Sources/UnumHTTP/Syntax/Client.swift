@@ -19,7 +19,8 @@ package final class Client: Sendable {
   /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
 
-  /// Makes a client that has connected to `server`. It counts as local if it connects from that same address.
+  /// Makes a client that has connected to `server`. It counts as local if it connects from loopback, or from the
+  /// server's own IP address.
   package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
     if let address {
       isLocal = address.isLoopback || address == server?.with(port: address.port)
@@ -40,6 +41,7 @@ package final class Client: Sendable {
 
   /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   static func machine(at address: Address?) -> Address {
+    // All clients with unknown addresses count as one machine.
     guard let address else { return Address(high: 0, low: 0, port: 0) }
     let low = address.isIPv4 ? address.low : 0
     return Address(high: address.high, low: low, port: 0)

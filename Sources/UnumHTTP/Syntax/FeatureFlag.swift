@@ -35,12 +35,12 @@ enum FeatureFlag: Hashable, Sendable {
     // For a rollout, the integer is the percentage of users who get the feature.
     case .rollout where integer <= 0: return FlagEvaluation(key, isOn: false)
     case .rollout where integer >= 100: return FlagEvaluation(key, isOn: true)
-    case .rollout: return split(at: integer, for: body)
+    case .rollout: return evaluateRollout(at: integer, for: body)
     }
   }
 
   /// Evaluates a partial rollout for the user that the body names.
-  private func split(at percentage: Int64, for body: ByteBuffer?) -> FlagEvaluation {
+  private func evaluateRollout(at percentage: Int64, for body: ByteBuffer?) -> FlagEvaluation {
     // People who try a flag with curl send no body, which counts as no context.
     var request = "{}"
     if let body, body.readableBytes > 0 { request = String(buffer: body) }

@@ -14,7 +14,8 @@ enum FormBody {
     if type.matches("multipart/", asPrefix: true) { return lines.compactMap(partName) }
     let text = lines.joined(separator: "&")
     if type.matches("application/x-www-form-urlencoded", asPrefix: true) { return names(inQuery: text) }
-    // Forms encode their spaces. After a space, a text may quote a link, whose query is not meant for this node.
+    // Any other type may be a form or prose. A form has no literal spaces, so we look only at the first word. Later
+    // words of prose may quote a link, whose query is not meant for this node.
     let firstWord = String(text.prefix { $0 != " " })
     let looksLikeForm = firstWord == text || firstWord.contains("=")
     guard looksLikeForm else { return [] }
@@ -25,7 +26,8 @@ enum FormBody {
     RequestTarget("?" + query).parameters.map(\.name)
   }
 
-  /// Checks both ends, because `curl -d '{}' -d for=30m` sends JSON with a form's field after it.
+  /// Whether the body begins and ends like JSON. The end matters too, because `curl -d '{}' -d for=30m` sends JSON with
+  /// a form's field after it.
   private static func looksLikeJSON(_ body: ByteBufferView) -> Bool {
     let isVisible = { (byte: UInt8) in byte > UInt8(ascii: " ") && byte <= UInt8(ascii: "~") }
     guard let first = body.first(where: isVisible), let last = body.last(where: isVisible) else { return false }

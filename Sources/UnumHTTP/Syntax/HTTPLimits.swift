@@ -1,29 +1,33 @@
 /// The limits on what a client may cost `UnumServer`. Anyone who can reach the port can use it, and the node shares the
 /// machine's memory. Each limit has an error response that names it; a closed connection would not say why.
 package struct HTTPLimits: Sendable {
-  /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. The limit is half of what RFC 9112
-  /// (section 3) recommends, because our targets are numbers.
+  /// Bytes of a request's target (its path and query). Our longest, a notify with percent-encoded names, has 500. The
+  /// limit is half of what RFC 9112 (section 3) recommends, because our targets are numbers.
   static let maximumTargetSize = 4096
-  /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
+  /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 KiB if other services on the host have
+  /// set cookies.
   static let maximumHeadSize = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   static let maximumFieldCount = 100
-  /// Bytes of a body. `/set` needs twenty. Clients may send one anywhere, but a larger one is a mistake.
+  /// Bytes of a body. `/set` needs twenty. Every route tolerates a body, but a larger body is a mistake.
   static let maximumBodySize = 4096
-  /// Bytes of a flag evaluation's body. An application has one context for all flags, perhaps with hundreds of groups.
+  /// Bytes of a flag evaluation's body. An application sends the same description of its user for every flag, and it
+  /// may list hundreds of groups.
   static let maximumFlagContextSize = 65_536
   /// Bytes of memory for all large request bodies that are still arriving, and all responses that the kernel has not
-  /// taken. That is 16 KiB per connection, or 256 of the largest bodies. Unbounded, each kind could take 64 MiB.
+  /// taken. That is 16 KiB per connection, or 256 of the largest bodies. Without this limit, requests and responses
+  /// could take 64 MiB each.
   static let maximumLargeBodyMemory = 16 * 1024 * 1024
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let maximumRequestOverhead = 32_768
   /// Bytes of one read, after which other connections get their turn. A read holds at most 70 requests, which take the
   /// loop less than a millisecond.
   static let maximumReadSize = 2048
-  /// Bytes of responses that the kernel has not taken, above which the next request waits: about sixty values.
+  /// Bytes of responses that may wait for the kernel: about sixty responses to `/get`. Above this, the connection's
+  /// next request waits.
   static let maximumUnsentBytes = 16_384
-  /// Bytes that the kernel keeps for one connection, which Linux doubles. By default it keeps megabytes, and they count
-  /// against a container's memory. A watcher that does not read is then behind by a hundred events at most.
+  /// The sizes of a connection's kernel buffers, which Linux doubles. The defaults are megabytes, which count against a
+  /// container's memory. With these sizes, at most a hundred events queue up for a watcher that does not read.
   static let receiveBuffer = 8192
   static let sendBuffer = 16_384
   /// How long requests in progress may take at a stop: as long as a write waits for voters or copies by default.
@@ -31,23 +35,24 @@ package struct HTTPLimits: Sendable {
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
   /// can hold each connection for this long.
   static let requestSeconds = 10
-  /// Seconds after which an idle connection is closed. Common balancers and our client reuse one for 60 s, and must
-  /// close first, or a request may fail. A longer time keeps the connections of clients that are gone.
+  /// Seconds after which an idle connection is closed. Common balancers and our client reuse one for 60 s. If we closed
+  /// it before they do, their next request might fail. A longer time keeps the connections of clients that are gone.
   static let idleSeconds = 75
-  /// Seconds after which we close a connection whose client reads or acknowledges nothing. Until then, a watch that is
-  /// gone counts as running. A shorter time ends streams during a brief outage.
+  /// Seconds after which we close a connection whose client reads or acknowledges nothing. Until then, a watcher that
+  /// has vanished still counts as connected. A shorter time would end streams during a brief outage.
   static let blockedSeconds = 60
   /// Seconds between a stream's heartbeats, which keep proxies from closing the connection and reveal a dead one. The
-  /// Python client httpx gives up after five seconds, and we promise four.
+  /// Python client httpx gives up after five seconds of silence, so we promise a heartbeat at least every four.
   static let heartbeatSeconds = 3
   /// Seconds that a client has to read our last response and close. If we closed with input unread, the kernel would
   /// reset the connection, and the response might be lost on the way (RFC 9112, section 9.6).
   static let lingerSeconds = 2
-  /// Connections per second that machines with more than their share may open while there is no room. With more, a
-  /// flood delays all other clients; with fewer, a proxy that leaves its connections open cannot serve its clients.
+  /// Connections per second that machines with more than their share may open while there is no room. Each evicts
+  /// another connection. A higher rate would let a flood delay all other clients. A lower rate would starve the clients
+  /// of a proxy that leaves its old connections open.
   static let replacementsPerSecond = 1000
-  /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With
-  /// more, one careless client could take the memory that the machine's other work needs.
+  /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With a
+  /// higher limit, one careless client could take the memory that the machine's other work needs.
   static let defaultConnections = 1024
   /// By default, a machine's ``share`` is one of this many equal parts of a limit.
   static let shareCount = 16
@@ -59,7 +64,8 @@ package struct HTTPLimits: Sendable {
 
   /// ``defaultConnections``, or fewer if file descriptors are scarce.
   let connections: Int
-  /// Extra connections that let health probes through when no machine above its share has a connection to evict.
+  /// Connections allowed beyond ``connections``. They let health probes in without evicting a busy or well-behaved
+  /// client.
   let spare: Int
   /// Connections that wait for a change.
   let watchers: Int
@@ -71,7 +77,8 @@ package struct HTTPLimits: Sendable {
   /// to accept the next one, and that client would never learn why.
   init(openFiles: Int, watchers requestedWatchers: Int, share: Int?) {
     let availableFiles = max(openFiles - Self.reservedFiles, 2)
-    // Ordinary connections come first. They leave room for the spare ones and the headroom, but get at least half.
+    // Ordinary connections come first. They leave room for the spare ones and the headroom, but get at least half of
+    // the available files.
     let filesAfterMargins = availableFiles - Self.maximumSpareConnections - Self.fileHeadroom
     let filesForConnections = max(filesAfterMargins, availableFiles / 2)
     let ordinaryConnections = min(Self.defaultConnections, filesForConnections)

@@ -1,6 +1,7 @@
 import NIOHTTP1
 
-/// A request's header fields, by lower-case name. Routes ask for a dozen that are usually absent, so a miss is cheap.
+/// A request's header fields, by lower-case name. Routes ask for a dozen that are usually absent, so the lookup is
+/// optimised for a miss.
 struct RequestFields: Sendable {
   let all: HTTPHeaders
   /// The values of Host, joined by commas. Every request is checked for it.

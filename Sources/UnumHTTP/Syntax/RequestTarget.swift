@@ -16,7 +16,7 @@ struct RequestTarget: Sendable {
     let query = bytes[pathEnd...].dropFirst()
     query.forEachPart(between: "&") { parameter in
       let name = parameter.prefix { $0 != UInt8(ascii: "=") }
-      // Scripts add names that begin with `_` to get around caches.
+      // Ignore parameters such as `_=1712345`, which scripts add only to get around caches.
       guard name.first != UInt8(ascii: "_") else { return }
       let value = parameter.dropFirst(name.count + 1)
       parameters.append((Self.decoded(form: name), Self.decoded(form: value)))
@@ -30,12 +30,13 @@ struct RequestTarget: Sendable {
     return decoded(text.replacing("+", with: " "))
   }
 
-  /// Undoes percent-encoding (RFC 3986, section 2.1), unless an escape is broken. FoundationEssentials has no decoder.
+  /// Undoes percent-encoding (RFC 3986, section 2.1). Text with a broken escape is returned unchanged.
+  /// FoundationEssentials has no decoder.
   static func decoded(_ text: String) -> String {
     guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
     let parts = Array(text.utf8).split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
     var bytes = Array(parts[0])
-    // Every other part follows a percent sign, and so begins with two hexadecimal digits.
+    // Each part after the first follows a percent sign, and so begins with two hexadecimal digits.
     for part in parts.dropFirst() {
       let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
       guard digits.count == 2 else { return text }

@@ -18,7 +18,7 @@ import NIOHTTP1
   case watch
   /// `/livez`: whether the process runs.
   case livez
-  /// `/readyz`: whether the node has the cluster's value and, if it is a voter, its seat.
+  /// `/readyz`: whether the node has the cluster's value and, if it is a voter, has its seat (its right to vote).
   case readyz
   /// `/metrics`: metrics for Prometheus.
   case metrics
@@ -38,8 +38,8 @@ import NIOHTTP1
 
 package typealias Route = UnumRoute
 
-/// All that is true of a route apart from its handler. Routing, access, the rules for browsers, and the lists in errors
-/// and in the overview all derive from it.
+/// Everything about a route except its handler. Routing, access, the rules for browsers, and the lists in errors and in
+/// the overview all derive from it.
 package final class RouteSpecification: Sendable {
   /// What a route may do to the value.
   enum Effect {
@@ -65,7 +65,8 @@ package final class RouteSpecification: Sendable {
   /// The parameters of the query: the route's own, and `format` and `cluster`.
   let parameters: [String]
   let ignoresOtherParameters: Bool
-  /// Whether this is a health check, whose status is its result. OPTIONS then acts as GET, because HAProxy uses it.
+  /// Whether this is a health check, whose status is its result. OPTIONS then acts as GET, because HAProxy checks
+  /// health with OPTIONS.
   let isProbe: Bool
   /// Whether the pages of allowed origins may read the route.
   let isCrossOrigin: Bool
@@ -76,17 +77,17 @@ package final class RouteSpecification: Sendable {
 
   fileprivate init(
     _ path: String, arguments: String? = nil, _ effect: Effect, needs rights: AccessRights, methods: [HTTPMethod],
-    withArguments: [HTTPMethod]? = nil, parameters: [String] = [], ignoresOtherParameters: Bool = false,
+    methodsWithArguments: [HTTPMethod]? = nil, parameters: [String] = [], ignoresOtherParameters: Bool = false,
     isProbe: Bool = false, isCrossOrigin: Bool = false, bodyLimit: Int = HTTPLimits.maximumBodySize,
     examples: [Example] = [],
-    withVoters examplesWithVoters: [Example] = []
+    examplesWithVoters: [Example] = []
   ) {
     self.path = path
     segments = path.split(separator: "/").map(String.init)
     self.arguments = arguments
     self.effect = effect
     self.rights = rights
-    self.methods = (methods, withArguments ?? methods)
+    self.methods = (methods, methodsWithArguments ?? methods)
     self.parameters = parameters + ["format", "cluster"]
     self.ignoresOtherParameters = ignoresOtherParameters
     self.isProbe = isProbe
@@ -106,6 +107,9 @@ package final class RouteSpecification: Sendable {
 }
 
 extension UnumRoute {
+  /// Lets a route take arguments, such as a flag's key, without showing them in an error's list of paths.
+  private static let unlistedArguments = ""
+
   /// Describes the route. HEAD never writes, because crawlers and monitors assume that it is harmless.
   private func specify() -> RouteSpecification {
     switch self {
@@ -113,15 +117,17 @@ extension UnumRoute {
       .init(
         "/get", .reads, needs: .read, methods: [.GET, .HEAD],
         parameters: ["seen", "after", "wait", "linearizable", "timeout"], isCrossOrigin: true,
-        examples: [("", "the value")], withVoters: [("?linearizable", "the value, never behind a confirmed write")])
+        examples: [("", "the value")],
+        examplesWithVoters: [("?linearizable", "the value, never behind a confirmed write")])
     case .check:
       .init(
         "/check", arguments: "/<n>", .reads, needs: .read, methods: [.GET, .HEAD], parameters: ["else"], isProbe: true,
         examples: [("/5", "200 if the value is 5, and otherwise 503; also /check/bit-3/on")])
-    // GET writes because it does in the Go tutorial.
+    // `GET /set/5` writes, for compatibility with Kuba Martin's Go tutorial, to which the README links.
     case .set:
       .init(
-        "/set", arguments: "/<n>", .writes, needs: .write, methods: [.POST, .PUT], withArguments: [.GET, .POST, .PUT],
+        "/set", arguments: "/<n>", .writes, needs: .write, methods: [.POST, .PUT],
+        methodsWithArguments: [.GET, .POST, .PUT],
         parameters: ["seen", "wait", "timeout", "for", "then", "force"],
         examples: [
           ("/5", "writes 5, also with GET"), ("/5?for=30m&then=0", "writes 5, and 0 half an hour later"),
@@ -132,12 +138,12 @@ extension UnumRoute {
     case .add:
       .init(
         "/add", arguments: "/<n>", .writes, needs: .write, methods: [.POST], parameters: ["seen", "wait", "timeout"],
-        withVoters: [("/1", "adds 1, only with POST; this and /set take If-Match with an ETag")])
-    // Members of a later version may add parameters to their notifies.
+        examplesWithVoters: [("/1", "adds 1, only with POST; this and /set take If-Match with an ETag")])
+    // Unknown parameters are ignored, because members of a later version may add parameters to their notifies.
     case .notify:
       .init(
         "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.POST],
-        withArguments: [.GET, .POST],
+        methodsWithArguments: [.GET, .POST],
         parameters: ["notifier", "lineage", "for", "then"], ignoresOtherParameters: true,
         examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
     case .status:
@@ -153,7 +159,7 @@ extension UnumRoute {
         "/watch", .reads, needs: .read, methods: [.GET, .HEAD],
         parameters: ["seen", "after", "members", "log", "state", "flags", "name", "failing"], isCrossOrigin: true,
         examples: [("", "each new value as it comes")])
-    // Orchestrators have no tokens.
+    // The two health probes need no rights, because orchestrators have no tokens.
     case .livez:
       .init(
         "/livez", .reads, needs: [], methods: [.GET, .HEAD], isProbe: true, examples: [("", "whether this node runs")])
@@ -177,7 +183,8 @@ extension UnumRoute {
     // Only flags take a large body: their handler never waits, so we do not keep the body for long.
     case .flags:
       .init(
-        "/ofrep/v1/evaluate/flags", arguments: "", .reads, needs: .read, methods: [.POST], isCrossOrigin: true,
+        "/ofrep/v1/evaluate/flags", arguments: Self.unlistedArguments, .reads, needs: .read, methods: [.POST],
+        isCrossOrigin: true,
         bodyLimit: HTTPLimits.maximumFlagContextSize,
         examples: [("", "the value as feature flags, for OpenFeature (POST)")])
     }

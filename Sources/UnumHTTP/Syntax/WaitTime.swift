@@ -4,9 +4,9 @@ import UnumCore
 package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
   package static let maximumWait: Duration = .seconds(300)
-  /// The times of a long poll, and of a wait for copies.
+  /// The allowed durations of a long poll, and of a write's wait for copies.
   package static let withoutVoters = Duration.zero...maximumWait
-  /// The times of `?timeout=` in a cluster with voters.
+  /// The allowed values of `?timeout=` in a cluster with voters.
   package static let forVoters = Duration.milliseconds(1)...Settings.maximumConsensusTimeout
   /// How long a node waits for the stamp of `?seen=`. It is far longer than gossip takes, and yet short, because a
   /// proxy may try every node in turn.
