@@ -1,7 +1,7 @@
 // Hedged requests: if a node is slow, the next one is asked in parallel (Dean and Barroso, "The Tail at Scale", 2013).
 //
 // Hedging is for work with a deadline, such as renewing a lock. Rejected: giving up on a slow node and asking the next.
-// If all nodes are slow, because the voters' disks are, no attempt would ever finish.
+// If all nodes are slow, for example because of the voters' disks, we would give up on every attempt.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -24,18 +24,21 @@ extension ClusterClient {
     }
   }
 
-  /// How long ``chooseCluster()`` waits for later addresses: a round trip around the world.
+  /// How long ``chooseCluster()`` waits for the addresses that are listed after one that has responded. It allows for a
+  /// round trip around the world.
   private static let laterAddressTimeout: Duration = .milliseconds(300)
 
   /// Asks one node after the other, without ending earlier attempts, until one succeeds or the task is cancelled.
   ///
-  /// Several nodes may get the request, so it must be a read, or a write whose copies all have the same condition.
+  /// Several nodes may get the request, so it must be a read, or a conditional write with the same condition in every
+  /// attempt.
   /// - Parameters:
   ///   - interval: all nodes are asked within this time or 2 s, whichever is less. A slow node is asked again after
   ///     this time, and one that has failed after this time or 1 s, whichever is less. A node with too many open
   ///     attempts is asked again only when one of them has ended.
   ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
-  ///   - onFailure: gets the nodes' last errors as one, and whether every node has failed. It throws to give up.
+  ///   - onFailure: gets one error that combines each node's last error, and whether every node has failed. It throws
+  ///     to give up.
   /// - Returns: the result of the first attempt that succeeds.
   package func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
@@ -63,6 +66,7 @@ extension ClusterClient {
             return .tick
           }
         }
+        // If an earlier attempt was slow or has failed, the names may have new addresses.
         if schedule.hasBegun { resolver.refresh(afterTrouble: true) }
         if let node = schedule.next(among: nodes, at: .now) {
           let client = ClusterClient(of: node, like: self)
@@ -79,11 +83,13 @@ extension ClusterClient {
     }
   }
 
-  /// Asks all nodes at once which cluster they belong to; if ``cluster`` is known, only waits for a first address.
+  /// Asks all nodes at once which cluster they belong to. If ``cluster`` is already known, it only waits until one
+  /// address is resolved.
   ///
-  /// The cluster is that of the first address in the list that responds. We wait 2 s for the addresses before it, and
-  /// 0.3 s for those after it, so that ``addressInOtherCluster`` tells whether the addresses agree. Call this before
-  /// ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest node.
+  /// The cluster is that of the first address in the list that responds. So we wait up to 2 s for addresses that are
+  /// earlier in the list. We also wait 0.3 s for later addresses, so that ``addressInOtherCluster`` can report one that
+  /// disagrees. Call this before ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest
+  /// node.
   /// - Throws: `unavailable` if no node responds, and `cancelled`.
   package func chooseCluster() async throws(StoreError) {
     guard cluster == nil else { return await resolver.waitForFirstNode() }
@@ -122,6 +128,7 @@ extension ClusterClient {
       }
     }
     let startedAt = ContinuousClock.now
+    // Wake the loop below at each of its two time limits.
     let timers = [Self.laterAddressTimeout, EndpointResolver.precedenceTimeout].map { time in
       loop.scheduleTask(in: .init(time)) { changed.yield() }
     }

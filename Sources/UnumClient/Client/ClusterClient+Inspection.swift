@@ -18,8 +18,9 @@ extension ClusterClient {
 
   /// Lets one node ask all members whether they hold the value, and which alarms they have.
   ///
-  /// That takes about two seconds if a member is silent, and up to a minute among 10,000. The status is also unhealthy
-  /// if another of the client's nodes says that it is cut off or not ready, because the members may not know that node.
+  /// That takes about two seconds if a member is silent, and up to a minute among 10,000 members. The client also
+  /// probes its other addresses, because they may lead to nodes that the members do not know. If one of those nodes is
+  /// cut off or not ready, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
     let source = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
@@ -35,8 +36,8 @@ extension ClusterClient {
     return status
   }
 
-  /// A sentence for each other node that says that it is not connected to its cluster. One that does not respond
-  /// gets only a warning, because the fault may be on the way from this client.
+  /// Probes the other nodes, and describes each one that is cut off or not ready. A node that does not respond is only
+  /// logged, because the fault may lie in this client's network.
   private func problems(ofNodesBesides queriedNode: String) async -> [String] {
     await withTaskGroup(of: String?.self) { tasks in
       for node in resolver.nodes where node.name != queriedNode && node.lookup != .pending {
@@ -64,7 +65,8 @@ extension ClusterClient {
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> [Member] { try await localStatus().members }
 
-  /// What the best node knows without asking anybody, and so without a verdict. It throws as ``members()`` does.
+  /// The best node's own view of the cluster. The node asks no members, so the status has no verdict on health. It
+  /// throws as ``members()`` does.
   package func localStatus(within time: Duration? = nil) async throws(StoreError) -> ClusterStatus {
     try await selector.best { node throws(NodeError) in
       let response = try await ask(node, ClientRequest("members"), within: time)
@@ -102,7 +104,8 @@ extension ClusterClient {
 
   /// What the best node did lately, line by line. By default, nodes serve traces only to their own machine.
   ///
-  /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
+  /// The client buffers unread lines in memory. A node serves one trace at a time, so a slow reader must not hold it
+  /// up.
   /// - Parameters:
   ///   - last: how far back, in whole milliseconds; ten minutes at most.
   ///   - member: the name or address of a member, to get only the lines about it.
@@ -138,6 +141,7 @@ extension ClusterClient {
 extension ClientRequest {
   /// How long a status may take among 10,000 members: the node may have to finish polling for an older stamp first.
   static let maximumStatusTime: Duration = .seconds(120)
-  /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
+  /// How often a stream from a cut-off or unready node looks for a better node. Looking more often would not help,
+  /// because nodes need that long to notice a fault.
   static let probeInterval: Duration = .seconds(2)
 }

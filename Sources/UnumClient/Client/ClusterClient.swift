@@ -3,7 +3,7 @@
 // The client adds three things to plain HTTP. It trusts only a complete response from a node. It fails over to the next
 // address when that is safe. And it asks each node for at least the greatest stamp that it has seen, so that its reads
 // are monotonic for as long as the cluster has that stamp. Rejected: repeating a write whose response was lost. The
-// first may have arrived, and the second would then undo whatever others wrote in between, or add twice.
+// original may have arrived, and the repetition would then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 public import Logging
@@ -22,8 +22,8 @@ public import ServiceLifecycle
 ///
 /// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds.
 ///
-/// Run the client as a service, and ``current`` has the value in memory. Single requests also work without that; the
-/// client then holds its connections open until it is released.
+/// Run the client as a service, and ``current`` has the value in memory. Single requests also work without ``run()``;
+/// the client then holds its connections open until it is released.
 public final class ClusterClient: ValueStore, Service {
   /// The settings of a client.
   public struct Configuration: Sendable {
@@ -38,8 +38,9 @@ public final class ClusterClient: ValueStore, Service {
     /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first response decides.
     public var cluster: String?
     /// How long one node may take to respond, an hour at most, in addition to a call's own timeout. Connecting may take
-    /// two fifths of this time, or 2 s if that is more. A node that has just started defers writes for up to 4 s.
-    /// A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
+    /// two fifths of this time, or 2 s if that is more. The default allows for a node that has just started, which
+    /// defers writes for up to 4 s. A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two
+    /// minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
     /// read timeouts, never retries a failed connection, and never follows a redirect.
@@ -98,8 +99,8 @@ public final class ClusterClient: ValueStore, Service {
   private let hasRun = NIOLockedValueBox(false)
   let logger: Logger
 
-  /// The pause before nodes that were behind are asked again. A node usually waits for the stamp before it responds,
-  /// unless too many requests are waiting already.
+  /// The pause before nodes that were behind are asked again. A node usually holds a request while it waits for the
+  /// stamp. But an overloaded node refuses at once, and we must not retry in a tight loop.
   private static let behindPause: Duration = .milliseconds(250)
 
   /// Makes a client, without any I/O.
@@ -127,7 +128,7 @@ public final class ClusterClient: ValueStore, Service {
     try replaceAuthorities(with: configuration.authorities)
   }
 
-  /// A client of one node. It shares another's cluster, credentials and connections, but not its stamp.
+  /// A client of one node. It shares the cluster, credentials and connections of `other`, but has its own `seen`.
   init(of node: Endpoint, like other: ClusterClient) {
     identity = other.identity
     timeout = other.timeout
@@ -180,7 +181,8 @@ public final class ClusterClient: ValueStore, Service {
   /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
   public func replaceToken(with token: String?) throws(StoreError) { try replaceToken(with: token, isShared: false) }
 
-  /// Replaces the token. `isShared` says that it comes from a file of several writers, and may be somebody else's.
+  /// Replaces the token. `isShared` says that the token comes from a file that lists the tokens of several clients, and
+  /// so may not identify this client.
   package func replaceToken(with token: String?, isShared: Bool) throws(StoreError) {
     let visibleASCII = UInt8(ascii: "!")...UInt8(ascii: "~")
     if let token, !token.utf8.allSatisfy(visibleASCII.contains) {
@@ -206,7 +208,8 @@ public final class ClusterClient: ValueStore, Service {
     return roots
   }
 
-  /// The connect timeout. 2 s cover one lost SYN, which is resent after 1 s; a longer timeout suggests a slow network.
+  /// The connect timeout. The minimum of 2 s covers one lost SYN, which is resent after 1 s. It grows with `timeout`,
+  /// because a user who raises that probably has a slow network.
   private var connectTime: Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from a node that is ready, preferably one that is connected to its cluster.
@@ -246,7 +249,7 @@ public final class ClusterClient: ValueStore, Service {
     try Write.validate(timeout: timeout)
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
-    let seen = seen.withLockedValue { $0.condition }
+    let seen = seen.withLockedValue { $0.requiredStamp }
     let totalTimeout = self.timeout + (timeout ?? .zero)
     return try await selector.best { node throws(NodeError) in
       let response = try await ask(node, request, within: totalTimeout)
@@ -263,7 +266,8 @@ public final class ClusterClient: ValueStore, Service {
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     try write.validate()
-    // Such a write depends on no earlier stamp, because its generation comes from the clock.
+    // A forced write takes its generation from the clock. Unless it uses the current value, it does not matter whether
+    // the node is behind.
     if write.isForced, !write.change.needsCurrentValue { return try await send(write, seen: nil) }
     return try await withSeenStamp(isForced: write.isForced) { seen throws(StoreError) in
       try await send(write, seen: seen)
@@ -277,7 +281,8 @@ public final class ClusterClient: ValueStore, Service {
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
       request.query["timeout"] = write.timeLimit?.asParameter
-      // A node refuses `force` for an addition, which the voters put in order anyway.
+      // A node refuses `force` for an addition. Writes that need voters gain nothing from it, because the voters order
+      // them.
       if write.isForced, !write.needsVoters { request.query["force"] = "" }
       let totalTimeout = timeout + (write.timeLimit ?? .zero)
       let response = try await ask(node, request, within: totalTimeout)
@@ -285,6 +290,7 @@ public final class ClusterClient: ValueStore, Service {
       recordStamp(result.stamp, fromCluster: response.head.cluster, after: seen)
       return (result, response.head.state)
     } finalError: { failure in
+      // An error response may carry a stamp too (see `NodeHeaders.tag`).
       if let head = failure.refusal?.head, let tag = head.tag { recordStamp(tag, fromCluster: head.cluster) }
       guard let error = StoreError(endingWrite: failure) else { return nil }
       if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
@@ -309,7 +315,7 @@ public final class ClusterClient: ValueStore, Service {
   private func withSeenStamp<Value>(
     isForced: Bool = false, _ request: (Stamp?) async throws(StoreError) -> Value
   ) async throws(StoreError) -> Value {
-    while let stamp = seen.withLockedValue({ $0.condition }) {
+    while let stamp = seen.withLockedValue({ $0.requiredStamp }) {
       do {
         return try await request(stamp)
       } catch {
@@ -325,6 +331,7 @@ public final class ClusterClient: ValueStore, Service {
         }
       }
     }
+    // No stamp is required: we have seen none, the cluster has lost it, or the write is forced.
     return try await request(nil)
   }
 
@@ -367,6 +374,7 @@ public final class ClusterClient: ValueStore, Service {
       sink.yield($0)
     }
     var iterator = completions.makeAsyncIterator()
+    // A double optional: the outer nil means that the task was cancelled, and the inner nil means success.
     let completion = await iterator.next(isolation: #isolation)
     let isCancelled = completion == nil
     if isCancelled { cancel() }
@@ -375,13 +383,13 @@ public final class ClusterClient: ValueStore, Service {
     if let completion, let failure = completion {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
       if case .silence = failure.cause { selector.recordTimeout(of: node) }
-      // A 401 with `Unum-State` shows that this is a node of our cluster, so it may have the token. A node of another
-      // cluster would send 409.
+      // A 401 with `Unum-State` shows that this is a node of our cluster, so we can safely send it the token. A node of
+      // another cluster would send 409.
       let isTokenDemanded = failure.refusal?.status == 401
       guard isTokenDemanded, node.withholdsToken, hasToken else { throw failure }
-      var member = node
-      member.withholdsToken = false
-      return try await ask(member, request, within: time)
+      var verifiedNode = node
+      verifiedNode.withholdsToken = false
+      return try await ask(verifiedNode, request, within: time)
     }
     guard !isCancelled, let head else { throw NodeError(node, CancellationError()) }
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
@@ -398,6 +406,7 @@ public final class ClusterClient: ValueStore, Service {
       if case .cancelled = termination { cancel() }
     }
     do {
+      // Read only the head, and leave the lines for the caller.
       for try await case .head(let head) in parts {
         learnClusterAndState(from: head, of: node)
         return (head, parts)
@@ -447,7 +456,8 @@ public final class ClusterClient: ValueStore, Service {
 
   private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }
 
-  /// Tries TCP alone, and gives an error if that times out. A request will report any other failure.
+  /// Opens a plain TCP connection, and returns an error only if that times out. Other failures are left for the request
+  /// that follows to report.
   func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
     var failure = NodeError(node, .silence(connectTime))
     failure.wasSent = false

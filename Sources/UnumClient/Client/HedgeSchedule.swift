@@ -7,13 +7,15 @@ struct HedgeSchedule {
     var openCount = 0
   }
 
-  /// The longest time to ask all nodes once. With a long interval, a silent node could delay them for minutes.
+  /// The longest time to ask all nodes once. Without this limit, a long `interval` and one silent node could delay the
+  /// other nodes' turns for minutes.
   private static let maximumRoundTime: Duration = .seconds(2)
-  /// The pause before a node that has failed is asked again, as for a watch.
+  /// The pause before a node that has failed is asked again. A watch reconnects at the same pace.
   private static let maximumPause: Duration = .seconds(1)
   /// The limit of open attempts for one node. Without a limit, a slow event loop opens ever more connections, and never
-  /// gets to read a response. With a lower one, dead connections could hold up `unum lock`: a renewal makes 10 attempts
-  /// in a whole lease, and taking a long lock makes 13 before the first one times out.
+  /// gets to read a response. The limit must also be high enough that dead connections never keep `unum lock` from
+  /// trying again. That command makes up to 10 attempts to renew a lease. To take a long lease, it makes 13 attempts
+  /// before the first one times out.
   static let maximumOpenAttempts = 13
 
   let interval: Duration
@@ -51,7 +53,8 @@ struct HedgeSchedule {
   /// When to ask a node again; nil if one of its attempts must end first.
   private func nextAttemptTime(of node: Endpoint) -> ContinuousClock.Instant? {
     guard let earlier = attempts[node.name], earlier.openCount < Self.maximumOpenAttempts else { return nil }
-    let pause = earlier.openCount > 0 ? interval : min(interval, Self.maximumPause)
+    let isAwaitingResponse = earlier.openCount > 0
+    let pause = isAwaitingResponse ? interval : min(interval, Self.maximumPause)
     return earlier.lastStartedAt + pause
   }
 
@@ -61,12 +64,13 @@ struct HedgeSchedule {
   }
 
   /// The last errors of these nodes, combined into one; nil if there is none. The result is a refusal only if all of
-  /// the cluster's nodes that responded refuse permanently, because nodes get new tokens at different times.
+  /// the cluster's nodes that responded refuse permanently. One node's refusal is not enough, because nodes get new
+  /// tokens at different times.
   func failure(among nodes: [Endpoint]) -> (error: StoreError, haveAllFailed: Bool)? {
     let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
     guard !failures.isEmpty else { return nil }
     let haveAllFailed = failures.count == nodes.count
-    let refusalsByCluster = failures.filter { $0.state != nil }
+    let refusalsByCluster = failures.filter { $0.refusal != nil && !$0.isInOtherCluster }
     let areAllFinal = refusalsByCluster.allSatisfy { $0.refusal?.isFinal == true }
     if areAllFinal, let refusal = refusalsByCluster.first { return (.refused(refusal), haveAllFailed) }
     return (StoreError(afterAll: failures), haveAllFailed)

@@ -1,10 +1,10 @@
-// Chooses the node for a call: first one that is connected to its cluster, then one that is cut off, then one not
-// ready.
+// Chooses the node for a call: the best node is one that is connected to its cluster (state `ready`). The second best
+// is cut off from the majority (`alone`), and the worst is not ready.
 //
-// Every response reports its node's state. So a read is sent directly, and goes on to the next node unless the node is
-// connected. A request that must not be repeated probes `/readyz` first, unless there is only one node or it has just
-// responded. That also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome
-// unknown.
+// Every response reports its node's state. So a read is sent directly, and is repeated at the next node if the response
+// is not from a connected one. A request that must not be repeated probes `/readyz` first, unless there is only one
+// node or it has just responded. The probe also detects a hung node, or a proxy in front of a dead node. A write that
+// was sent there would have an unknown outcome.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -13,7 +13,7 @@ final class NodeSelector: Sendable {
   /// The last node that reported being connected to its cluster.
   private struct Preferred {
     var name: String
-    var since: ContinuousClock.Instant
+    var lastReadyAt: ContinuousClock.Instant
   }
 
   private let resolver: EndpointResolver
@@ -39,34 +39,35 @@ final class NodeSelector: Sendable {
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
     // A node that is cut off may have old tokens, so its refusal counts only if no other node responds.
-    var refused: StoreError?
+    var cutOffRefusal: StoreError?
     var fallback: (node: Endpoint, state: Readiness, result: Result)?
     var triedNames: [String] = []
     while let node = await nextNode(after: &triedNames) {
       do {
         let (result, state) = try await attempt(node)
         if state == .ready { return result }
-        if let fallback, fallback.state.rank <= state.rank { continue }
+        if let fallback, fallback.state.isAtLeastAsGood(as: state) { continue }
         fallback = (node, state, result)
       } catch {
         if error.refusal?.isFinal == true {
           guard error.state == .alone else { throw .refused(error) }
-          refused = .refused(error)
+          cutOffRefusal = .refused(error)
         }
         failures.append(error)
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    // If a connected node is behind, the caller asks again. With the fallback, it would stay on a stamp that only a
-    // minority has.
+    // If a connected node is behind the client's stamp, throw, so that the caller retries. Returning a cut-off node's
+    // result would keep the client on a stamp that only a minority has.
     if failures.contains(where: \.isConnectedButBehind) { throw StoreError(afterAll: failures) }
-    guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
+    guard let fallback else { throw cutOffRefusal ?? StoreError(afterAll: failures) }
     if fallback.state == .alone { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
 
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
-  /// - Parameter finalError: returns the error with which a failure ends the call; nil if the next node may be tried.
+  /// - Parameter finalError: decides what follows a failed attempt. It returns an error to end the call, or nil to try
+  ///   the next node.
   func bestAfterProbing<Result>(
     with probe: (Endpoint) async throws(NodeError) -> Readiness,
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness),
@@ -84,7 +85,7 @@ final class NodeSelector: Sendable {
           let state = needsProbe ? try await probe(node) : .ready
           guard state == .ready else {
             // A node that is not ready may have just started, and may still accept a write. Keep the best nodes first.
-            let position = lastResorts.count { $0.state.rank <= state.rank }
+            let position = lastResorts.count { $0.state.isAtLeastAsGood(as: state) }
             lastResorts.insert((node, state), at: position)
             continue
           }
@@ -93,8 +94,9 @@ final class NodeSelector: Sendable {
           continue
         }
       } else {
-        // If a ready node has refused temporarily, the caller should retry, because a write to a cut-off node may be
-        // lost later. The exception is `notReady`: that node is stopping or its disk has failed, so a retry would fail.
+        // Only the last resorts are left, and a write to a cut-off node may be lost later. So if a connected node has
+        // refused only temporarily, we fail and let the caller retry. A `notReady` refusal is not temporary: that node
+        // is stopping, or its disk has failed.
         let isWorthRetrying = failures.contains { $0.state == .ready && $0.refusal?.code != .notReady }
         if lastResorts.isEmpty || isWorthRetrying { break }
         node = lastResorts.removeFirst().node
@@ -123,7 +125,7 @@ final class NodeSelector: Sendable {
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
       if state == .ready {
-        preferred = Preferred(name: node.name, since: .now)
+        preferred = Preferred(name: node.name, lastReadyAt: .now)
       } else if preferred?.name == node.name {
         preferred = nil
       }
@@ -150,7 +152,7 @@ final class NodeSelector: Sendable {
 
   private func wasRecentlyReady(_ node: Endpoint) -> Bool {
     guard let preferred = preferred.withLockedValue({ $0 }), preferred.name == node.name else { return false }
-    return .now - preferred.since < tuning.stateLifetime
+    return .now - preferred.lastReadyAt < tuning.stateLifetime
   }
 
   /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.
@@ -158,18 +160,20 @@ final class NodeSelector: Sendable {
     let preferredName = preferred.withLockedValue { $0?.name }
     let start = nodes.firstIndex { $0.name == preferredName } ?? 0
     let rotated = nodes[start...] + nodes[..<start]
-    // The sort is stable, and moves the nodes that have timed out to the end.
+    // Move the nodes that have timed out to the end. All others have rank -1, and the stable sort keeps their order.
     let timedOutNames = timedOutNames.withLockedValue { $0 }
     func rank(of node: Endpoint) -> Int { timedOutNames.firstIndex(of: node.name) ?? -1 }
     return rotated.sorted { rank(of: $0) < rank(of: $1) }
   }
 
-  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. An unresolved name
-  /// keeps its place in the order for a moment; after that, a call waits for it only if no other node is left.
+  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. If the next
+  /// address is a name that is still being looked up, we wait for it until `precedenceTimeout`. After that we skip the
+  /// name, unless no other node is left.
   private func nextNode(after triedNames: inout [String]) async -> Endpoint? {
     resolver.refresh(afterTrouble: !triedNames.isEmpty)
     await resolver.wait { nodes in
       let candidates = untried(among: nodes, after: triedNames)
+      // If all nodes have been tried, keep waiting only for a look-up that may bring new ones.
       guard let next = candidates.first else { return !resolver.expectsLookupResult }
       if next.lookup != .pending { return true }
       if resolver.pendingNamesHavePrecedence { return false }
@@ -188,8 +192,10 @@ final class NodeSelector: Sendable {
 }
 
 extension Readiness {
+  fileprivate func isAtLeastAsGood(as other: Readiness) -> Bool { rank <= other.rank }
+
   /// The order in which a client prefers nodes; the lowest comes first.
-  fileprivate var rank: Int {
+  private var rank: Int {
     switch self {
     case .ready: 0
     case .alone: 1

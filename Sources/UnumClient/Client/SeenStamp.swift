@@ -9,14 +9,15 @@ struct SeenStamp {
   private var isLost = false
   private var behindSince: ContinuousClock.Instant?
 
-  /// The stamp that a node must have reached. Generation 0 is only one node's initial value.
-  var condition: Stamp? {
+  /// The stamp that a node must have reached to serve us; nil if any stamp will do. A stamp of generation 0 is never
+  /// required, because it is an initial value, which may differ between nodes.
+  var requiredStamp: Stamp? {
     guard !isLost, let stamp, stamp.generation > 0 else { return nil }
     return stamp
   }
 
   mutating func record(_ new: Stamp) {
-    if let condition, new < condition { return }
+    if let requiredStamp, new < requiredStamp { return }
     stamp = new
     isLost = false
     behindSince = nil
@@ -35,7 +36,7 @@ struct SeenStamp {
 
   /// Marks this stamp as lost. Returns false if it is marked already, or if the client has seen another stamp since.
   mutating func forget(_ lost: Stamp) -> Bool {
-    guard lost == condition else { return false }
+    guard lost == requiredStamp else { return false }
     isLost = true
     return true
   }

@@ -41,8 +41,8 @@ extension ClusterClient {
   /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
   /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node responds.
   ///
-  /// It goes back to an older stamp once all connected nodes have been behind for five seconds, and no node that
-  /// responds holds the last one. That happens when a write is lost, or the cluster has started over.
+  /// The watch goes back to an older stamp if, for five seconds, connected nodes respond but no node holds the stamp
+  /// that it last reported. That happens when a write is lost, or the cluster has started over.
   ///
   /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
   public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
@@ -52,7 +52,7 @@ extension ClusterClient {
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   @nonexhaustive public enum Event: Equatable, Sendable {
-    /// The first stamp, or a new one. It is older than the last only if the cluster has lost that.
+    /// The first stamp, or a new one. Stamps go backwards only if the cluster has lost the previous stamp.
     case value(Stamp)
     /// A problem that has lasted two seconds. The watch reports it again only if it ends and then recurs.
     case warning(Warning)
@@ -92,14 +92,15 @@ public struct ValueWatch: AsyncSequence, Sendable {
   package static let recovery = "the watch follows the cluster again"
 
   let client: ClusterClient
-  /// Whether to warn and try again if no node accepts the watch at its start, and not to throw.
+  /// If no node accepts the watch at its start, true makes it warn and retry, and false makes it throw.
   package var retriesAtStart = false
   /// Whether the watch also notices when the cluster loses a stamp that the client got from a read or a write.
   var tracksSeenStamp = false
-  /// The name under which nodes may expect this watch.
+  /// The watch's name. A node that was told to expect this name raises an alarm while the watch is not connected.
   package var name: String?
-  /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
-  /// parameter of each stream, so the report ends with the stream, and reaches a node again after its restart.
+  /// Returns the reader's name while the reader cannot apply the value, and nil otherwise. The name is sent as
+  /// `?failing=` with each stream, and makes the node raise an alarm. So the alarm ends when the stream does, and a
+  /// node that restarts learns of the failure when we reconnect.
   package var failureReport: @Sendable () -> String? = { nil }
 
   /// Connects to the nodes.
@@ -118,7 +119,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
     /// Waits for the next event; nil at a graceful shutdown, or if the task is cancelled.
     public func next() async throws(StoreError) -> Event? {
-      // A timer also yields several times a second.
+      // A timer causes several wakeups a second, so we notice a shutdown even if no node sends anything.
       for await _ in streams.wakeups {
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
         if let event = try streams.nextEvent() { return event }
@@ -132,16 +133,22 @@ public struct ValueWatch: AsyncSequence, Sendable {
 private final class WatchConnections: Sendable {
   private struct State {
     var machine: WatchStateMachine
-    /// The function that cancels each stream, by the node's name; nil once the watch is closed.
-    var cancels: [String: @Sendable () -> Void]? = [:]
+    /// The function that cancels each stream, by the node's name.
+    var cancels: [String: @Sendable () -> Void] = [:]
+    var isClosed = false
     /// The failure report that each established stream was opened with, by the node's name.
     var reports: [String: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
 
     func needsStream(to node: Endpoint) -> Bool {
-      guard let cancels else { return false }
+      guard !isClosed else { return false }
       let hasStream = cancels[node.name] != nil
       return machine.has(node) && !hasStream
+    }
+
+    mutating func addStream(to node: Endpoint, cancel: @escaping @Sendable () -> Void) {
+      guard !isClosed else { return }
+      cancels[node.name] = cancel
     }
   }
 
@@ -164,7 +171,8 @@ private final class WatchConnections: Sendable {
     tracksSeenStamp = watch.tracksSeenStamp
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let machine = WatchStateMachine(
-      cluster: client.cluster, last: client.seen.withLockedValue { $0.condition }, retriesAtStart: watch.retriesAtStart,
+      cluster: client.cluster, last: client.seen.withLockedValue { $0.requiredStamp },
+      retriesAtStart: watch.retriesAtStart,
       at: .now)
     state = NIOLockedValueBox(State(machine: machine))
   }
@@ -187,9 +195,10 @@ private final class WatchConnections: Sendable {
   func close() {
     let (timers, cancels) = state.withLockedValue { state in
       let timers = state.timers
-      let cancels = state.cancels ?? [:]
+      let cancels = state.cancels
       state.timers = []
-      state.cancels = nil
+      state.cancels = [:]
+      state.isClosed = true
       return (timers, cancels)
     }
     client.resolver.removeObserver(self)
@@ -236,12 +245,13 @@ private final class WatchConnections: Sendable {
   private func switchToBetterNode(at node: Endpoint) {
     let cancel = state.withLockedValue { state in
       let shouldEndStream = state.machine.betterNodeFound(at: node)
-      return shouldEndStream ? state.cancels?[node.name] : nil
+      return shouldEndStream ? state.cancels[node.name] : nil
     }
     cancel?()
   }
 
-  /// Reopens the streams whose failure report no longer holds. A stream begins with the present value, so none is lost.
+  /// Reopens the streams whose failure report no longer holds. A stream begins with the present value, so we cannot
+  /// miss a write.
   private func reopenOutdatedStreams() {
     let currentReport = failureReport()
     let streams = state.withLockedValue { $0.reports.values }
@@ -249,26 +259,27 @@ private final class WatchConnections: Sendable {
       let cancel = state.withLockedValue { state in
         state.reports[node.name] = nil
         state.machine.willReopen(node)
-        return state.cancels?[node.name]
+        return state.cancels[node.name]
       }
       cancel?()
     }
   }
 
+  /// Opens a stream to the node, unless there is one. A spare node gets no stream now, and is checked again later.
   private func follow(_ node: Endpoint) {
     let (needsStream, isSpare) = state.withLockedValue { state in
       (state.needsStream(to: node), state.machine.isSpare(node))
     }
     guard needsStream else { return }
-    guard !isSpare else { return end(node, with: nil) }
+    guard !isSpare else { return scheduleReconnect(to: node, after: nil) }
     guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
     let backoff = state.withLockedValue { $0.machine.backoff(of: node) }
-    // A probe cannot be cancelled, but this entry keeps a second attempt from starting.
-    state.withLockedValue { $0.cancels?[node.name] = {} }
+    // Register the stream now, so that no second attempt starts during the TCP probe. The probe cannot be cancelled.
+    state.withLockedValue { $0.addStream(to: node, cancel: {}) }
     // Try TCP alone first. The HTTP client has one timeout for TCP and TLS together. During a long timeout, the kernel
     // resends its SYN ever more rarely, so we would be slow to notice that a host is back.
     client.probeTCP(of: node).whenSuccess { [self] failure in
-      guard failure == nil, isOpen else { return end(node, with: failure) }
+      guard failure == nil, isOpen else { return scheduleReconnect(to: node, after: failure) }
       openStream(to: node, handshakeTime: backoff.handshakeTime)
     }
   }
@@ -288,16 +299,17 @@ private final class WatchConnections: Sendable {
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
     } onEnd: { failure in
-      // An exchange may end before `start` has returned.
-      self.client.loop.execute { self.end(node, with: failure) }
+      // An exchange may end before `start` has returned. Defer the clean-up, so that it follows `addStream` below.
+      self.client.loop.execute { self.scheduleReconnect(to: node, after: failure) }
     }
-    state.withLockedValue { $0.cancels?[node.name] = cancel }
+    state.withLockedValue { $0.addStream(to: node, cancel: cancel) }
     if !isOpen { cancel() }
   }
 
-  private func end(_ node: Endpoint, with failure: NodeError?) {
+  /// Forgets the node's stream, and tries the node again unless the watch is closed.
+  private func scheduleReconnect(to node: Endpoint, after failure: NodeError?) {
     let reconnectsAtOnce = state.withLockedValue { state in
-      state.cancels?[node.name] = nil
+      state.cancels[node.name] = nil
       state.reports[node.name] = nil
       return state.machine.streamEnded(from: node, with: failure)
     }
@@ -307,5 +319,5 @@ private final class WatchConnections: Sendable {
     client.loop.scheduleTask(in: TimeAmount(pause)) { self.follow(node) }
   }
 
-  private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }
+  private var isOpen: Bool { state.withLockedValue { !$0.isClosed } }
 }

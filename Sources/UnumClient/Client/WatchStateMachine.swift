@@ -16,14 +16,15 @@ struct WatchStateMachine {
     /// Whether we are ending the stream only to open it with other parameters.
     var isReopening = false
     var backoff = WatchBackoff()
-    /// Whether the node has sent a line, if only a heartbeat, well after the last stamp began to look lost.
-    var hasConfirmedLoss = false
+    /// Whether the node has sent any line, even a heartbeat, at least `warningDelay` after `lostSince`. If so, the node
+    /// does not hang, and really lacks `lastStamp`.
+    var hasShownLife = false
 
     var isOpen: Bool { head != nil }
     /// Whether the first attempt to open a stream is still under way.
     var isConnecting: Bool { head == nil && failure == nil }
     /// Whether this stands for a name that has not been resolved.
-    var isPlaceholder: Bool { node.lookup != nil }
+    var isPlaceholder: Bool { node.isPlaceholder }
   }
 
   /// A problem that becomes a warning if it lasts.
@@ -36,7 +37,8 @@ struct WatchStateMachine {
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
   static let warningDelay: Duration = .seconds(2)
-  /// How many nodes of one name to follow. With two, a hung node costs no time; more would only add load.
+  /// How many nodes of one name to follow. If one of the two hangs, the other still delivers. More streams would only
+  /// add load.
   private static let streamsPerName = 2
 
   private var sources: [Source] = []
@@ -71,11 +73,11 @@ struct WatchStateMachine {
     }
     let newNodes = nodes.filter { !has($0) }
     sources += newNodes.map { Source(node: $0, failure: $0.lookupFailure) }
-    // The order of the addresses decides the cluster, whichever name was looked up first.
+    // Keep the sources in the order of the configured addresses, because `chooseCluster` prefers the earliest.
     let addresses = nodes.map(\.given)
     func position(of source: Source) -> Int { addresses.firstIndex(of: source.node.given) ?? 0 }
     sources.sort { position(of: $0) < position(of: $1) }
-    return newNodes.filter { $0.lookup == nil }
+    return newNodes.filter { !$0.isPlaceholder }
   }
 
   func has(_ node: Endpoint) -> Bool { index(of: node) != nil }
@@ -85,7 +87,7 @@ struct WatchStateMachine {
     return sources[index].backoff
   }
 
-  /// Whether enough other nodes of the same name are followed.
+  /// Whether this node needs no stream, because we follow enough other nodes behind the same DNS name.
   func isSpare(_ node: Endpoint) -> Bool {
     let connectedSiblings = sources.count { source in
       let isSibling = source.node.given == node.given && source.node.name != node.name
@@ -97,7 +99,7 @@ struct WatchStateMachine {
   /// Whether an address lacks a stream from a connected node, so that it is worth another look-up.
   var lacksNodes: Bool { sources.contains { !isConnected($0) && !isSpare($0.node) } }
 
-  /// The nodes with open streams, if none of them is connected.
+  /// The cut-off or unready nodes that we follow for want of better ones; empty if any node is connected.
   var lastResorts: [Endpoint] {
     if sources.contains(where: isConnected) { return [] }
     return sources.filter { $0.isOpen && $0.head?.state != .ready }.map(\.node)
@@ -125,11 +127,12 @@ struct WatchStateMachine {
       sources[index] = source
       hasHadResponse = true
     case .line(let line):
-      sources[index].hasConfirmedLoss = true
+      sources[index].hasShownLife = true
       guard let event = sources[index].event.add(line) else { return }
       if let stamp = event.stamp { sources[index].stamp = stamp }
       guard let state = event.state else { return }
-      // Our stamp is from before the node was ready, and no newer one may follow. A new stream sends the current one.
+      // The node is no longer unready. The stamp that it sent earlier cannot be trusted, and this stream may never
+      // bring another. So we reconnect, because a new stream begins with the current stamp.
       if sources[index].head?.state == .unready, state != .unready {
         sources[index].reconnectsAtOnce = true
         throw NodeError(node, .unready)
@@ -145,8 +148,8 @@ struct WatchStateMachine {
     return true
   }
 
-  /// Records that a stream is about to be ended and opened again. Its node still counts in between, or the watch might
-  /// take a cut-off node's value, or another node's initial one.
+  /// Records that a stream is about to be ended and opened again. We keep the node's state and stamp in between.
+  /// Otherwise the watch might briefly report a cut-off node's value, or another node's initial value.
   mutating func willReopen(_ node: Endpoint) {
     if let index = index(of: node) { sources[index].isReopening = true }
   }
@@ -166,8 +169,9 @@ struct WatchStateMachine {
     return reconnectsAtOnce
   }
 
-  /// Adopts a stamp that the client has seen as `lastStamp`. While the nodes are behind, a greater stamp is ignored: a
-  /// client that keeps writing is always ahead of its streams, which would then never seem to catch up.
+  /// Adopts a stamp that the client has seen as `lastStamp`. While the nodes are behind, a greater stamp is ignored. A
+  /// client that keeps writing is always ahead of its streams, so if we kept raising `lastStamp`, the nodes would never
+  /// seem to catch up.
   mutating func resume(from stamp: Stamp) {
     guard stamp != lastStamp else { return }
     if case .behind = problem?.warning {
@@ -213,7 +217,7 @@ struct WatchStateMachine {
     now - startedAt < EndpointResolver.precedenceTimeout
   }
 
-  /// Updates `lostSince`, and discards confirmations that came too early to count.
+  /// Updates `lostSince`, and discards signs of life until the loss has lasted `warningDelay`.
   private mutating func trackLoss(among ourSources: [Source], at now: ContinuousClock.Instant) {
     let seemsLost = areBehind(ourSources) && hasConnectedStamp
     if !seemsLost {
@@ -222,7 +226,7 @@ struct WatchStateMachine {
       lostSince = now
     }
     if timeSinceLoss(at: now) < Self.warningDelay {
-      for index in sources.indices { sources[index].hasConfirmedLoss = false }
+      for index in sources.indices { sources[index].hasShownLife = false }
     }
   }
 
@@ -235,10 +239,11 @@ struct WatchStateMachine {
   private func isLastStampLost(at now: ContinuousClock.Instant) -> Bool {
     guard timeSinceLoss(at: now) >= SeenStamp.resetDelay else { return false }
     // Require a sign of life. A hung node's stream stays open for longer than we wait, and its stamp may be outdated.
-    return sources.contains { isConnected($0) && $0.hasConfirmedLoss }
+    return sources.contains { isConnected($0) && $0.hasShownLife }
   }
 
-  /// Whether all of these nodes hold an older stamp than `lastStamp`. No node is behind an initial value.
+  /// Whether all of these nodes hold an older stamp than `lastStamp`. It is false if `lastStamp` is only an initial
+  /// value (generation 0).
   private func areBehind(_ sources: [Source]) -> Bool {
     guard let lastStamp, lastStamp.generation > 0 else { return false }
     return sources.compactMap(\.stamp).allSatisfy { $0 < lastStamp }
@@ -253,21 +258,24 @@ struct WatchStateMachine {
       if greatest == lastStamp, !hasReportedStamp { return greatest }
       return nil
     }
+    // We have seen no write yet, or the cluster has lost it, so even a lower stamp is news.
     guard greatest.generation > 0 else { return initialStamp(among: stamps, at: now) }
     return greatest
   }
 
   /// The stamp to report while nobody has written; nil if it is not new. Each node has its own initial value, and the
-  /// greatest may come from a node that was started without the option. So we report the first address's value, and
-  /// keep it for as long as any node holds it.
+  /// greatest may come from a node that was started without the intended initial value. So we report the first
+  /// address's value, and keep it for as long as any node holds it.
   private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
     if hasReportedStamp, let lastStamp, stamps.contains(lastStamp) { return nil }
     let firstWorkingSource = sources.first { $0.stamp != nil || $0.failure == nil }
-    if firstWorkingSource?.stamp == nil, waitsForEarlierAddresses(at: now) { return nil }
+    let isFirstStampPending = firstWorkingSource?.stamp == nil
+    if isFirstStampPending, waitsForEarlierAddresses(at: now) { return nil }
     return stamps.first
   }
 
-  /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
+  /// The stamps that the watch may report: normally those of the connected nodes. If no node is connected, and we no
+  /// longer wait for one at the start, they are the stamps of the cut-off nodes.
   private func stamps(of ourSources: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
     let hasJustStarted = now - startedAt < Self.warningDelay
     let mayFindConnected = hasJustStarted && sources.contains(where: \.isConnecting)
@@ -313,6 +321,7 @@ struct WatchStateMachine {
       hasWarned = false
       return .recovered
     }
+    // A problem of the same kind as before keeps its start time and its reported causes.
     var current = Problem(warning: warning, since: now)
     if let problem, problem.warning.isSameKind(as: warning) { current = problem }
     problem = current

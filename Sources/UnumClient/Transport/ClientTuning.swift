@@ -1,8 +1,9 @@
 /// The deadlines of a client that do not follow from its timeout. Only tests change them.
 package struct ClientTuning: Sendable {
-  /// The silence after which a watch's stream is dead: two missed heartbeats, which a node promises every 4 s.
+  /// The silence after which a watch's stream is dead. A node sends a heartbeat every 4 s, so two have been missed.
   package var watchTimeout: Duration = .seconds(9)
-  /// The silence after which a trace fails. A busy node may replay for a long time before its first line.
+  /// The silence after which a trace fails. A busy node may need a long time to replay its recorded events before it
+  /// sends the first line.
   package var traceTimeout: Duration = .seconds(60)
   /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
   package var firstLookupTimeout: Duration = .seconds(30)

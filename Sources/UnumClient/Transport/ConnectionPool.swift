@@ -1,4 +1,4 @@
-// The HTTP clients under a `ClusterClient`, set up so that no failure outlives its request.
+// The HTTP clients under a `ClusterClient`, set up so that a failed request never delays a later one.
 //
 // Rejected: the caller's `HTTPClient`, or the shared one. By default it retries a failed connection with a back-off of
 // up to a minute, and later requests wait for that although the node is back.
@@ -35,7 +35,8 @@ final class ConnectionPool: Sendable {
 
   private struct State {
     var authorities: [NIOSSLCertificate]?
-    /// The clients that trust these authorities, by their connect timeout, which a request cannot set.
+    /// The clients that trust these authorities, by connect timeout. Each timeout needs its own client, because
+    /// `HTTPClient` cannot set it per request.
     var clients: [Duration: Client] = [:]
   }
 
@@ -69,7 +70,8 @@ final class ConnectionPool: Sendable {
     for http in clients.values { try? await http.shutdown() }
   }
 
-  /// The client for a request. Clients of other authorities close once their requests have ended.
+  /// The client for a request. If the trusted authorities have changed, the old clients close once their requests have
+  /// ended.
   ///
   /// Rejected: TLS settings for each request. An `HTTPClient` keeps a pool for each such setting until it shuts down.
   func client(trusting authorities: [NIOSSLCertificate]?, connectTime: Duration) -> Client {
@@ -78,8 +80,9 @@ final class ConnectionPool: Sendable {
       if let client = state.clients[connectTime], client.isOpen { return client }
       var configuration = self.configuration
       if let authorities { configuration.tlsConfiguration?.trustRoots = .certificates(authorities) }
-      // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
-      // growing intervals. The margin lets the exchange's own deadline come first.
+      // A connection attempt must time out when its request does. Otherwise the next request would wait for that
+      // attempt, while the kernel repeats its SYN at growing intervals. The margin lets the exchange's own deadline
+      // come first.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
       let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration), among: openClients)
       state.clients[connectTime] = client
@@ -87,7 +90,8 @@ final class ConnectionPool: Sendable {
     }
   }
 
-  /// Whether a plain TCP connection to the node times out. It is false if requests use a proxy or a local address.
+  /// Whether a plain TCP connection to the node times out. If the configuration has a proxy or a `localAddress`, we
+  /// make no such test, and return false.
   func isSilent(_ node: Endpoint, for time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     let connectsDirectly = configuration.proxy == nil && configuration.localAddress == nil
     let ip = configuration.dnsOverride[node.host] ?? node.host
@@ -108,6 +112,6 @@ final class ConnectionPool: Sendable {
     return ConnectionPool(configuration, on: group, openClients: openClients)
   }
 
-  /// Whether this machine's resolver decides where the host is, and not a proxy or the configuration.
+  /// Whether we must look this host up ourselves. With a proxy or a `dnsOverride`, we need not.
   func resolves(_ host: String) -> Bool { configuration.proxy == nil && configuration.dnsOverride[host] == nil }
 }

@@ -22,9 +22,11 @@ struct Endpoint: Sendable {
   private(set) var hostToResolve: String?
   /// The state of the look-up, if this is a placeholder for an unresolved name.
   var lookup: Lookup?
+  /// Whether this endpoint stands for a name that has not been resolved.
+  var isPlaceholder: Bool { lookup != nil }
   /// The host's IP address that this endpoint uses, and the connections to it.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
-  /// Whether connections stay on this machine, as they also do for the unspecified address.
+  /// Whether connections stay on this machine. That includes connections to `0.0.0.0` and `::`.
   let isLoopback: Bool
   /// Whether requests go without the token, because another service may have this address.
   var withholdsToken = false
@@ -147,8 +149,8 @@ struct Endpoint: Sendable {
     return character.isLetter || character.isNumber || character == "." || character == "-"
   }
 
-  /// Encodes a query value. Most values need no encoding and skip `URLComponents`, which takes as long as a node needs
-  /// to respond.
+  /// Encodes a query value. Most values need no encoding and skip `URLComponents`. It is slow: it takes about as long
+  /// as a node needs to serve the whole request.
   private static func percentEncoded(_ value: String) -> String {
     if value.allSatisfy(isSafeInQuery) { return value }
     var url = URLComponents()

@@ -11,7 +11,8 @@ import UnumSystem
 
 final class EndpointResolver: Sendable {
   private struct Entry {
-    /// The nodes behind the address. Until a name is resolved, this is one placeholder that says why.
+    /// The nodes behind the address. Until a name is resolved, this is one placeholder, whose `lookup` is pending or
+    /// has failed.
     var nodes: [Endpoint]
     var isLookingUp = false
     /// When the present look-up began, or the last one ended.
@@ -67,7 +68,7 @@ final class EndpointResolver: Sendable {
   /// Starts the look-ups that are due, without waiting. After a slow or failed request they are due sooner.
   func refresh(afterTrouble: Bool) {
     for (index, address) in given.enumerated() {
-      guard let host = address.hostToResolve, address.lookup == nil, connections.resolves(host) else { continue }
+      guard let host = address.hostToResolve, !address.isPlaceholder, connections.resolves(host) else { continue }
       let age = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
       let isDue = entries.withLockedValue { entries in
         if entries[index].isLookingUp || entries[index].isYounger(than: age) { return false }
@@ -80,15 +81,17 @@ final class EndpointResolver: Sendable {
   }
 
   private func lookUp(_ host: String, at index: Int) {
-    let timeout = LookupError("no answer from the name servers within \(tuning.firstLookupTimeout)")
+    let timeoutError = LookupError("no answer from the name servers within \(tuning.firstLookupTimeout)")
+    // The first two timers fire when `expectsLookupResult` and `pendingNamesHavePrecedence` expire.
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.minimumLookupInterval)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.precedenceTimeout)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(tuning.firstLookupTimeout)) {
-        self.record(.failure(timeout), of: host, at: index)
+        self.record(.failure(timeoutError), of: host, at: index)
       },
     ]
-    // A private queue gets its own thread. The global queue shares its threads with Swift's tasks.
+    // A private queue gets its own thread. The look-up blocks, so on the global queue it would take a thread away from
+    // Swift's tasks.
     DispatchQueue(label: "lookup").async { [self] in
       let result = Result { () throws(LookupError) in try NameLookup.addresses(of: host) }
       for timer in timers { timer.cancel() }
@@ -96,7 +99,8 @@ final class EndpointResolver: Sendable {
     }
   }
 
-  /// Records a look-up's result. A failure changes nothing if the name has addresses.
+  /// Records a look-up's result. After a failure, a name keeps the addresses of its last successful look-up.
+  /// `endsLookup` is false for our own timeout, because the system's look-up is then still running.
   private func record(_ result: Result<[String], LookupError>, of host: String, at index: Int, endsLookup: Bool = false)
   {
     entries.withLockedValue { entries in
@@ -135,12 +139,13 @@ final class EndpointResolver: Sendable {
   /// Returns once a node is known, or all first look-ups have failed.
   func waitForFirstNode() async {
     await wait { nodes in
-      if nodes.contains(where: { $0.lookup == nil }) { return true }
+      if nodes.contains(where: { !$0.isPlaceholder }) { return true }
       return nodes.allSatisfy { $0.lookup != .pending }
     }
   }
 
-  /// Waits for first look-ups, and returns the nodes. Once a node is known, other names get only ``precedenceTimeout``.
+  /// Waits for first look-ups, and returns the nodes. Once a node is known, it waits for the other names only until
+  /// ``precedenceTimeout``.
   func settledNodes() async -> [Endpoint] {
     await waitForFirstNode()
     await wait { nodes in
@@ -152,6 +157,7 @@ final class EndpointResolver: Sendable {
 
   /// Begins the look-ups that are due, and returns once the nodes meet the condition, or the task is cancelled.
   func wait(until condition: ([Endpoint]) -> Bool) async {
+    // An observer needs an object as its key.
     final class Waiter {}
     refresh(afterTrouble: false)
     if condition(nodes) { return }

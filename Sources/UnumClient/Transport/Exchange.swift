@@ -25,9 +25,10 @@ struct ClientRequest: Sendable {
   /// Whether the timeout and the size limit apply to each line, and not to the whole response.
   var isStream = false
   var closesConnection = false
-  /// Whether the token may be somebody else's, so that the history should not use its name.
+  /// Whether the token may be somebody else's. If so, the node's history should not name the token's owner as the
+  /// writer.
   var hasSharedToken = false
-  /// The time to connect with TLS, if the request's own timeout should begin only after that.
+  /// A separate timeout for connecting with TLS. If it is set, the request's own timeout starts after the handshake.
   var handshakeTime: Duration?
   /// The maximum size of a response, in bytes: enough for 10,000 members with the longest names and all alarms.
   var limit = 16 * 1024 * 1024
@@ -144,7 +145,7 @@ final class Exchange: HTTPClientResponseDelegate {
     let timeLimit = isSent ? timeout : timeToSend
     let deadline = timeoutStart + TimeAmount(timeLimit)
     guard deadline > .now() else { return abort(task, NodeError(node, .silence(timeLimit))) }
-    // The deadline comes closer if a handshake ends early.
+    // Check again within `timeout`. Once the handshake ends, `timeout` applies, and may expire before this deadline.
     let nextCheck = min(deadline, .now() + TimeAmount(timeout))
     let timer = task.eventLoop.scheduleTask(deadline: nextCheck) { self.checkTimeout(of: task) }
     state.withLockedValue { $0.timer = timer }
@@ -214,10 +215,12 @@ final class Exchange: HTTPClientResponseDelegate {
 
   private func lines(completedBy buffer: ByteBuffer, _ state: inout State) throws -> [String] {
     guard !state.isOver else { return [] }
+    // The body of an error is collected whole, not split into lines.
+    let isErrorBody = state.refusal != nil
     var lines: [String] = []
     for byte in buffer.readableBytesView {
       state.size += 1
-      guard byte == UInt8(ascii: "\n"), state.refusal == nil else {
+      guard byte == UInt8(ascii: "\n"), !isErrorBody else {
         state.pendingBytes.append(byte)
         continue
       }
@@ -226,7 +229,7 @@ final class Exchange: HTTPClientResponseDelegate {
       if request.isStream { state.size = 0 }
     }
     guard state.size <= request.limit else { throw NodeError(node, .broken("the answer is too long")) }
-    if request.isStream, state.refusal == nil { state.timeoutStart = .now() }
+    if request.isStream, !isErrorBody { state.timeoutStart = .now() }
     return lines
   }
 

@@ -43,8 +43,10 @@ extension StoreError {
     let reportedShortfalls = ShortfallReport(json: refusal.body)?.knownShortfalls ?? []
     let isOutcomeCertain =
       if code.wasWritten == true {
+        // The node must back its claim with a receipt or a shortfall.
         receipt != nil || !reportedShortfalls.isEmpty
       } else {
+        // The node must have rejected the request itself, with a reason. A server error may come after the write.
         refusal.isFinal && refusal.reason != nil
       }
     if !isOutcomeCertain { self = .unknownOutcome(of: failure, receipt: receipt) }
@@ -59,8 +61,9 @@ extension StoreError {
     return StoreError(.unknown, message, receipt: receipt, causes: [failure])
   }
 
-  /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
-  /// If all nodes that responded give the same temporary reason, such as `noMajority`, the error has that code.
+  /// The error after every address has failed, normally `unavailable`. If all addresses belong to another cluster, it
+  /// is a refusal, because no retry would help. If all nodes that responded give the same temporary reason, such as
+  /// `noMajority`, the error has that code.
   init(afterAll failures: [NodeError]) {
     if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {
       self = .refused(failure)
@@ -97,7 +100,7 @@ public struct NodeRefusal: Equatable, Sendable {
     guard let reason else { return .refused }
     return StoreError.Code(rawValue: reason) ?? .refused
   }
-  /// Whether nothing was done, for a reason that the next node may not have.
+  /// Whether nothing was done, for a reason that may be specific to this node.
   var isRetryableElsewhere: Bool {
     switch HTTPResponseStatus(statusCode: status) {
     case .requestTimeout, .tooManyRequests, .serviceUnavailable: true
@@ -184,7 +187,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     }
   }
 
-  /// Adds a hint to a failure that had no response. A TLS port just hangs up on plain HTTP.
+  /// Adds a hint to a failure that had no response. A truncated exchange may mean that we sent plain HTTP to a TLS
+  /// port, which just hangs up.
   mutating func addHint(about node: Endpoint) {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
@@ -211,6 +215,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     if isInOtherCluster { return nil }
     return refusal?.head.state
   }
+  /// Whether the node refused because its stamp is older than the one that we sent as `seen=`.
   var isBehind: Bool { refusal?.reason == "behind" }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
