@@ -26,9 +26,11 @@ struct FileReloader: Sendable {
   /// The reading that the last error message was about.
   private var refused: Reading?
 
-  /// The poll interval. A change must last this long to take effect, and no writer of a small file pauses that long.
+  /// The poll interval. A change takes effect only once two readings agree. That keeps half-written files out, because
+  /// no writer of a small file pauses for a whole interval.
   private static let interval: Duration = .seconds(2)
-  /// The minimum time between two readings. After SIGHUP that is enough, because the sender has finished writing.
+  /// The minimum time between two readings. After SIGHUP the two readings may be this close, because whoever sent the
+  /// signal has finished writing.
   private static let minimumInterval: Duration = .milliseconds(100)
   /// The thread that reads the files. A network file system may block for minutes, which must not hold up other tasks.
   private static let thread = {
@@ -63,7 +65,7 @@ struct FileReloader: Sendable {
   /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
   static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
     guard !reloaders.isEmpty else { return }
-    // Each element asks for that number of readings.
+    // Each element is a number of readings: one for a regular poll, and two after SIGHUP to confirm a change at once.
     let (requests, continuation) = AsyncStream.makeStream(of: Int.self, bufferingPolicy: .bufferingOldest(2))
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
@@ -99,7 +101,7 @@ struct FileReloader: Sendable {
     let isUpToDate = reading == .success(inUse) && refused == nil
     guard !isUpToDate else { return }
     do throws(ConfigurationError) {
-      // Refused content is tried again, because a certificate may have become valid meanwhile.
+      // Even content that was refused before is tried again, because a certificate may have become valid meanwhile.
       let contents = try reading.get()
       if contents != inUse { try apply(contents) }
       inUse = contents

@@ -24,7 +24,7 @@ struct LocalNode {
     return files.sorted().compactMap(Self.init(file:))
   }
 
-  /// The node that a command without an address asks; nil if nothing describes one.
+  /// Finds the node to ask when the user gives no address; nil if no variable or file describes such a node.
   /// - Parameter cluster: the name that `--cluster` gives.
   static func find(cluster: String?) -> LocalNode? {
     let units = all
@@ -72,8 +72,9 @@ struct LocalNode {
 
   var cluster: String { explicitCluster ?? Setting.clusterName.defaultText }
 
-  /// The cluster name that a command requires of the node; nil if the node may have got its name from a flag. Only a
-  /// unit's file with assignments implies the default name. The file that the package installs has none.
+  /// The node's cluster name, if we can be sure of it. Without CLUSTER_NAME, the node may have got its name from a flag
+  /// that we cannot see. We then assume the default name only if a unit's file sets other variables, which shows that
+  /// the node is configured there. The file that the package installs sets none.
   var knownCluster: String? {
     let isConfiguredUnit = path != nil && !options.environment.isEmpty
     return isConfiguredUnit ? cluster : explicitCluster

@@ -18,7 +18,7 @@ struct OptionValue {
 
   /// The maximum number of characters of a value that a message shows, so that the line fits a screen.
   private static let maximumShownLength = 80
-  /// The range of a node's time options. Nobody wants log lines less often than daily, or waits longer for a stop.
+  /// The range of a node's time options. A day is ample for both `--report-interval` and `--drain`.
   private static let upToADay = Duration.zero...Duration.seconds(86_400)
   /// The limit on options in megabytes, far above any real need.
   private static let maximumMegabytes = 4096
@@ -62,13 +62,13 @@ struct OptionValue {
   // MARK: Lists
 
   /// Parses a comma-separated list of hosts. The word `none` is an empty list, so that a flag can override the
-  /// environment; write a host of that name as `none:7946`. A flag that is empty or has only commas is an error:
-  /// `--join "$SEEDS"` with `SEEDS` unset would start a cluster of one beside the real one.
+  /// environment. A host that is really called "none" needs its port, as in `none:7946`. A flag that is empty or has
+  /// only commas is an error: `--join "$SEEDS"` with `SEEDS` unset would start a cluster of one beside the real one.
   func hosts() throws(ConfigurationError) -> [String] {
     if try isNone() { return [] }
     let hosts = OptionValue.items(text)
-    // A variable of only spaces is an empty list, and not an error.
-    if case .variable = source, !text.contains(",") { return hosts }
+    // Unlike a flag, a variable may be blank, which means an empty list.
+    if case .variable = source, trimmedText.isEmpty { return [] }
     guard !hosts.isEmpty else {
       throw error("names no host", remedy: "give host or host:port, separated by commas, or the word none")
     }
@@ -158,16 +158,18 @@ struct OptionValue {
     return isOn
   }
 
-  /// Parses the initial stamp: a value, which gets generation 0, or with voters also a stamp, which may be timed.
+  /// Parses a value such as `42`, which gets generation 0. With voters, also accepts a full stamp such as `7.42`, with
+  /// or without a timer.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
     if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
-    var remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
+    let integerRemedy = "give a whole number from \(Int64.min) to \(Int64.max)"
     guard let stamp = Stamp(text: text) else {
-      if hasVoters { remedy += ", or <generation>.<value>" }
+      let remedy = hasVoters ? "\(integerRemedy), or <generation>.<value>" : integerRemedy
       throw error("not an integer", remedy: remedy)
     }
     guard hasVoters else {
-      if stamp.timer != nil { remedy = "restore a timed value as \(Alarm.runbooks) says" }
+      let timerRemedy = "restore a timed value as \(Alarm.runbooks) says"
+      let remedy = stamp.timer == nil ? integerRemedy : timerRemedy
       throw error("not an integer", remedy: "\(remedy); a stamp needs --voters")
     }
     return stamp

@@ -18,7 +18,7 @@ struct SecretFile: Equatable, Sendable {
   let path: String
   /// Advice on how to create the file, for files whose name the user cannot choose.
   var creationAdvice: String?
-  /// Whether messages leave out the path, because it may be a secret that was given in its place.
+  /// Whether messages leave out the path, because the user may have given the secret itself instead of a path.
   var isPathHidden = false
 
   /// What a file held at one moment.
@@ -39,7 +39,8 @@ struct SecretFile: Equatable, Sendable {
     }
   }
 
-  /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's CA bundle.
+  /// The size limit in bytes. 1 MiB is four times a system's CA bundle, and 64 KiB holds far more than a hundred tokens
+  /// or keys.
   private var maximumSize: Int { kind == .certificates ? 1 << 20 : 65_536 }
 
   /// Whether this user lacks the permission to read the file.

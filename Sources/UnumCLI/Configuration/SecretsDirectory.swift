@@ -1,8 +1,8 @@
 // The directory of keys, tokens and certificates that `unum keygen` fills and `--secrets-dir` names. It only supplies
 // the defaults of the options for those files, so the same checks and the same reloading apply.
 //
-// Keys and tokens must exist, and `--https` turns TLS on. If a file's presence turned its feature on, a node whose key
-// or certificate was not copied would run unprotected.
+// The presence of a file never turns a feature on: keys and tokens are always required, and only `--https` turns TLS
+// on. Otherwise a node would silently run unprotected if somebody forgot to copy a file.
 
 import SystemPackage
 import UnumText
@@ -50,7 +50,8 @@ struct SecretsDirectory: Equatable, Sendable {
   }
 
   /// The file that a client trusts for https: the CA's, or else a self-signed certificate. Nil if neither exists.
-  /// - Parameter inUse: counts as existing, so that a file that vanishes does not change whom the client trusts.
+  /// - Parameter inUse: the file that the client trusts now. It counts as existing even if it has vanished, so that a
+  ///   missing `ca.crt` does not make the client trust `tls.crt` instead.
   func trustedFile(inUse: SecretFile? = nil) -> SecretFile? {
     for entry in [Entry.authority, .certificate] {
       if has(entry) || file(entry) == inUse { return file(entry) }

@@ -12,7 +12,7 @@ struct ServeConfiguration: Sendable {
 
   init() {
     node.reportInterval = .seconds(5)
-    // This holds nine minutes of a quiet node's trace, or 5,000 writes. With less, the minute before a
+    // 1 MiB holds nine minutes of a quiet node's trace, or 5,000 writes. With a smaller buffer, the minute before a
     // partition would be gone by the time somebody asks.
     node.traceMemory = 1 << 20
   }

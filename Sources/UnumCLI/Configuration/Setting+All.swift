@@ -25,6 +25,7 @@ extension Setting {
     help: "Seeds to join, over UDP; names are resolved again on every attempt."
   ) { configuration, given in
     configuration.node.seeds = try given.hosts()
+    // An explicit `--join none` also discards the stored list of members.
     configuration.node.forgetsMembers = try given.isNone()
   }
 
@@ -93,10 +94,10 @@ extension Setting {
   static let security = [secretsDirectory, allowedHost, allowedOrigin, tokenFile, openNotify, keyFile]
 
   static let secretsDirectory = Setting(
-    "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none", mayGetSecret: true,
+    "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none", mayBeSecret: true,
     help: "The keys and tokens of unum keygen; for --https also tls.crt and tls.key."
   ) { configuration, given in
-    // Settings are applied in the order of `all`, so the option for a single file wins.
+    // Settings are applied in the order of `all`, so `--token-file` and `--key-file` can still override these files.
     let directory = try SecretsDirectory(given)
     configuration.secrets = SecretSettings(
       directory: directory, tokens: directory.file(.tokens), keys: directory.file(.keys))
@@ -113,7 +114,7 @@ extension Setting {
   ) { configuration, given in configuration.server.routes.allowedOrigins = try given.origins() }
 
   static let tokenFile = Setting(
-    "token-file", .file, variable: "TOKEN_FILE", default: "none", mayGetSecret: true,
+    "token-file", .file, variable: "TOKEN_FILE", default: "none", mayBeSecret: true,
     help: "Client tokens: a scope, a token and an optional name on each line."
   ) { configuration, given in configuration.secrets.tokens = try given.file(of: .tokens) }
 
@@ -123,7 +124,7 @@ extension Setting {
   ) { configuration, given in configuration.server.routes.opensNotify = try given.isYes() }
 
   static let keyFile = Setting(
-    "key-file", .file, variable: "KEY_FILE", default: "none", mayGetSecret: true,
+    "key-file", .file, variable: "KEY_FILE", default: "none", mayBeSecret: true,
     help: "Gossip encryption keys, one per line; the first encrypts, all decrypt."
   ) { configuration, given in configuration.secrets.keys = try given.file(of: .keys) }
 
@@ -142,12 +143,12 @@ extension Setting {
   }
 
   static let tlsCertFile = Setting(
-    "tls-cert-file", .file, variable: "TLS_CERT_FILE", default: "none", mayGetSecret: true,
+    "tls-cert-file", .file, variable: "TLS_CERT_FILE", default: "none", mayBeSecret: true,
     help: "The certificate for --https, and then its chain, in PEM format."
   ) { configuration, given in configuration.certificate.chain = try given.file(of: .certificates) }
 
   static let tlsKeyFile = Setting(
-    "tls-key-file", .file, variable: "TLS_KEY_FILE", default: "none", mayGetSecret: true,
+    "tls-key-file", .file, variable: "TLS_KEY_FILE", default: "none", mayBeSecret: true,
     help: "The certificate's private key, in PEM format."
   ) { configuration, given in configuration.certificate.key = try given.file(of: .privateKeys) }
 

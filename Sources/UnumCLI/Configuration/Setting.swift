@@ -1,8 +1,8 @@
 // The definition of a node's option, and how flags and environment become a configuration.
 //
 // Nothing here does I/O, so all options are tested as a table. The libraries validate their own settings, and we add
-// the option's name to their errors. The environment is not used as ArgumentParser's defaults: a bad value would be
-// swallowed silently, and a flag that repeats the default could not override the environment.
+// the option's name to their errors. We read the environment ourselves. If it supplied ArgumentParser's default values,
+// a bad value would be swallowed silently, and a flag that repeats the default could not override the environment.
 
 import Unum
 import UnumHTTP
@@ -47,21 +47,21 @@ struct Setting: Sendable {
   /// The default, as the help shows it.
   let defaultText: String
   /// Whether a user may give a secret by mistake, in place of its file's name. Errors must then hide the value.
-  let mayGetSecret: Bool
+  let mayBeSecret: Bool
   /// The help text: one sentence of at most 74 characters, to fit a terminal.
   let help: String
   /// Stores a value in the configuration, or throws a `ConfigurationError`.
   let apply: @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
 
   init(
-    _ name: String, _ value: ValueKind, variable: String, default defaultText: String, mayGetSecret: Bool = false,
+    _ name: String, _ value: ValueKind, variable: String, default defaultText: String, mayBeSecret: Bool = false,
     help: String, apply: @escaping @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
   ) {
     self.name = name
     self.value = value
     self.variable = variable
     self.defaultText = defaultText
-    self.mayGetSecret = mayGetSecret
+    self.mayBeSecret = mayBeSecret
     self.help = help
     self.apply = apply
   }
@@ -128,15 +128,15 @@ struct OptionSources {
   var environment: [String: String] = [:]
 
   /// The value given for a setting, if any; a flag wins over its variable. An empty variable counts as unset, because
-  /// compose files and manifests often set them. An empty flag is a mistake, and counts as given.
+  /// compose files and manifests often contain empty variables. An empty flag is a mistake, and counts as given.
   func given(_ setting: Setting) -> OptionValue? {
     if let text = flags[setting.name] {
-      return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
+      return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayBeSecret)
     }
-    // `--secrets-dir` is a flag for all the files, and so wins over their variables.
+    // The flag `--secrets-dir` names all secret files at once, so it overrides variables such as TOKEN_FILE.
     if setting.value == .file, flags[Setting.secretsDirectory.name] != nil { return nil }
     guard let text = environment[setting.variable], !text.isEmpty else { return nil }
-    return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
+    return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayBeSecret)
   }
 
   /// Applies what was given for these settings, and validates the result. Throws a `ConfigurationError`.

@@ -27,13 +27,15 @@ struct ClientOptions: ParsableArguments {
     try await ClusterClient.run(addresses, trust: trust, json: json, command)
   }
 
-  func check(etag: Bool) throws(ConfigurationError) {
+  func refuseJSON(withETag etag: Bool) throws(ConfigurationError) {
     guard etag, json else { return }
     throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
   }
 
   /// The line to print: the value, or with `--json` the node's whole response.
-  func line(_ stamp: Stamp, _ response: some Encodable) -> String { json ? JSON.text(response) : "\(stamp.value)" }
+  func line(valueOf stamp: Stamp, orJSONOf response: some Encodable) -> String {
+    json ? JSON.text(response) : "\(stamp.value)"
+  }
 }
 
 extension ClusterClient {
@@ -86,7 +88,7 @@ extension ExitCode {
   static let unknownOutcome = ExitCode(3)
   /// The current value does not allow the write.
   static let conflict = ExitCode(4)
-  /// The value was written, but it could not be forced, or has too few copies.
+  /// The value was written, but it could not be forced, or too few members have confirmed it.
   static let notAsAsked = ExitCode(5)
 }
 

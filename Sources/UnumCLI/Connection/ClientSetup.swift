@@ -14,7 +14,7 @@ struct ClientSetup: Sendable {
   private(set) var warning: String?
 
   init(_ given: [String], trust: TrustOptions) throws {
-    // A node's secrets go only to that node's cluster, and never to an address that the user names.
+    // Use the local node's secrets only if the user names no address, which might belong to another cluster.
     let isLocal = ClusterClient.explicitAddresses(given).isEmpty
     let node = isLocal ? trust.localNode : nil
     cluster = trust.cluster ?? node?.knownCluster

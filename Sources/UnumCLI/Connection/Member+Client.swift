@@ -5,14 +5,17 @@ import UnumClient
 extension Member {
   /// Clients that may reach this member as safely as `client` reaches its own nodes, the most likely first.
   ///
-  /// Over TLS, the member's certificate may have its IP address or its name. The name is trusted only under the user's
-  /// own CA: a member chooses its name, and anybody can get a public certificate for some name.
-  /// - Parameter securePort: another node's HTTPS port; nil if that node has no TLS.
+  /// Over TLS, the member's certificate may have its IP address or its name. We try the name only if the user has given
+  /// a CA. With the system's CAs, a rogue member could name itself after a domain that it owns, and present a valid
+  /// public certificate.
+  /// - Parameter securePort: the HTTPS port of a node that we have reached, which we assume for this member too; nil if
+  ///   that node has no TLS.
   func clients(like client: ClusterClient, securePort: UInt16?) -> [ClusterClient] {
     var target = address
     target.port = securePort ?? httpPort
     guard let securePort else {
-      // Behind a proxy that terminates TLS, a direct connection to a member would expose the token.
+      // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
+      // would bypass the proxy, and send the token in cleartext.
       let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
       if httpPort == 0 || expectsTLS { return [] }
       guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }

@@ -42,7 +42,8 @@ struct TrustOptions: ParsableArguments {
     Self.optionValue(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
   }
 
-  /// Loads the files only if a flag names one, for a request that needs no token. Variables may be for other nodes.
+  /// Loads the token and the certificates only if a flag asks for them. Use it for a request that needs no token.
+  /// Environment variables alone do not count, because they may be meant for other nodes.
   func loadIfNamedByFlag(into client: ClusterClient) throws(ConfigurationError) {
     let hasFlag = secretsDir != nil || tokenFile != nil || caFile != nil
     if hasFlag { _ = try load(into: client) }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Unum
 
-/// Ways to print a value as its 64 bits, in two's complement. `unum set` reads the first two.
+/// Ways to print a value as its 64 bits, in two's complement. `unum set` accepts `hex` and `binary` too.
 enum BitNotation: EnumerableFlag {
   case hex, binary, bits
 

@@ -28,8 +28,8 @@ enum CurrentProcess {
     _ = mallocTrim(0)
   }
 
-  /// Lets all threads share one of glibc's arenas, unless the operator has chosen a number. By default there are eight
-  /// for each core, and free memory spreads over them for hours. Call it before the first thread starts.
+  /// Makes all threads share one malloc arena, unless the operator has set the number of arenas. By default glibc has
+  /// eight arenas for each core, and unused memory piles up in them for hours. Call it before the first thread starts.
   static func limitMemoryArenas() {
     guard variable("MALLOC_ARENA_MAX") == nil else { return }
     if let tunables = variable("GLIBC_TUNABLES"), tunables.contains("arena_max") { return }
@@ -41,7 +41,8 @@ enum CurrentProcess {
 
   /// The bytes of each argument, beginning with the program's name.
   ///
-  /// Swift's runtime locates them relative to `environ`, which fails once a preloaded library has added a variable.
+  /// Swift's runtime locates the arguments relative to `environ`, and finds none once a preloaded library has added a
+  /// variable. We then read them from /proc.
   static let argumentBytes: [[UInt8]] = {
     if CommandLine.argc != 0 { return unsafe bytes(of: CommandLine.unsafeArgv) }
     // In /proc each argument ends with a zero byte, so the last piece is empty.
@@ -109,8 +110,9 @@ enum CurrentProcess {
     return true
   }
 
-  /// Opens `/dev/null` at each standard descriptor that is closed (`unum >&-`), or the first socket or timer would get
-  /// that number and receive the log. Reads find nothing, writes fail, and child processes find the descriptor closed.
+  /// Opens `/dev/null` at each standard descriptor that is closed (`unum >&-`). Otherwise the first socket or timer
+  /// would get that number and receive the log. The placeholder is read-only and close-on-exec, so writes still fail,
+  /// and child processes still find the descriptor closed.
   static func occupyStandardDescriptors() {
     for descriptor in STDIN_FILENO...STDERR_FILENO {
       let isClosed = fcntl(descriptor, F_GETFD) < 0
@@ -130,7 +132,7 @@ enum CurrentProcess {
   static func endAtOnce(_ status: Int32) -> Never { _exit(status) }
 
   /// Raises the soft limit on open files to the hard one, and returns the new limit. The usual soft limit of 1,024 only
-  /// protects programs that call `select`, and connections alone may reach it.
+  /// protects programs that call `select`, and a node may have more connections than that.
   static func raiseOpenFiles() -> Int {
     changeOpenFilesLimit { $0.rlim_max }
     return Int(clamping: openFilesLimit)

@@ -5,14 +5,14 @@ import Glibc
 import SystemPackage
 
 extension FileDescriptor {
-  /// Whether this descriptor has the device and inode in `name`, which has the format of `JOURNAL_STREAM`. That
-  /// variable alone proves nothing: a program that inherits it may write elsewhere.
+  /// Whether this descriptor is the stream with this `<device>:<inode>`, as systemd puts it in `JOURNAL_STREAM`. It is
+  /// not enough that the variable is set, because we may have inherited it while our output was redirected.
   func isStream(_ name: String) -> Bool {
     guard let status = try? stat() else { return false }
     return name == "\(status.deviceID.rawValue):\(status.inode.rawValue)"
   }
 
-  /// Whether a short write would return at once, even if with an error.
+  /// Whether a short write would return at once, whether it succeeds or fails.
   var hasRoom: Bool { waitForRoom(milliseconds: 0) }
 
   /// Waits until a write would not block, and returns false on timeout. -1 means no limit.

@@ -35,7 +35,8 @@ final class LogWriter: Sendable {
 
     /// Accounts for a batch after its write. `written` counts bytes, including the newline that ends a torn line.
     mutating func recordWrite(of batch: [Line], written: Int, error: Errno?) {
-      // The offset in the written text at which the current line ends. A torn line ends after the leading newline.
+      // The offset in the written text at which the current line ends. After a torn line, `drain` has put one newline
+      // before the batch, so the offsets start at 1.
       var lineEnd = isTorn ? 1 : 0
       var stoppedAtLineEnd = written == lineEnd
       for line in batch {
@@ -48,6 +49,7 @@ final class LogWriter: Sendable {
     }
 
     mutating func recordLoss(of line: Line, because error: Errno?) {
+      // A lost report does not count as a dropped line. Instead, the loss that it reported becomes unreported again.
       if line.reportedLoss == nil { dropped += 1 }
       let loss = line.reportedLoss ?? Loss(lines: 1, error: error)
       if let index = unreported.firstIndex(where: { $0.error == loss.error }) {
@@ -109,7 +111,8 @@ final class LogWriter: Sendable {
     }
   }
 
-  /// Takes the losses since the last call, once there is room to report them. Report each with `write(_:reporting:)`.
+  /// Takes the losses since the last call, but only while half of the queue is free for the reports. Report each with
+  /// `write(_:reporting:)`.
   func takeUnreported() -> [Loss] {
     state.withLockedValue { state in
       guard !state.unreported.isEmpty, state.pendingBytes <= capacity / 2 else { return [] }

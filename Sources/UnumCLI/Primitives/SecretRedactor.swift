@@ -1,7 +1,9 @@
-// Keeps a token that the user has put into the wrong argument or variable out of everything on standard error.
+// Redacts tokens on standard error. A user may put a token into the wrong argument or variable, which an error message
+// would then quote.
 //
 // Unum's own tokens have a prefix. Other tokens can only be guessed at, and the name of a script or a host may look
-// like one. So such a word is redacted only if it is among our arguments or variables, and is not known to be a name.
+// like one. So a word that looks like a token is redacted only if it is among our arguments or variables, and is not
+// known to be a name.
 
 import SystemPackage
 import UnumText

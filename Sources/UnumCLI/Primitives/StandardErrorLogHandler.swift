@@ -2,8 +2,8 @@
 //
 // The reader may stop reading: a pager, a full disk, a stuck container engine. A blocking write would then silence the
 // protocol's loop, and the node would be declared dead. So lines go through a `LogWriter`, and the number of lost lines
-// is logged before the next line that fits. swift-log's own stream handler writes on the caller's thread, and
-// O_NONBLOCK would affect every other process on the same terminal.
+// is logged before the next line that fits. We cannot use swift-log's stream handler, which writes on the caller's
+// thread. Nor can we set O_NONBLOCK, which would affect every other process on the same terminal.
 
 import FoundationEssentials
 import Logging
@@ -48,7 +48,8 @@ struct StandardErrorLogHandler: LogHandler {
     write(event.level, SecretRedactor.redacted(event.message.description), fields)
   }
 
-  /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
+  /// In text format, drops an event's fields, because its message already says the same. Only the client and its
+  /// token's name are kept.
   private func withoutRedundantFields(_ fields: Logger.Metadata) -> Logger.Metadata {
     guard format == .text, fields["event"] != nil else { return fields }
     return fields.filter { $0.key == "client" || $0.key == "token_name" }
@@ -117,8 +118,9 @@ struct StandardErrorLogHandler: LogHandler {
 }
 
 extension LogWriter {
-  /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
-  /// Without it the journal would file every line as info, and nobody would find the warnings.
+  /// A priority prefix such as `<4>` if the log goes to the journal, and otherwise empty. The journal strips the prefix
+  /// (`man sd-daemon`). Without a prefix, the journal would file every line as info, and nobody would find the
+  /// warnings.
   func journalPrefix(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
 }
 

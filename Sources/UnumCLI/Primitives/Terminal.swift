@@ -31,8 +31,9 @@ enum Terminal {
     }
   }
 
-  /// Writes exactly one line to standard error, after everything that was logged. `level` is its journal priority. The
-  /// log's thread writes the line, because a pipe that nobody reads would keep the process from exiting.
+  /// Writes exactly one line to standard error, after everything that was logged. `level` is its journal priority. A
+  /// write to a full pipe blocks, and could keep the process from exiting. So the log's thread does the write, and we
+  /// wait for it only briefly.
   static func printError(_ text: String, level: Logger.Level = .error) {
     let log = LogWriter.standardError
     let safeText = UntrustedText.visible(SecretRedactor.redacted(text), limit: .max)
@@ -54,8 +55,8 @@ struct TerminalLogHandler: LogHandler {
   func log(event: LogEvent) { Terminal.printError("\(event.level): \(event.message)") }
 }
 
-/// Flushes the log, without hanging on a stuck reader. If the pipe is full, 200 ms is ample for a live reader and
-/// hardly delays the exit. Otherwise only a busy machine can delay the lines, so we allow 2 s.
+/// Flushes the log, without hanging on a stuck reader. A full pipe suggests a stuck reader, so we wait only 200 ms,
+/// which is ample for a live one. If the pipe has room, only a busy machine can delay the lines, so we allow 2 s.
 func flushLog() {
   let timeout: Duration = FileDescriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200)
   LogWriter.standardError.flush(within: timeout)

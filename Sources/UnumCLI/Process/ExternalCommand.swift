@@ -2,7 +2,8 @@
 
 import SystemPackage
 
-/// A program and its arguments. They are bytes, because a Swift string would replace those that are not UTF-8.
+/// A program and its arguments. They are bytes, because a Swift string would corrupt an argument that is not valid
+/// UTF-8.
 struct ExternalCommand: Sendable {
   let words: [[UInt8]]
 

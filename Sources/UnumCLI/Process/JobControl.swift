@@ -1,7 +1,7 @@
 // Lets the command of `unum lock` use the terminal from its own process group, as a shell does for a job.
 //
-// Ctrl-Z has no lasting effect. A stopped supervisor could not end its command in time, and a stopped command would
-// hold the lock while nobody can type.
+// Ctrl-Z has no lasting effect. If `unum lock` stayed stopped, it could not end its command when the lease runs out. If
+// only the command stayed stopped, it would keep both the lock and the terminal.
 
 import Glibc
 
@@ -22,7 +22,8 @@ struct JobControl {
   let isAloneInGroup: Bool
 
   /// Ignores the terminal's stop signals from now on. Nil if there is no terminal.
-  /// - Parameter group: gets the terminal at once if we are alone in the foreground.
+  /// - Parameter group: the command's process group. It gets the terminal at once if we are the only process in the
+  ///   foreground.
   init?(lendingTo group: Int32) {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
     guard terminal >= 0 else { return nil }
@@ -30,9 +31,9 @@ struct JobControl {
     if isAloneInGroup, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
-  /// Gives the terminal to the command when the command needs it, as for a prompt. The sign is that the kernel has
-  /// stopped one of its processes. Until then the enclosing script or pipeline keeps the terminal, and it gets the
-  /// terminal back when one of its own processes is stopped.
+  /// Gives the terminal to the command when the command needs it, as for a prompt. The kernel stops a background
+  /// process that reads from the terminal, so we take a stopped process as a request for the terminal. The enclosing
+  /// script or pipeline has the terminal at first, and gets it back in the same way.
   /// - Parameter pause: how long this process may be stopped to ask for the terminal; less than a second.
   func lendWhenNeeded(to run: Run, stoppingFor pause: Duration) async throws {
     var pollsInBackground = 0
@@ -43,10 +44,12 @@ struct JobControl {
     while true {
       try await Task.sleep(for: Self.interval)
       let foreground = tcgetpgrp(terminal)
-      if foreground == getpgrp() || run.groups.contains(foreground) {
+      let isInForeground = foreground == getpgrp() || run.groups.contains(foreground)
+      if isInForeground {
         pollsInBackground = 0
         lend(to: run)
       } else if let stopped = run.job.first(where: \.isStopped) {
+        // The command wants the terminal, but we are in the background ourselves and cannot lend it.
         pollsInBackground += 1
         if pollsInBackground == 1 { try await Self.askForTerminal(stoppingFor: pause) }
         guard pollsInBackground == Self.pollsBeforeWarning else { continue }
@@ -77,19 +80,19 @@ struct JobControl {
 
   private func bringToForeground(_ group: Int32) {
     let hasFailed = tcsetpgrp(terminal, group) != 0
-    // A command that has made a session of its own cannot have the terminal. We keep it, and forward Ctrl-C.
+    // A command that has made a session of its own cannot have the terminal. We keep the terminal, and forward Ctrl-C.
     if hasFailed { tcsetpgrp(terminal, getpgrp()) }
   }
 
-  /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. A
-  /// kernel timer sends this process SIGCONT, because the process must go on guarding the lease.
+  /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. This
+  /// stops us too, but we must go on guarding the lease. So a kernel timer wakes us with SIGCONT after `pause`.
   private static func askForTerminal(stoppingFor pause: Duration) async throws {
     var event = unsafe sigevent()
     unsafe event.sigev_signo = SIGCONT
     var timer: timer_t?
     guard unsafe timer_create(CLOCK_MONOTONIC, &event, &timer) == 0 else { return }
     defer { unsafe timer_delete(timer) }
-    // The timer repeats, in case we are slow to stop.
+    // The timer repeats, because its first SIGCONT may arrive before we have stopped.
     let interval = timespec(tv_sec: 0, tv_nsec: Int(pause / .nanoseconds(1)))
     var times = itimerspec(it_interval: interval, it_value: interval)
     guard unsafe timer_settime(timer, 0, &times, nil) == 0 else { return }

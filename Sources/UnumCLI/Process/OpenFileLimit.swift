@@ -4,9 +4,10 @@ import Unum
 
 enum OpenFileLimit {
   /// The lowest limit for a node. Sockets, event loops, log and DNS lookups take about 20, and clients the rest. With a
-  /// dozen the event loops trap, and with a few more, sockets fail in misleading ways.
+  /// limit of about 12, the event loops crash. With a slightly higher limit, sockets fail with misleading errors.
   private static let minimumForNode = 64
-  /// The lowest limit for a client: three standard descriptors, and eight without which its event loop traps.
+  /// The lowest limit for a client. It covers the three standard descriptors and eight for the event loop, which
+  /// crashes if it cannot open them.
   private static let minimumForClient = 12
 
   /// The error for a limit that is too low for a client.

@@ -40,8 +40,8 @@ final class ProcessSpawner: Sendable {
     case isolated(input: FileDescriptor, output: FileDescriptor)
   }
 
-  /// The only instance. Its first use records the caller's descriptors, limit and priority, so it must come before any
-  /// socket is open, and on the main thread: Swift gives its own threads other priorities.
+  /// The only instance. Its first use records the caller's descriptors, limit and priority. That use must come before
+  /// any socket is open. It must also be on the main thread, because Swift's other threads have different priorities.
   static let shared = ProcessSpawner()
 
   /// `POSIX_SPAWN_SETSID`, which glibc's headers hide from Swift.
@@ -56,7 +56,7 @@ final class ProcessSpawner: Sendable {
   private let isReapingScheduled = NIOLockedValueBox(false)
 
   private init() {
-    // If our caller ignores this signal, the kernel would discard the exit statuses of our children.
+    // If our caller has left SIGCHLD ignored, the kernel would discard the exit statuses of our children.
     _ = signal(SIGCHLD, SIG_DFL)
     Self.becomeSubreaper()
     thread.start()
@@ -91,7 +91,8 @@ final class ProcessSpawner: Sendable {
     }
   }
 
-  /// Calls `end`, and waits for those of these processes that are our children. Returns how they ended.
+  /// Calls `end`, which must make the processes exit, and waits for them. Skips any process that is not our child.
+  /// Returns how they ended.
   func reap(_ processes: [Int32], after end: @escaping @Sendable () -> Void) async -> [Termination] {
     await onThread {
       end()
@@ -132,10 +133,12 @@ final class ProcessSpawner: Sendable {
     preconditionFailure("another thread took the status")
   }
 
-  /// Reaps a child that has ended; nil if there is none. The watchdog is told first, while the ID is still taken.
+  /// Reaps a child that has ended; nil if there is none. The watchdog must forget the child first, because the kernel
+  /// may reuse the ID as soon as the child is reaped.
   private static func reapNext(options: Int32, telling watchdog: Watchdog?) -> (child: Int32, termination: Termination)?
   {
     var info = unsafe siginfo_t()
+    // `WNOWAIT` finds an ended child without reaping it.
     while unsafe waitid(P_ALL, 0, &info, WEXITED | WNOWAIT | options) < 0 {
       guard errno == EINTR else { return nil }
     }
@@ -207,7 +210,8 @@ final class ProcessSpawner: Sendable {
     let spareEnd = Int32(open.count) + Self.spareDescriptors
     let descriptorsToClose = open.union(0..<spareEnd).subtracting(kept)
     for descriptor in descriptorsToClose where descriptor > STDERR_FILENO {
-      // Closing a free descriptor above the child's limit would be an error.
+      // The spawn fails if it is told to close an unused descriptor above the child's limit. So above the limit we set
+      // close-on-exec instead.
       if descriptor < limit {
         unsafe posix_spawn_file_actions_addclose(&actions, descriptor)
       } else if !inherited.contains(descriptor) {
@@ -220,7 +224,7 @@ final class ProcessSpawner: Sendable {
   private static func chooseGroupAndSignals(for placement: Placement, _ attributes: inout posix_spawnattr_t) {
     var blocked = sigset_t()
     var reset = sigset_t()
-    // `sigfillset` leaves out two signals of glibc's own, and `posix_spawn` would then make the child ignore them.
+    // Fill the set by hand. `sigfillset` leaves out two of glibc's internal signals, which the child would then ignore.
     unsafe memset(&reset, 0xFF, MemoryLayout<sigset_t>.size)
     unsafe sigdelset(&reset, SIGHUP)
     unsafe posix_spawnattr_setsigmask(&attributes, &blocked)

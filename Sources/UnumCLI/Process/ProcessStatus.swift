@@ -48,7 +48,7 @@ struct ProcessStatus: CustomStringConvertible {
     startTime = fields[Field.startTime]
   }
 
-  /// Whether /proc shows the processes under the IDs that we know them by, and not those of another PID namespace.
+  /// Whether /proc belongs to our PID namespace. Otherwise its process IDs do not match ours.
   static var isAvailable: Bool { text(of: "/proc/self/stat").hasPrefix("\(getpid()) ") }
 
   static func members(ofGroup group: Int32) -> [ProcessStatus] {

@@ -4,8 +4,9 @@
 // is therefore all that descends from us, except what was there before it: the watchdog, and the daemons of earlier
 // runs.
 //
-// A daemon is a child of ours in a session of its own. Only a run that ends by itself may leave daemons behind.
-// `unum lock` also requires `--keep-daemons` for that, because a job whose `su` was killed looks just like a daemon.
+// A daemon is a child of ours in a session of its own. Only a run that ends by itself may leave daemons behind. `unum
+// lock` spares daemons only with `--keep-daemons`, because it cannot always recognise them. For example, `su -c` starts
+// its job in a new session, so if `su` is killed, the job looks just like a daemon.
 
 import Glibc
 import NIOConcurrencyHelpers
@@ -25,7 +26,8 @@ final class Run: Sendable, CustomStringConvertible {
     var commandID: Int32?
     var isReaped = false
     var ending = Ending.notYet
-    /// Unlike `ending`, it stays true while the processes that the command has left are being ended.
+    /// Whether the command exited without being asked to. It stays true when we stop the command's leftover processes,
+    /// which changes `ending`.
     var commandEndedByItself = false
     /// The processes that may outlive the run.
     var daemons: [ProcessStatus] = []
@@ -57,7 +59,8 @@ final class Run: Sendable, CustomStringConvertible {
     return .group(watchdog.groupID)
   }
 
-  /// The process groups that a terminal would signal: the one that the command has joined, and the one that it leads.
+  /// The process groups that a terminal would signal: the watchdog's group, which the command joins, and the command's
+  /// own group, in case it has made one.
   var groups: [Int32] {
     let commandID = state.withLockedValue { $0.commandID }
     return [watchdog?.groupID, commandID].compactMap(\.self)
@@ -81,8 +84,8 @@ final class Run: Sendable, CustomStringConvertible {
     watchdog?.follow { [process] }
   }
 
-  /// Tells the watchdog which of our children belong to the run. `Watchdog.marker` is not enough to find them, because
-  /// a process that sets its title overwrites its environment.
+  /// Tells the watchdog which of our children belong to the run. The watchdog also searches for the environment
+  /// variable `Watchdog.marker`, but a process that sets its title overwrites its environment.
   func updateWatchdog() {
     watchdog?.follow {
       ProcessStatus.liveChildren(of: getpid()).filter(belongsToRun).map(\.identifier)
@@ -96,11 +99,12 @@ final class Run: Sendable, CustomStringConvertible {
       recordEnding(.interrupted)
     case .exited:
       recordEnding(.byItself)
+      // The ending may still be another one, because an earlier interrupt or kill outranks `.byItself`.
       state.withLockedValue { state in state.commandEndedByItself = state.ending == .byItself }
     }
   }
 
-  /// Records that somebody has asked the run to stop, so that it leaves no more daemons.
+  /// Records that somebody has asked the run to stop, after which no further process is spared as a daemon.
   func interrupt() { recordEnding(.interrupted) }
 
   /// Counts the daemons as part of the run again, once the run turns out to have been interrupted.
@@ -112,7 +116,8 @@ final class Run: Sendable, CustomStringConvertible {
     }
   }
 
-  /// Excludes from the run the daemons that we may not signal, and whatever they start later. Returns those daemons.
+  /// Excludes from the run the daemons that we lack the permission to signal, and whatever they start later. Returns
+  /// those daemons.
   func abandonUnstoppableDaemons() -> [ProcessStatus] {
     let daemons = processes(where: isUnstoppableDaemon)
     state.withLockedValue { $0.daemons += daemons }
@@ -125,10 +130,11 @@ final class Run: Sendable, CustomStringConvertible {
 
   // MARK: Processes
 
+  /// The live processes that must end before the run is over.
   var members: [ProcessStatus] { processes { !isUnstoppableDaemon($0) } }
 
-  /// Whether this is a daemon that we may not signal, as `sudo` or a mail program may leave behind. Waiting for such a
-  /// daemon would keep the lock for good.
+  /// Whether this is a daemon that we lack the permission to signal. `sudo` or a mail program may leave one behind.
+  /// Waiting for such a daemon would keep the lock for good.
   private func isUnstoppableDaemon(_ process: ProcessStatus) -> Bool {
     guard isUnderLock, state.withLockedValue({ $0.commandEndedByItself }) else { return false }
     return process.session != Self.ownSession && process.refusesSignals
@@ -140,7 +146,8 @@ final class Run: Sendable, CustomStringConvertible {
       let childrenInRun = children.compactMap(ProcessStatus.init).filter(belongsToRun)
       let members = childrenInRun.flatMap(\.tree).filter(isIncluded)
       if !members.isEmpty { return members }
-      // A child that has ended meanwhile may have left us children of its own.
+      // If a child has ended during the scan, we have adopted its children and missed them. So trust an empty result
+      // only if our list of children has not changed.
       let before = children
       children = ProcessStatus.children(of: getpid())
       if children == before { return [] }
@@ -156,8 +163,10 @@ final class Run: Sendable, CustomStringConvertible {
         let isInDaemonSession = outsider.session == child.session && outsider.session != Self.ownSession
         if isInDaemonSession { return false }
       }
-      // An orphan in our own process group descends from a process that was started before our `exec`.
+      // Commands never run in our own process group. This child stems from a program that became `unum` through `exec`,
+      // such as a wrapper script.
       if child.group == getpgrp() { return false }
+      // Under a lock, the command shares our session. Otherwise it leads a session, whose ID is its process ID.
       let commandSession = isUnderLock ? Self.ownSession : state.commandID
       let allowsDaemons = keepsDaemons && state.ending == .byItself
       if allowsDaemons, child.session != commandSession {
@@ -168,9 +177,9 @@ final class Run: Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether all processes of the run have ended. It also kills those that were forked during a kill, and tells the
-  /// watchdog which are left.
-  func poll() -> Bool {
+  /// Whether all processes of the run have ended. After `killAll`, it also kills any process that escaped by being
+  /// forked just then. It tells the watchdog which processes are left.
+  func pollForExit() -> Bool {
     let members = members.map(\.identifier)
     ProcessSpawner.shared.reapOrphans(telling: watchdog)
     if state.withLockedValue({ $0.ending }) == .killed {
@@ -192,42 +201,53 @@ final class Run: Sendable, CustomStringConvertible {
   /// Forwards a signal to the command's groups or to one process, and continues stopped processes so that they can act
   /// on it.
   func forward(_ signal: Int32, onlyTo process: Int32? = nil) {
-    if let process { kill(process, signal) } else { send([signal], to: job) }
+    if let process { kill(process, signal) } else { sendToJob(signal) }
     if job.contains(where: \.isStopped) { continueJob() }
   }
 
-  func continueJob() { send([SIGCONT], to: job) }
+  func continueJob() { sendToJob(SIGCONT) }
 
   /// Sends SIGTERM and then SIGCONT to all processes.
   func terminate() {
     interrupt()
-    send([SIGTERM, SIGCONT], to: rememberingDaemons(among: members))
+    endAll(with: [SIGTERM, SIGCONT])
   }
 
   /// Sends SIGKILL to all processes, and to the watchdog.
   func killAll() {
     recordEnding(.killed)
-    send([SIGKILL], to: rememberingDaemons(among: members))
+    endAll(with: [SIGKILL])
   }
 
-  /// Adds the daemons among these processes to `endedDaemons`, and returns all of the processes.
-  private func rememberingDaemons(among members: [ProcessStatus]) -> [ProcessStatus] {
+  /// Signals all processes of the run, and adds the daemons among them to `endedDaemons`.
+  private func endAll(with signals: [Int32]) {
+    let signalledGroups = sendToGroups(signals)
+    let members = members
     for member in members where member.session != Self.ownSession && !member.refusesSignals {
       state.withLockedValue { $0.endedDaemons[member.identifier] = member }
     }
-    return members
+    send(signals, to: members, outside: signalledGroups)
   }
 
-  /// Signals the command's groups, and then the processes outside them. The groups come first, because listing the
-  /// processes reads files, which may be slow.
-  private func send(_ signals: [Int32], to members: @autoclosure () -> [ProcessStatus]) {
+  private func sendToJob(_ signal: Int32) {
+    let signalledGroups = sendToGroups([signal])
+    send([signal], to: job, outside: signalledGroups)
+  }
+
+  /// Signals the command's process groups, and returns their IDs. Call it before listing the processes, because the
+  /// listing reads files and may be slow.
+  private func sendToGroups(_ signals: [Int32]) -> [Int32] {
     // Once the command is reaped, its group's ID may belong to somebody else.
     let commandGroup = state.withLockedValue { $0.isReaped ? nil : $0.commandID }
     let groups = [watchdog?.groupID, commandGroup].compactMap(\.self)
     for signal in signals {
       for group in groups { kill(-group, signal) }
     }
-    for member in members() where !groups.contains(member.group) {
+    return groups
+  }
+
+  private func send(_ signals: [Int32], to members: [ProcessStatus], outside signalledGroups: [Int32]) {
+    for member in members where !signalledGroups.contains(member.group) {
       for signal in signals { kill(member.identifier, signal) }
     }
   }

@@ -1,23 +1,24 @@
 // Graceful shutdown on a signal, for every subcommand that runs nodes.
 //
 // The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving
-// and return. A second signal, which `ServiceGroup`'s own handling would ignore, ends the process at once. So does a
-// stop that takes too long: Docker sends SIGKILL after 10 s, so we exit earlier with our own message.
+// and return. A second signal, which `ServiceGroup`'s own handling would ignore, ends the process at once. The process
+// also ends if the stop takes too long, so that we can say why before Docker sends SIGKILL after 10 s.
 
 import Logging
 import ServiceLifecycle
 import UnixSignals
 import Unum
 
-/// How long an orderly stop may take, once nodes no longer serve. A node needs 4 s at worst (2 s to drain HTTP, 1 s to
-/// announce that it is leaving, 1 s for the disk), and we promise five.
+/// How long an orderly stop may take, counted from the end of `--drain`. A node needs 4 s at worst (2 s to drain HTTP,
+/// 1 s to announce that it is leaving, 1 s for the disk), and the help promises less than 5 s.
 private let stopTimeout: Duration = .milliseconds(4500)
 /// The time between two releases of free memory. A release after each closed connection would cost more than the close.
 private let memoryReleaseInterval: Duration = .seconds(10)
 
 /// The signals that ask for a stop. They are trapped from `init` on.
 struct StopSignals: Sendable {
-  /// The time within which a repeated signal counts as one. `timeout` sends twice; nobody presses Ctrl-C that fast.
+  /// The time within which a repeated signal counts as one. The `timeout` command sends its signal twice, whereas
+  /// nobody presses Ctrl-C twice that fast.
   static let duplicateWindow: Duration = .milliseconds(100)
 
   fileprivate let sequence: UnixSignalsSequence
@@ -25,7 +26,7 @@ struct StopSignals: Sendable {
   fileprivate let stopsOnHangUp: Bool
 
   init() async {
-    // A closed terminal no longer looks like one, so we check at the start.
+    // Check now: by the time SIGHUP arrives, the terminal is gone and cannot be detected.
     stopsOnHangUp = CurrentProcess.endsWithItsTerminal
     sequence = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
   }
@@ -49,13 +50,13 @@ func supervise(
     tasks.addTask {
       while await Task.sleepUnlessCancelled(for: memoryReleaseInterval) { CurrentProcess.releaseFreeMemory() }
     }
-    // Only the services return by themselves. After that there is nothing left for signals to stop.
+    // The first task to finish is always the service group, because the other two run until they are cancelled.
     defer { tasks.cancelAll() }
     try await tasks.next()
   }
 }
 
-/// Discards the service group's own log. Its failures are also thrown.
+/// Discards the service group's own log. Nothing is lost, because the group also throws the failures that it logs.
 private let silentLogger = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 
 /// Stops the group at the first signal. Ends the process at the second signal, or when the time limit is over.

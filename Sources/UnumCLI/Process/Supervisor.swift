@@ -24,10 +24,11 @@ final class Supervisor: Sendable {
     var waitsInsteadOfKilling = false
   }
 
-  /// The time that processes have to end or to become daemons, before SIGTERM. A daemon needs milliseconds, except on
-  /// a busy machine. With more, a command that always leaves a process behind would hold up the next run for longer.
+  /// The time that processes have to end or to become daemons, before SIGTERM. A daemon needs milliseconds, except on a
+  /// busy machine. A longer time would delay every run of a command that always leaves a process behind.
   private static let settleTime: Duration = .seconds(2)
-  /// The time between SIGTERM and SIGKILL: enough to clean up. Both times together are less than Docker's 10 s.
+  /// The time between SIGTERM and SIGKILL: enough to clean up. Together with `settleTime`, it is less than the 10 s
+  /// that Docker allows for a stop.
   private static let gracePeriod: Duration = .seconds(5)
   /// How often to check whether a run's processes have ended. A check reads some files in /proc for each of them.
   private static let pollInterval: Duration = .milliseconds(50)
@@ -63,7 +64,7 @@ final class Supervisor: Sendable {
     }
     defer { timer?.cancel() }
     async let hasTimedOut = cleanUp(run, of: command.name, started: started.futureResult, timeouts: timeouts)
-    // This has an effect only if the command could not be started.
+    // Tell `cleanUp` if the command could not be started. After a start, the promise is already fulfilled.
     defer { started.succeed(false) }
     let termination = try await ProcessSpawner.shared.run(
       command, in: run.placement, adding: variables, telling: run.watchdog
@@ -94,6 +95,7 @@ final class Supervisor: Sendable {
   func end(_ run: Run, of program: String, hasTimedOut: Bool = false) async {
     defer { abandonUnstoppableDaemons(of: run) }
     let signal = firstSignal(hasTimedOut: hasTimedOut)
+    // Unless SIGTERM is due at once, first give the processes time to end by themselves.
     if signal != .sigterm {
       if let signal {
         run.interrupt()
@@ -111,7 +113,7 @@ final class Supervisor: Sendable {
       let killed = run.description
       run.killAll()
       Terminal.printError("killed \(killed), still running \(Self.gracePeriod.formatted) after SIGTERM")
-      // A daemon might replace its killed workers without end.
+      // Stop waiting for daemons that we cannot signal, because they might replace their killed workers for ever.
       abandonUnstoppableDaemons(of: run)
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
@@ -139,7 +141,7 @@ final class Supervisor: Sendable {
   /// Waits until all processes of the run have ended, and returns false on timeout.
   private func waitForExit(of run: Run, within time: Duration) async -> Bool {
     let deadline = ContinuousClock.now + time
-    while !run.poll() {
+    while !run.pollForExit() {
       guard .now < deadline else { return false }
       // `Task.sleep` would return at once in a cancelled task.
       let timer = loop.scheduleTask(in: TimeAmount(Self.pollInterval)) {}

@@ -18,7 +18,8 @@ struct SystemdNotifier: Equatable, Sendable {
   let watchdogInterval: Duration?
 
   /// Takes the values of `NOTIFY_SOCKET`, `WATCHDOG_USEC` and `WATCHDOG_PID`, and this process's ID; nil without a
-  /// socket. The IDs are compared because children of the watched process inherit the variables.
+  /// socket. We send pings only if `WATCHDOG_PID` is unset or ours, because we may have inherited the variables from a
+  /// watched parent.
   init?(socket: String?, interval: String?, watched: String?, process: Int) {
     guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
     self.socket = socket
@@ -44,7 +45,7 @@ struct SystemdNotifier: Equatable, Sendable {
 
   /// The message to send when the node stops. If the node keeps serving for a while, it extends the manager's timeout.
   static func stoppingMessage(drainTime: Duration) -> String {
-    // Clear the status, or `systemctl status` would show a stopped node's last state as if it still held.
+    // Clear the status, or `systemctl status` would show a stopped node's last state as if it were current.
     let message = "STOPPING=1\nSTATUS="
     guard drainTime > .zero else { return message }
     // The rest of a stop may take five seconds, and a busy machine gets five more.
@@ -86,7 +87,8 @@ extension SystemdNotifier {
     return "STATUS=" + UntrustedText.prefix(text, bytes: maximumStatusSize)
   }
 
-  /// The maximum size of a status in bytes. Systemd drops a message of more than 4,096, and with it a `READY=1`.
+  /// The maximum size of a status in bytes. Systemd drops a whole message of more than 4,096 bytes, including any
+  /// `READY=1` in it.
   static let maximumStatusSize = 4000
 
   /// Sends the status whenever it has changed. Polls twice a second, so a flood of writes costs systemd nothing.

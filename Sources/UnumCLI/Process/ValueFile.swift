@@ -1,5 +1,5 @@
 // The file of `unum watch --file`, with the value on one line. A new file is renamed over the old one, so readers
-// always find a whole value. Where that is impossible, or would change the owner, the file is written in place.
+// always find a whole value. Where a rename is impossible, or would change the owner, the file is written in place.
 //
 // Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
 // again. The file is polled, because inotify misses a moved directory and changes on a network file system.
@@ -60,6 +60,7 @@ final class ValueFile: Sendable {
   func write(_ value: Int64) -> Bool {
     state.withLockedValue { state in
       guard value != state.value else { return !state.hasFailed }
+      // Adopt the file's present owner and mode, unless somebody else has changed its content.
       if !differs(from: state.value), let status = regularFileStatus { state.original = status }
       state.value = value
       put(value, &state)
@@ -90,7 +91,8 @@ final class ValueFile: Sendable {
     return status
   }
 
-  /// Whether the file holds anything but this value. False for an unreadable file, since rewriting would not help.
+  /// Whether the file holds anything but this value. False if there is no value to compare yet. Also false if the file
+  /// cannot be opened, since rewriting it would not make it readable.
   private func differs(from value: Int64?) -> Bool {
     guard let value, let file = try? FileDescriptor.reading(path.string) else { return false }
     let content = try? file.closeAfter { try file.content(limit: Self.maximumSize) }
@@ -138,7 +140,9 @@ final class ValueFile: Sendable {
       let reason = Self.permanentErrors[error] ?? "it cannot be replaced (\(error))"
       let isWrittenInPlace = (try? overwrite(with: text)) != nil
       if isWrittenInPlace { return "written in place, and not atomically, because \(reason)" }
-      guard Self.permanentErrors[error] != nil else { throw error }
+      let isPermanent = Self.permanentErrors[error] != nil
+      guard isPermanent else { throw error }
+      // As a last resort, replace the file with one that belongs to us.
       try replace(with: text, like: original, keepsOwner: false)
       return "it now belongs to this user, who may neither write to the old file nor keep its owner"
     }
@@ -165,7 +169,8 @@ final class ValueFile: Sendable {
     }
   }
 
-  /// Copies the mode, the group and, with `withOwner`, the owner. Without `withOwner`, failures to do so are ignored.
+  /// Copies the mode and the group. With `withOwner`, it also copies the owner, and throws if any step fails. Otherwise
+  /// it copies as much as it can.
   private static func copyAccess(of original: Stat, to file: FileDescriptor, withOwner: Bool) throws {
     let current = try file.stat()
     // Drop the set-user-ID, set-group-ID and sticky bits, which a data file does not need.

@@ -1,9 +1,10 @@
 // A small process that kills a command and its descendants when their supervisor is gone, even after SIGKILL.
 //
 // The watchdog waits for EOF on a pipe that only the supervisor writes to. It starts first, in the group that the
-// command joins, so the command never runs unguarded. It has a parent of its own, because process managers kill a
-// process together with its children. Both are shells, which start in a millisecond and are not hit by `pkill unum`.
-// Linux's parent-death signal would reach the command but not its children.
+// command joins, so the command never runs unguarded. Process managers kill a process together with its children, so
+// the watchdog is our grandchild. The watchdog and its parent are shells, which start in a millisecond and are not hit
+// by `pkill unum`. Linux's parent-death signal is no alternative, because it would reach the command but not the
+// command's children.
 
 import Glibc
 import NIOConcurrencyHelpers
@@ -22,7 +23,7 @@ final class Watchdog: Sendable {
   /// The process group for the command to join, which is the ID of the watchdog's parent.
   let groupID: Int32
   /// The name of a variable for the command's environment, by which the watchdog finds orphans in other process groups.
-  /// Each run has its own, so that a lock inside of a lock adds a second marker.
+  /// The name is unique to the run, so that a nested `unum lock` does not overwrite the outer lock's marker.
   let marker = "UNUM_RUN_\(UInt64.random(in: .min ... .max))"
   private let processID: Int32
   private let pipe: FileDescriptor
@@ -85,8 +86,10 @@ final class Watchdog: Sendable {
     guard !wasDismissed else { return false }
     let terminations = await ProcessSpawner.shared.reap([groupID, processID]) { [pipe, groupID] in
       try? pipe.put("end\n")
+      // A stopped watchdog could not read the line.
       kill(-groupID, SIGCONT)
     }
-    return terminations.first == .exited(Self.interruptedStatus)
+    let parentTermination = terminations.first
+    return parentTermination == .exited(Self.interruptedStatus)
   }
 }

@@ -4,7 +4,7 @@
 // each script gets a line that inserts `serve` if the first argument is an option.
 
 enum Completions {
-  /// For each shell, a line that only its script has, and the text to insert after that line.
+  /// For bash, zsh and fish: a line that only that shell's script has, and the text to insert after that line.
   private static var additions: [(line: String, addition: String)] {
     [
       (
@@ -26,7 +26,7 @@ enum Completions {
   }
 
   /// Inserts the matching addition into a completion script. Returns any other text unchanged.
-  static func completed(_ text: String) -> String {
+  static func amended(_ text: String) -> String {
     for (line, addition) in additions {
       guard let end = text.firstRange(of: line + "\n")?.upperBound else { continue }
       return "\(text[..<end])\(addition)\n\(text[end...])"

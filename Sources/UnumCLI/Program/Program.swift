@@ -19,7 +19,8 @@ enum Program {
     CurrentProcess.limitMemoryArenas()
     CurrentProcess.occupyStandardDescriptors()
     CurrentProcess.ignoreBrokenPipes()
-    // The arguments come through /proc. Without it we would ignore all options, such as the tokens.
+    // The arguments may have to be read from /proc. If it is not mounted, running on would ignore all options, even
+    // `--token-file`.
     guard !CurrentProcess.arguments.isEmpty else {
       Terminal.printError("cannot read the command line; mount /proc")
       CurrentProcess.end(failureStatus)
@@ -47,8 +48,9 @@ enum Program {
     }
   }
 
-  /// Parses the arguments with the named subcommand alone if possible, because `RootCommand` would first build all
-  /// options of `serve`, its default. Help and errors are left to `RootCommand`, so that they show the program's name.
+  /// Parses the arguments. It tries the named subcommand directly, which is quicker: `RootCommand` would first build
+  /// all options of its default subcommand, `serve`. Help and errors are left to `RootCommand`, so that they show the
+  /// program's name.
   private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
     let subcommands = RootCommand.configuration.subcommands
     if let subcommand = subcommands.first(where: { $0.configuration.commandName == arguments.first }) {
@@ -69,7 +71,8 @@ enum Program {
     throw ExitCode(failureStatus)
   }
 
-  /// The arguments that precede the user's command. ArgumentParser would take seconds for a few thousand file names.
+  /// The arguments that precede the user's command. That command may have thousands of arguments, which would take
+  /// ArgumentParser seconds to parse.
   private static var ownArguments: [String] {
     let arguments = CurrentProcess.arguments.dropFirst()
     return switch arguments.first {
@@ -98,12 +101,13 @@ enum Program {
     }
   }
 
-  /// Prints ArgumentParser's error and returns its status. Help and version are errors too, but go to standard output.
+  /// Prints ArgumentParser's error and returns its status. ArgumentParser also throws for `--help` and `--version`,
+  /// whose texts go to standard output.
   private static func status(afterParsing error: any Error) -> Int32 {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
     if code == .success {
-      Terminal.printLine(Completions.completed(message))
+      Terminal.printLine(Completions.amended(message))
     } else {
       let firstLine = message.split(separator: "\n").first.map(String.init)
       var line = firstLine ?? String(describing: error)

@@ -1,7 +1,7 @@
 // Error messages for a command or an option that does not exist.
 //
-// ArgumentParser suggests the closest spelling of an option, however far that is: `--join` for `--token`. Here its
-// suggestion stays only for a likely typo, and options that are common in other programs get their own advice.
+// ArgumentParser suggests the closest spelling of an option, even a far-fetched one such as `--join` for `--token`.
+// Here its suggestion stays only for a likely typo, and options that are common in other programs get their own advice.
 
 import ArgumentParser
 import Unum

@@ -24,7 +24,7 @@ struct AddCommand: AsyncParsableCommand {
   func run() async throws {
     try options.refuseOptions(among: words)
     try await options.run(words) { amount in
-      .add(try WriteOptions.value(amount, asIn: "unum add 5"))
+      .add(try WriteOptions.value(amount, example: "unum add 5"))
     }
   }
 }

@@ -18,7 +18,7 @@ struct GetCommand: AsyncParsableCommand {
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
-    try options.check(etag: etag)
+    try options.refuseJSON(withETag: etag)
     if let notation, etag || options.json {
       let otherFlag = etag ? "--etag" : "--json"
       throw ConfigurationError(
@@ -43,7 +43,7 @@ struct GetCommand: AsyncParsableCommand {
       } else if let notation {
         try Terminal.printResult(notation.text(of: stamp.value))
       } else {
-        try Terminal.printResult(options.line(stamp, reading))
+        try Terminal.printResult(options.line(valueOf: stamp, orJSONOf: reading))
       }
     }
   }

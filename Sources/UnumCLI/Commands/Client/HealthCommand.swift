@@ -1,7 +1,7 @@
 // `unum health`: asks the local node's `/readyz`, or runs a `VoterHealthCheck`. The exit status is the result.
 //
-// It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. Asking over
-// HTTP also catches a hung server. A marker file would outlast a hang, and the image is read-only.
+// It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. A marker file
+// would not do: it would still say "ready" while the server hangs, and the image is read-only.
 
 import ArgumentParser
 import Unum
@@ -23,7 +23,8 @@ struct HealthCommand: AsyncParsableCommand {
       tokens then work as for unum get.
       """)
 
-  /// The node's HTTP address. The option is named like the node's own, so that one environment serves both.
+  /// The node's HTTP address. The option is named like the node's own, so that the node and this check can share the
+  /// variable HTTP_ADDR.
   @Option(
     help: ArgumentHelp(
       "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.http.defaultText)]", valueName: "ip:port"))
@@ -70,7 +71,8 @@ struct HealthCommand: AsyncParsableCommand {
     let cluster = trust.cluster ?? node?.knownCluster
     do {
       let client = try ClientSetup.client(of: nodeAddresses, cluster: cluster, timeout: HealthCommand.timeLimit)
-      if addresses.isEmpty {
+      let asksLocalNode = addresses.isEmpty
+      if asksLocalNode {
         // The local node reports its readiness without secrets, so a broken file must not fail the check.
         try trust.loadIfNamedByFlag(into: client)
       } else {
@@ -79,7 +81,7 @@ struct HealthCommand: AsyncParsableCommand {
       let isReady = try await report(on: client, node: node)
       if isReady { return }
     } catch is ExitCode {
-      // The reason has been printed. Docker reserves the status 2.
+      // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
       throw ExitCode.failure
     } catch let error as ConfigurationError {
       throw error

@@ -1,6 +1,7 @@
 // `unum history`: who wrote what, when, and what was overwritten.
 //
-// Only the node that accepted a write knows its client and whether it was overwritten, so the command asks all members.
+// Only the node that accepted a write knows who sent the write and whether it was overwritten. The command therefore
+// asks all members.
 
 import ArgumentParser
 import Unum
@@ -77,7 +78,8 @@ struct HistoryCommand: AsyncParsableCommand {
     return missing
   }
 
-  /// Says why an active member's history is missing. There are no errors if we knew no safe way to ask it.
+  /// Says why an active member's history is missing. `errors` is empty if the member was never asked, because we knew
+  /// no safe way to reach it.
   /// - Returns: whether the command should fail: false for a member without HTTP, such as a node in an application.
   private func reportMissing(_ member: Member, errors: [any Error]) -> Bool {
     let name = UntrustedText.name(member.name)
@@ -86,7 +88,8 @@ struct HistoryCommand: AsyncParsableCommand {
       guard let error = error as? StoreError else { return false }
       return error.failures.first?.cause == .nobodyListens
     }
-    if member.httpPort == 0, nobodyListens {
+    let advertisesHTTP = member.httpPort != 0
+    if !advertisesHTTP, nobodyListens {
       Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
       return false
     }

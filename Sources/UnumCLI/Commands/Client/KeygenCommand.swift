@@ -70,7 +70,8 @@ struct KeygenCommand: ParsableCommand {
     }
   }
 
-  /// A token of 190 bits from the system's random generator. It needs no escaping in a URL or a shell.
+  /// A token of 32 letters and digits, or 190 bits, from the system's random generator. It needs no escaping in a URL
+  /// or a shell.
   private static func token() -> String {
     let alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
     let characters = (0..<32).compactMap { _ in alphabet.randomElement() }

@@ -51,7 +51,7 @@ struct SetOptions: ParsableArguments {
       throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
     }
     if let bit { return try change(ofBit: bit, to: word) }
-    let value = try WriteOptions.value(word, asIn: "unum set 5")
+    let value = try WriteOptions.value(word, example: "unum set 5")
     guard let duration else { return .set(value) }
     let time = try OptionValue(duration, of: "--for").time(in: Stamp.Timer.durations)
     guard let then else { return .setTimed(value, for: time, then: nil) }

@@ -1,8 +1,8 @@
 // `unum health --voter`: whether a named voter holds its seat. A script that replaces voters waits for this.
 //
 // Only the voter's own report counts. For some seconds after a replacement, other nodes may still report what they knew
-// of the old process. The report must follow a linearizable read on that voter, which proves that it knows the
-// configuration that a quorum has agreed on.
+// of the old process. We first make a linearizable read on the voter. A successful read proves that the voter knows the
+// configuration that a quorum has agreed on, so its next report is up to date.
 
 import Unum
 import UnumClient
@@ -44,7 +44,7 @@ struct VoterHealthCheck {
     guard let member = status.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVotingError(reason: "\(shownName) is away")
     }
-    // A token that was meant for loopback must not travel without TLS.
+    // The user may have meant the token only for loopback, so we send it to another machine only over TLS.
     let wouldExposeToken = client.hasToken && status.node.httpsPort == nil
     let candidates = wouldExposeToken ? [] : member.clients(like: client, securePort: status.node.httpsPort)
     // The last candidate needs no test, because the check itself reports its error.
@@ -59,7 +59,7 @@ struct VoterHealthCheck {
   }
 
   private func check(at voter: ClusterClient) async throws {
-    // The first check only gives a better error message than the read would.
+    // Only the check after the read is conclusive. We also check before it, to get a clearer error message.
     try await requireVoting(at: voter)
     _ = try await voter.readLinearizable()
     try await requireVoting(at: voter)

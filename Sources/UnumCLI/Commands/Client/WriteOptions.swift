@@ -1,4 +1,5 @@
-// What `unum set` and `unum add` share: writes that may have a condition, and may wait for copies.
+// What `unum set` and `unum add` share: writes that may have a condition, and may wait until other members hold the
+// value.
 
 import ArgumentParser
 import UnumClient
@@ -22,7 +23,7 @@ struct WriteOptions: ParsableArguments {
   @Flag(help: "Print the new stamp, <generation>.<value>, as --if takes it.") var etag = false
   @OptionGroup var options: ClientOptions
 
-  static func value(_ word: String, asIn example: String) throws(ConfigurationError) -> Int64 {
+  static func value(_ word: String, example: String) throws(ConfigurationError) -> Int64 {
     guard let value = Int64(valueText: word) else {
       throw ConfigurationError(
         given: word, problem: "not a value", remedy: "give a 64-bit integer first, as in \(example)")
@@ -34,14 +35,14 @@ struct WriteOptions: ParsableArguments {
   func run(_ words: [String], isForced: Bool = false, change parse: (String) throws -> Write.Change) async throws {
     let words = words.filter { $0 != "--" }
     let change = try parse(words.first ?? "")
-    try options.check(etag: etag)
+    try options.refuseJSON(withETag: etag)
     let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time(), isForced: isForced)
     let addresses = Array(words.dropFirst())
     try options.trust.requireOneCluster(given: addresses)
     try await options.withClient(addresses) { client in
       let result = try await client.write(write)
       warn(about: result, of: write)
-      let line = etag ? result.stamp.text : options.line(result.stamp, result)
+      let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result)
       try finish(write, printing: line)
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
@@ -91,7 +92,8 @@ struct WriteOptions: ParsableArguments {
 }
 
 extension ParsableArguments {
-  /// Refuses an option among the words that ArgumentParser has passed on unchecked, as it must for negative numbers.
+  /// Throws if one of the words is an option. To let negative numbers through, ArgumentParser hands us every word that
+  /// it does not recognise, including misspelt options.
   func refuseOptions(among words: [String]) throws {
     func isOption(_ word: String) -> Bool {
       guard word.hasPrefix("-"), let firstAfterDashes = word.first(where: { $0 != "-" }) else { return false }

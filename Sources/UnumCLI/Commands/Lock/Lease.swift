@@ -1,8 +1,9 @@
 // The lock of `unum lock`, as a lease: a timed write that its holder renews. The lease knows nothing of processes.
 //
-// Every write is conditional, and copies of it go to one node after another until the voters respond. So at most one
-// copy is ever applied, however late it arrives, and the stamp in a refusal shows whether one was. A read after a lost
-// response would not show that, because the write could still arrive after the read.
+// Copies of each write go to one node after another until the voters respond. All copies are conditional on the same
+// stamp, so at most one is ever applied, however late it arrives. If a response is lost, the next copy settles the
+// outcome: either that copy is applied, or its refusal carries the current stamp. A read could not settle the outcome,
+// because the write might still arrive after the read.
 
 import NIOConcurrencyHelpers
 import UnumClient
@@ -25,11 +26,14 @@ final class Lease: Sendable {
   enum Permission { case mayRun, mustStop, mustBeKilled }
 
   private struct State {
-    /// The stamps that a release may replace: the one we hold, or the condition and the result of a pending write.
-    var stamps: [Stamp] = []
+    /// The stamp that we hold or, while we are taking the lock, the stamp of the free lock. Nil after a conflict.
+    var confirmedStamp: Stamp?
+    /// The stamp that our write in flight will produce if it is applied.
+    var pendingStamp: Stamp?
     /// When we learnt that the lock was ours.
     var acquiredAt: Instant?
-    /// When our last applied write was sent, or earlier. The voters started the write's timer after this time.
+    /// When our last applied write was sent. The voters started its timer later, so deadlines that count from here are
+    /// safe. If we do not know which copy was applied, this is the time of the first copy.
     var sentAt: Instant?
     /// Somebody else's stamp, if our last write found one.
     var conflictingStamp: Stamp?
@@ -38,15 +42,22 @@ final class Lease: Sendable {
     var lastFailure: String?
     /// When `permission()` was last called. The holder calls it many times in each renewal interval.
     var checkedAt: Instant?
-    /// How long this process did not run, if the lease ran out meanwhile.
+    /// For how long this process was suspended, if the lease ran out during the suspension.
     var pause: Duration?
+
+    var isLost: Bool { killTime != nil }
   }
 
   /// The voters' response to a conditional write.
   private struct Response {
+    /// What happened to the copy of the write that got this response.
+    enum Outcome: Equatable {
+      case applied(sentAt: Instant)
+      case refused
+    }
+
     var stamp: Stamp
-    /// When the copy that got this response was sent; nil if that copy was refused.
-    var appliedCopySentAt: Instant?
+    var outcome: Outcome
     /// Whether there were other copies, one of which may have been applied.
     var hasOtherCopies = false
   }
@@ -59,13 +70,14 @@ final class Lease: Sendable {
     static let latestStart = 0.4
     /// When the command is asked to stop, unless the lease has been renewed.
     static let stop = 0.6
-    /// When the command is killed. We promise that it is gone at 0.9, so this leaves a margin for a busy machine. The
-    /// last tenth is a margin for clock drift.
+    /// When the command is killed. We promise that it is gone by 90% of the lease, which gives a busy machine 10% to
+    /// kill it. The final 10% is a margin for clock drift.
     static let kill = 0.8
   }
 
-  /// The fraction of the duration for one round, in which every node gets a copy of a write. If one node responds
-  /// within 0.2, a write takes 0.3 at most, so two writes in a row end before `Fraction.stop`.
+  /// The fraction of the duration for one round, in which every node gets a copy of a write. A write takes at most one
+  /// round (10% of the lease) plus one node's response time (say 20%). A write and its renewal thus both end by
+  /// `Fraction.stop` (60%).
   private static let roundFraction = 0.1
   /// The longest timeout that a node accepts for waiting for the voters.
   private static let maximumTimeout: Duration = .seconds(120)
@@ -96,9 +108,12 @@ final class Lease: Sendable {
     self.report = report
   }
 
-  /// Tries to take the lock, given a stamp with the value 0. Always call `release` afterwards: a copy may be in flight.
-  /// - Returns: the current stamp. If ours, there is time to start a command, and its generation is the fencing token.
+  /// Tries to take the lock, given a stamp with the value 0. Call `release` afterwards even if this throws, because a
+  /// copy of the write may still be in flight.
+  /// - Returns: the current stamp, and whether we hold the lock. If we do, a command may start, with the stamp's
+  ///   generation as its fencing token.
   func take(on free: Stamp) async throws -> (stamp: Stamp, isOurs: Bool) {
+    // The random value tells our stamp from those of other contenders.
     let value = Int64.random(in: 1...Int64.max)
     let round = min(duration * Self.roundFraction, Self.maximumWait)
     let timeout = duration * Fraction.latestStart
@@ -110,7 +125,7 @@ final class Lease: Sendable {
         report("writes take too long for a lock of \(duration.formatted); raise --for; still trying")
       }
       stamp = try await claim(value, on: stamp, every: round, retriesAllErrors: false, timeout: { timeout })
-    } while isTooLateToStart
+    } while needsRenewalBeforeStart
     let time = now()
     return state.withLockedValue { state in
       let isOurs = state.conflictingStamp == nil
@@ -132,7 +147,7 @@ final class Lease: Sendable {
   /// Renews the lease once, and returns when the voters have said whether the lock is still ours.
   func renew() async throws {
     let snapshot = state.withLockedValue { $0 }
-    guard let stamp = snapshot.stamps.first, let sentAt = snapshot.sentAt else { return }
+    guard let stamp = snapshot.confirmedStamp, let sentAt = snapshot.sentAt else { return }
     let deadline = sentAt + duration * Fraction.stop
     let timeLeft = { @Sendable [now] in deadline - now() }
     let round = duration * Self.roundFraction
@@ -144,7 +159,7 @@ final class Lease: Sendable {
     let time = now()
     return state.withLockedValue { state in
       guard let sentAt = state.sentAt else { return .mustBeKilled }
-      if state.killTime == nil { checkForLoss(&state, sentAt: sentAt, at: time) }
+      if !state.isLost { checkForLoss(&state, sentAt: sentAt, at: time) }
       state.checkedAt = time
       guard let killTime = state.killTime else { return .mayRun }
       return time < killTime ? .mustStop : .mustBeKilled
@@ -157,7 +172,9 @@ final class Lease: Sendable {
     guard isOverdue || state.conflictingStamp != nil else { return }
     if isOverdue, let checkedAt = state.checkedAt {
       let timeSinceCheck = time - checkedAt
-      if timeSinceCheck >= duration * Fraction.renewal { state.pause = timeSinceCheck }
+      // Checks are far more frequent than renewals, so a gap of a whole renewal interval means that we did not run.
+      let wasSuspended = timeSinceCheck >= duration * Fraction.renewal
+      if wasSuspended { state.pause = timeSinceCheck }
     }
     let gracePeriod = duration * (Fraction.kill - Fraction.stop)
     let latestKillTime = sentAt + duration * Fraction.kill
@@ -179,15 +196,16 @@ final class Lease: Sendable {
 
   /// Frees the lock if it is ours. A pending renewal then either fails its condition, or is released too.
   /// - Parameter minimumHoldTime: the lock stays taken until this time has passed since `take`.
-  /// - Returns: somebody else's stamp, if that has certainly replaced ours since the last renewal.
+  /// - Returns: the current stamp, if the release proves that we had already lost the lock; otherwise nil.
   @discardableResult
   func release(after minimumHoldTime: Duration = .zero) async -> Stamp? {
     let snapshot = state.withLockedValue { $0 }
-    // The two stamps are the same unless a write is pending.
-    guard let confirmedStamp = snapshot.stamps.first, let latestStamp = snapshot.stamps.last else { return nil }
+    guard let confirmedStamp = snapshot.confirmedStamp else { return nil }
+    let latestStamp = snapshot.pendingStamp ?? confirmedStamp
     var timeToHold = Duration.zero
     if let acquiredAt = snapshot.acquiredAt { timeToHold = acquiredAt + minimumHoldTime - now() }
     var change = Write.Change.set(0)
+    // To hold on, leave a last timer that frees the lock. The shortest possible timer is one second.
     if timeToHold > .zero { change = .setTimed(latestStamp.value, for: max(timeToHold, .seconds(1)), then: 0) }
 
     guard let response = await sendRelease(change, on: confirmedStamp, orOn: latestStamp) else {
@@ -195,7 +213,7 @@ final class Lease: Sendable {
       if snapshot.acquiredAt != nil { report("\(failure); its timer of \(duration.formatted) will free it") }
       return nil
     }
-    let mayHaveReleased = response.appliedCopySentAt != nil || response.hasOtherCopies
+    let mayHaveReleased = response.outcome != .refused || response.hasOtherCopies
     if mayHaveReleased { return nil }
     return response.stamp
   }
@@ -219,7 +237,7 @@ final class Lease: Sendable {
   }
 
   /// Whether the lock is ours, but its confirmation took so long that it must be renewed first.
-  private var isTooLateToStart: Bool {
+  private var needsRenewalBeforeStart: Bool {
     let snapshot = state.withLockedValue { $0 }
     guard snapshot.conflictingStamp == nil, let sentAt = snapshot.sentAt else { return false }
     return now() >= sentAt + duration * Fraction.latestStart
@@ -230,31 +248,40 @@ final class Lease: Sendable {
     _ value: Int64, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
     timeout: @escaping @Sendable () -> Duration
   ) async throws -> Stamp {
-    let result = Stamp(generation: condition.generation + 1, value: value, timer: .init(duration: duration, then: 0))
+    let expectedStamp = Stamp(
+      generation: condition.generation + 1, value: value, timer: .init(duration: duration, then: 0))
     let firstSentAt = now()
-    state.withLockedValue { $0.stamps = [condition, result] }
+    state.withLockedValue { state in
+      state.confirmedStamp = condition
+      state.pendingStamp = expectedStamp
+    }
     let response = try await send(
       .setTimed(value, for: duration, then: 0), on: condition, every: round, retriesAllErrors: retriesAllErrors,
       timeout: timeout)
-    var sentAt = response.appliedCopySentAt
-    // A refusal that shows our own stamp means that another copy was applied. Assume that it was the earliest.
-    if sentAt == nil, response.stamp == result { sentAt = firstSentAt }
+    var appliedCopySentAt: Instant?
+    if case .applied(let sentAt) = response.outcome { appliedCopySentAt = sentAt }
+    // A refusal that shows our own stamp means that another copy was applied. To be safe, count the lease from the
+    // first copy.
+    if response.outcome == .refused, response.stamp == expectedStamp { appliedCopySentAt = firstSentAt }
     state.withLockedValue { state in
-      if let sentAt {
-        state.stamps = [response.stamp]
+      state.pendingStamp = nil
+      if let appliedCopySentAt {
+        state.confirmedStamp = response.stamp
         state.conflictingStamp = nil
-        state.sentAt = sentAt
+        state.sentAt = appliedCopySentAt
       } else {
-        state.stamps = []
+        state.confirmedStamp = nil
         state.conflictingStamp = response.stamp
       }
-      if state.killTime == nil { state.lastFailure = nil }
+      // Once the lease is lost, `causeOfLoss` needs the failure.
+      if !state.isLost { state.lastFailure = nil }
     }
     return response.stamp
   }
 
   /// Sends copies of a conditional write until the voters apply or refuse one. Each copy waits for `timeout()`.
-  /// - Parameter retriesAllErrors: whether to retry after errors such as a wrong token, whose file may be replaced.
+  /// - Parameter retriesAllErrors: whether to retry even permanent errors. A rejected token, for example, may be
+  ///   replaced in its file meanwhile.
   private func send(
     _ change: Write.Change, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
     timeout: @escaping @Sendable () -> Duration
@@ -267,10 +294,10 @@ final class Lease: Sendable {
       let copyTimeout = min(max(timeout(), round), Self.maximumTimeout)
       do throws(StoreError) {
         let result = try await node.write(Write(change, ifCurrent: condition, timeout: copyTimeout))
-        return Response(stamp: result.stamp, appliedCopySentAt: sentAt)
+        return Response(stamp: result.stamp, outcome: .applied(sentAt: sentAt))
       } catch {
         guard error.code == .conditionFailed, let current = error.current else { throw error }
-        return Response(stamp: current)
+        return Response(stamp: current, outcome: .refused)
       }
     } onFailure: { error, haveAllNodesFailed in
       state.withLockedValue { $0.lastFailure = error.description }

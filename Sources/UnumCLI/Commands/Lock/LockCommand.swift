@@ -49,7 +49,8 @@ struct LockCommand: AsyncParsableCommand {
   @Flag(help: "Say nothing if another command holds the lock.") var quiet = false
   @OptionGroup var trust: TrustOptions
 
-  /// The longest lease or wait. A holder that dies blocks all others for the whole lease, so more is a mistake.
+  /// The longest lease or wait. A holder that dies blocks all others for the whole lease, so a longer lease is surely a
+  /// mistake.
   private static let maximumDuration: Duration = .seconds(3600)
   /// How long `--no-wait` tries to get a response: enough to try another node if one hangs.
   private static let noWaitTimeout: Duration = .seconds(15)
@@ -103,7 +104,8 @@ struct LockCommand: AsyncParsableCommand {
       var watchdogToDismiss: Watchdog?
       let outcome: LockHolder.Outcome
       do {
-        // The watchdog starts before the wait, and ends after the release, which keeps the hand-over short.
+        // Start the watchdog before we take the lock, and dismiss it after the release, so that neither step delays the
+        // hand-over between two holders.
         var watchdog = try await startWatchdog(replacing: &watchdogToDismiss)
         let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
         let token = try await acquire(with: waiter, within: limit, until: signalsForWait)
@@ -133,7 +135,8 @@ struct LockCommand: AsyncParsableCommand {
     return .failed(status: Status.lost)
   }
 
-  /// Traps the signals. Both streams get each signal, so that none is lost between the wait and the command's start.
+  /// Traps the signals. The body gets one stream for the wait and one for the command. Each signal goes to both, so
+  /// that none is lost between the end of the wait and the command's start.
   private func withSignals(_ body: (AsyncStream<UnixSignal>, AsyncStream<UnixSignal>) async -> LockHolder.Outcome) async
     -> LockHolder.Outcome
   {

@@ -1,7 +1,8 @@
 // Runs the command of `unum lock` while the lease lasts, from its start until all processes of its run are gone.
 //
-// A timer on the event loop ends the run when the lease is lost. The timer waits for no request and prints nothing,
-// so neither the network nor a full pipe can delay it. It polls, because the loop's clock stops during suspend.
+// A timer on the event loop ends the run when the lease is lost. The timer waits for no request and prints nothing, so
+// neither the network nor a full pipe can delay it. The timer polls the lease instead of firing at its deadline,
+// because the loop's clock stops while the machine is suspended.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -33,7 +34,7 @@ final class LockHolder: Sendable {
     supervisor = Supervisor(on: loop)
   }
 
-  /// How often the lease is checked: well within the tenth of its duration that is left for the kill.
+  /// How often the lease is checked. Killing the command may take 10% of the lease, and we use at most 2% to notice.
   private var checkInterval: Duration { min(lease.duration / 50, .milliseconds(100)) }
 
   /// Runs the command, and returns once all its processes are gone.
@@ -54,13 +55,15 @@ final class LockHolder: Sendable {
       defer { tasks.cancelAll() }
       let outcome = await runCommand(token: token)
       guard let terminal else { return outcome }
-      // If the command caught a Ctrl-C, only the watchdog has seen it, because it shares the command's group.
+      // While the command has the terminal, Ctrl-C does not reach us, and the command may catch it and exit normally.
+      // The watchdog shares the command's process group, so it can tell us whether there was a Ctrl-C.
       isInterrupted = await watchdog.dismiss()
       guard isInterrupted else { return outcome }
       run.reclaimDaemons()
       await supervisor.end(run, of: command.name)
       if terminal.isAloneInGroup { return outcome }
-      // Bash aborts a script only if its child dies of the signal, so this process must die of it, as `flock` does.
+      // We are part of a script or pipeline. Bash aborts a script on Ctrl-C only if its child dies of SIGINT, so this
+      // process must die of SIGINT too, as `flock` does.
       return .ended(.signaled(UnixSignal.sigint.rawValue))
     }
     // Check once more: this process may have been paused since the last check, while the command ran without the lock.
@@ -75,7 +78,8 @@ final class LockHolder: Sendable {
     return .failed(status: LockCommand.Status.lost)
   }
 
-  /// Polls, because the kernel does not tell us when we adopt an orphan. Each check reads a few files in /proc.
+  /// Tells the watchdog about the orphans that we adopt. It polls, because the kernel does not announce an adoption.
+  /// Each check reads a few files in /proc.
   private func keepWatchdogUpdated() async throws {
     while true {
       try await Task.sleep(for: .seconds(1))
@@ -85,7 +89,8 @@ final class LockHolder: Sendable {
 
   private func runCommand(token: UInt64) async -> Outcome {
     do {
-      // The marker is empty, so that a client which the command runs does not warn of an unknown variable.
+      // Only the marker's name matters. Its value is empty because the command may run `unum`, which warns of unknown
+      // `UNUM_` variables unless they are empty.
       let variables = ["UNUM_FENCING_TOKEN": "\(token)", watchdog.marker: ""]
       let result = try await supervisor.run(command, as: run, adding: variables)
       return .ended(result.termination)
@@ -111,8 +116,8 @@ final class LockHolder: Sendable {
     if permission == .mustBeKilled { run.killAll() }
   }
 
-  /// Forwards each signal to where it would go without the lock: SIGINT and SIGQUIT to the whole group, as a terminal
-  /// does, and the others to the command, which decides what they mean for its workers.
+  /// Forwards each signal to where it would go without the lock. SIGINT and SIGQUIT go to the whole process group, as
+  /// they would from a terminal. Other signals go only to the command, which decides what they mean for its workers.
   private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
     var firstSIGTERMAt: ContinuousClock.Instant?
     for await signal in signals {

@@ -9,7 +9,8 @@ import UnumClient
 final class LockWaiter: Sendable {
   /// The longest time between polls of the voters. A free lock is then taken within 15 s, even if a connection hangs.
   private static let maximumPollInterval: Duration = .seconds(5)
-  /// The shortest time between polls. The end of a timer is a write, and the voters may take a moment for it.
+  /// The shortest time between polls. A lock may outlast its timer by a moment, because the voters need a write to free
+  /// it.
   private static let minimumPollInterval: Duration = .milliseconds(250)
   /// The time after which a node that has not responded is asked again.
   private static let readRound: Duration = .seconds(3)
@@ -53,11 +54,12 @@ final class LockWaiter: Sendable {
   /// Takes the lock, and returns the fencing token. Always release the lease afterwards.
   /// - Returns: nil if the time is up, or if the lock is not free and `waits` is false. The reason has been printed.
   func acquire(within limit: Duration?) async throws -> UInt64? {
-    // The limit of `--no-wait` applies to the nodes. The first DNS lookup has its own timeout.
+    // With `--no-wait`, the limit is meant only for the nodes' responses. So do the first DNS lookup, which has its own
+    // timeout, before the limit starts. Otherwise `contend` does the lookup, within the limit.
     if !waits { try await client.chooseCluster() }
     let deadline = limit.map { ContinuousClock.now + $0 }
-    let result = try await Task.withTimeout(limit) { try await self.contend() }
-    if let result, let token = result {
+    let resultUnlessTimedOut = try await Task.withTimeout(limit) { try await self.contend() }
+    if let result = resultUnlessTimedOut, let token = result {
       guard let deadline else { return token }
       if .now < deadline { return token }
     }
@@ -67,7 +69,8 @@ final class LockWaiter: Sendable {
 
   private func reportGivingUp(after limit: Duration?) {
     let reason = lastReason.withLockedValue { $0 }
-    if reason == nil { Terminal.printError("the voters, or the name servers, have not answered") }
+    let haveVotersResponded = reason != nil
+    if !haveVotersResponded { Terminal.printError("the voters, or the name servers, have not answered") }
     if isQuiet, reason == .heldByOther { return }
     var failure = "did not get the lock"
     if waits, let limit { failure += " within \(limit.formatted)" }
@@ -94,7 +97,8 @@ final class LockWaiter: Sendable {
       }
       defer { tasks.cancelAll() }
       for try await (stamp, isHint) in stamps {
-        if isHint, stamp.value == 0 {
+        let isNewsOfRelease = isHint && stamp.value == 0
+        if isNewsOfRelease {
           try await backOff(after: stamp)
           guard isLatestHint(stamp) else { continue }
         }
@@ -170,7 +174,8 @@ final class LockWaiter: Sendable {
         delay = min(delay, timeLeft)
       }
       try await Task.sleep(for: max(delay, Self.minimumPollInterval))
-      // Keep trying: the nodes will come back, and they may get a new token before we do.
+      // Keep trying, because the nodes will come back. Retry a refused token too: when tokens are rotated, the nodes'
+      // file may be updated before ours.
       let currentStamp = try await read(retryingIf: { error in
         let isTokenRefused = [401, 403].contains(error.refusal?.status)
         return error.code.isRetryable || isTokenRefused
@@ -183,7 +188,7 @@ final class LockWaiter: Sendable {
     }
   }
 
-  /// Reads the voters' stamp, which also shows whether there are voters.
+  /// Reads the voters' stamp, or throws if the cluster has no voters.
   private func read(retryingIf shouldRetry: (StoreError) -> Bool) async throws -> Stamp {
     var causes = ReportedCauses()
     return try await client.hedge(every: Self.readRound) { node throws(StoreError) in

@@ -1,7 +1,8 @@
 // `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
 //
-// The nodes are real: each has its own sockets, gossips and serves HTTP. Only a crash cannot be tried, since it
-// would end them all. Child processes would need supervising, and would outlive a parent that is killed.
+// The nodes are real: each has its own sockets, gossips and serves HTTP. They share a process, so one node cannot be
+// crashed alone. We accept that, because a process for each node would need supervising, and would outlive a killed
+// parent.
 
 import ArgumentParser
 import Logging

@@ -1,4 +1,5 @@
-// Loads a node's tokens, keys and certificate from their files: into its configuration, later into the running node.
+// Loads a node's tokens, keys and certificate from their files. At the start they go into the node's configuration.
+// Later changes go into the running node.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -21,7 +22,7 @@ struct NodeSecrets {
     configuration.server.certificate = try certificate?.parse()
   }
 
-  /// The source of the alarm that names the secrets whose files are refused. The log says why.
+  /// Raises an alarm while a changed secret file cannot be used. The alarm names the secret, and the log says why.
   static func alarmSource(for files: [FileReloader]) -> AlarmSource {
     // The reloaders retain the node, which retains the source. Capturing them would make a reference cycle.
     let states = files.map { (name: $0.name, isRefused: $0.isRefused) }
@@ -33,7 +34,8 @@ struct NodeSecrets {
     }
   }
 
-  /// Makes an independent reloader for each secret: an expired certificate must not keep a stolen token valid.
+  /// Makes an independent reloader for each secret, so that one bad file does not block the others. An expired
+  /// certificate, for example, must not prevent the revocation of a stolen token.
   func reloaders(for server: UnumServer, logger: Logger) -> [FileReloader] {
     let tokenReloader = tokens.map { tokens in
       FileReloader("tokens", singleFile: tokens) { content throws(ConfigurationError) in

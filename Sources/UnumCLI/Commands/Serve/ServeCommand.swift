@@ -22,8 +22,8 @@ struct ServeCommand: AsyncParsableCommand {
       value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
-  // The groups are not nested in one: a debug build of ArgumentParser checks each level of groups four times over, so a
-  // node would take four times as long to start in tests.
+  // Do not wrap these groups in an outer group. In a debug build, each level of nesting quadruples ArgumentParser's
+  // checks, so a node would take four times as long to start in tests.
   @OptionGroup(title: "Network") private var network: SettingOptionGroup<Network>
   @OptionGroup(title: "Cluster") private var cluster: SettingOptionGroup<Cluster>
   @OptionGroup(title: "Security") private var security: SettingOptionGroup<Security>

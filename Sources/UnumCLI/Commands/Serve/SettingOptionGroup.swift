@@ -35,7 +35,8 @@ struct SettingOptionGroup<Group: SettingGroup>: ParsableArguments, CustomReflect
     }
   }
 
-  /// Joins the values of a repeated option. If one is empty, returns only that one, so that validation refuses it.
+  /// Joins the values of a repeated option. An empty value would go unnoticed in the joined list, so it is returned
+  /// alone, for validation to refuse.
   private static func joined(_ values: [String]) -> String? {
     guard !values.isEmpty else { return nil }
     if let emptyValue = values.first(where: { OptionValue.items($0).isEmpty }) { return emptyValue }

@@ -1,7 +1,7 @@
 // Runs the command of `unum watch --exec` whenever the value changes, one run at a time.
 //
-// The command runs until a run with the newest value succeeds. Changes are not queued: a slow command would fall ever
-// further behind, and act on values that were replaced long ago.
+// The command is repeated until a run with the newest value succeeds. Changes are not queued: a slow command would fall
+// ever further behind, and act on values that were replaced long ago.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -37,7 +37,7 @@ final class ExecRunner: Sendable {
 
   var name: String { command.name }
 
-  /// How the last finished run has failed; nil if it has succeeded. It stays while the next run is under way.
+  /// How the last finished run has failed; nil if it has succeeded. The text is kept while the next run is under way.
   var problem: String? { lastProblem.withLockedValue { $0 } }
 
   func stampReceived(_ stamp: Stamp) {

@@ -1,9 +1,9 @@
 // The source of values for `unum watch --file` and `--exec`, which never gives up.
 //
 // If the process exited, the nodes' alarm about the failing watch would clear, and Kubernetes would take the pod out of
-// service. So while no node serves the watch, the watch searches for its node and its secrets as a new process would.
-// The client is replaced only if the search finds other addresses or files, because the old client has resolved its
-// host names, and may be in the middle of a slow handshake.
+// service. So the watch does in place what a restart would do: while no node serves it, it looks up its node and its
+// secrets again. It replaces its client only if it finds other addresses or files. A needless replacement would discard
+// resolved host names, and might abort a slow handshake.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -55,7 +55,7 @@ final class PersistentWatch: Sendable {
   }
 
   /// Waits until the watch is failing and a search finds other addresses or files. Before the first value has arrived,
-  /// another cluster name counts too.
+  /// a changed cluster name also causes a replacement.
   private func replacement(for setup: ClientSetup?) async throws -> ClientSetup {
     while true {
       try await Task.sleep(for: Self.searchInterval)
@@ -71,15 +71,15 @@ final class PersistentWatch: Sendable {
     if trust.cluster == nil { trust.cluster = followedCluster.withLockedValue { $0 } }
     do {
       let setup = try ClientSetup(addresses, trust: trust)
-      report(setup.warning)
+      updateSetupProblem(setup.warning)
       return setup
     } catch {
-      report("\(error); still trying")
+      updateSetupProblem("\(error); still trying")
       return nil
     }
   }
 
-  private func report(_ problem: String?) {
+  private func updateSetupProblem(_ problem: String?) {
     let previousProblem = setupProblem.exchange(problem)
     if let problem, problem != previousProblem { Terminal.printError(problem) }
   }
@@ -97,7 +97,7 @@ final class PersistentWatch: Sendable {
       case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = line }
       case .warning, .value, .recovered:
         outage.withLockedValue { $0 = nil }
-        report(nil)
+        setupProblem.withLockedValue { $0 = nil }
       }
       guard case .value(let stamp) = event else { continue }
       followedCluster.withLockedValue { $0 = client.cluster }

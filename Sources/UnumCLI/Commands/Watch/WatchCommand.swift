@@ -66,7 +66,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
   }
 
-  /// Requires a name that `--expect-watch` would parse as exactly that name.
+  /// Refuses a name that no node could expect, such as `a,b` or `none`, which `--expect-watch` reads as lists.
   private func checkName() throws(ConfigurationError) {
     guard let name else { return }
     let option = OptionValue(name, of: "--name")
@@ -107,10 +107,11 @@ struct WatchCommand: AsyncParsableCommand {
           event.print(trust: options.trust, hasToken: client.hasToken)
           guard case .value(let wholeStamp) = event else { continue }
           let stamp = wholeStamp.narrowed(to: bit)
-          if bit != nil, stamp.value == previous { continue }
+          let isBitUnchanged = bit != nil && stamp.value == previous
+          if isBitUnchanged { continue }
           previous = stamp.value
           // Stop when the reader closes the pipe, as `head` does.
-          let isOutputOpen = try Terminal.printResult(options.line(stamp, stamp))
+          let isOutputOpen = try Terminal.printResult(options.line(valueOf: stamp, orJSONOf: stamp))
           guard isOutputOpen else { return }
           await WatchHealth.reportSuccess()
         }

@@ -1,4 +1,4 @@
-// Tells the nodes and systemd while `unum watch` fails. The watch itself keeps running and trying, so nothing else
+// Tells the nodes and systemd when `unum watch` is failing. The watch itself keeps running and trying, so nothing else
 // would show that its host has not applied the value.
 
 import NIOConcurrencyHelpers
@@ -15,8 +15,8 @@ struct WatchHealth: Sendable {
 
   /// How often to look for a new status for systemd: as often as a failed file or run is tried again.
   private static let statusInterval: Duration = .seconds(1)
-  /// After this time the watch tells systemd that it has started, even without a success. A node's start takes 3 s, and
-  /// systemd gives up after 90 s.
+  /// After this time the watch tells systemd that it has started, even without a success. The time is well above the 3
+  /// s that a node needs to start, and well below systemd's timeout of 90 s.
   private static let startTimeout: Duration = .seconds(10)
   private static let hasSucceeded = NIOLockedValueBox(false)
 
@@ -32,7 +32,8 @@ struct WatchHealth: Sendable {
 
   private var isFailing: Bool { command?.problem != nil || file?.problem != nil }
 
-  /// The watch's name while it fails. It omits the cause, because each new report reopens the watch's streams.
+  /// What to report to the nodes: the watch's name while it is failing, and otherwise nil. The report omits the cause,
+  /// because the watch must reopen its streams whenever the report changes.
   func failureReport() -> String? { isFailing ? name : nil }
 
   /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
