@@ -49,10 +49,10 @@ extension Cluster {
     return number
   }
 
-  /// Gives these keys to a host's next process, even if the previous one had none. Trials only replace keys.
+  /// Gives these keys to a host's next process. Unlike `Action.rekey`, this also works on a host that had no keys.
   package mutating func setKeys(_ host: Int, with keys: KeyRing<SimulatedKey>) { hosts[host].keys = keys }
 
-  /// Adds this many hosts that know the first one by name, and starts them all at once.
+  /// Adds this many hosts, with host 0 as the seed of the others, and starts them all at once.
   package mutating func startHosts(_ count: Int, settings: Settings = Settings()) {
     for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
     for number in 0..<count { perform(.start(number)) }
@@ -89,14 +89,15 @@ extension Cluster {
       restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
   }
 
-  /// Makes a client wait for copies. In a trial it waits less than a second, after which no request may be open.
+  /// Makes a client wait for copies of the host's current stamp. The default timeout is below a second, because a trial
+  /// expects every request to be complete by then.
   mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = .milliseconds(500)) {
     let isForced = nodes[host].replica.register.lineage.isForced
     handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest(), isForced: isForced), on: host)
   }
 
-  /// Forces a write, and waits until all members hold it. Unlike `awaitCopies`, this waits for that very stamp, even if
-  /// the disk does not have it yet. The node must be able to force the write at once.
+  /// Forces a write, and waits until all members hold it. We cannot use `awaitCopies`, which waits for the published
+  /// stamp: a new write is not published until the disk has it. The node must be able to force the write at once.
   package mutating func forceAndAwaitAll(_ change: Write.Change, on host: Int) {
     perform(.write(host, change, isForced: true))
     let stamp = nodes[host].replica.register.latest.stamp
@@ -171,7 +172,8 @@ extension Cluster {
       operate(change, if: expectation, within: timeout, on: host)
     case .writeTogether(let host, let changes): writeTogether(changes, on: host)
     case .rename(let host, let namesake): rename(host, as: namesake)
-    case .powerCut(let next): powerCut = next
+    case .armPowerCut(let cut): powerCut = cut
+    case .disarmPowerCut: powerCut = nil
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
     }
   }
@@ -237,7 +239,7 @@ extension Cluster {
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake): canRename(host, as: namesake)
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout, .slowNames, .share, .powerCut, .backUp:
+      .setIdleTimeout, .slowNames, .share, .armPowerCut, .disarmPowerCut, .backUp:
       true
     }
   }
@@ -270,7 +272,8 @@ extension Cluster {
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .askStatus, .setAlarms, .refuseHTTP, .write, .writeTogether,
-      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .powerCut, .forgeVote,
+      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .armPowerCut,
+      .disarmPowerCut, .forgeVote,
       .slowDisk, .mount, .backUp, .restore:
       false
     }

@@ -1,5 +1,5 @@
 // Performs the effects of nodes: datagrams go through the network, notifies over HTTP, names to the name server, and
-// stamps to the disk, as `Unum/IO/Disk.swift` does with a real one.
+// stamps to the disk, as `Unum/IO/Disk.swift` does in production.
 
 internal import UnumCore
 
@@ -126,7 +126,8 @@ extension Cluster {
 
   // MARK: HTTP
 
-  /// Sends a notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
+  /// Sends a notify over TCP, which retransmits lost packets. So only a cut path stops the notify; other network faults
+  /// just delay it.
   private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
     let process = hosts[host].process
     let roundTrip = network.delay() + network.delay()
@@ -150,7 +151,8 @@ extension Cluster {
     return isLost ? Cluster.retransmissionTimeout : .zero
   }
 
-  /// The host whose kernel responds at this address, if this host's packets get there and back.
+  /// The host that `host` reaches by TCP at this address, even if no process listens there. Returns nil if the machine
+  /// is gone, or the path is cut in either direction.
   private func httpPeer(at http: Address, of host: Int) -> Int? {
     guard let peer = owner(of: http.with(port: DefaultPort.gossip)) else { return nil }
     if hosts[peer].isGone, !hosts[peer].isBehindProxy { return nil }
@@ -176,6 +178,7 @@ extension Cluster {
   mutating func disturbConnections(_ action: Action) {
     switch action {
     case .reset(let host): reportEnded(connections.reset(to: host, at: time))
+    // Unlike a reset, this is not reported to the other ends.
     case .forget(let host): _ = connections.reset(to: host, at: time)
     case .setIdleTimeout(let host, let limit): connections.setIdleTimeout(to: host, limit, at: time)
     case .proxy(let host, let isBehindProxy):
@@ -186,7 +189,7 @@ extension Cluster {
     }
   }
 
-  /// Tells the processes that opened these connections that they have ended. A lost packet is sent again.
+  /// Reports the end of each connection to the process that opened it. Packet loss only delays the report.
   mutating func reportEnded(_ ended: [Connections.Connection]) {
     for connection in ended {
       let host = connection.from.host
@@ -241,13 +244,14 @@ extension Cluster {
     invariants.markSynced(.initial, on: host)
   }
 
-  /// Reads and rewrites the record on a new process's disk, or creates the file. Returns nil if that fails.
+  /// Opens the file of a new process: reads and rewrites the last record, or creates the file. Returns the stamp that
+  /// the process starts with, or nil if the disk fails and the process cannot start.
   mutating func openStore(on host: Int) -> StampWithLineage? {
     let initial = StampWithLineage(roles?.initial ?? .initial)
     guard let disk = hosts[host].disk else { return initial }
     hosts[host].disk?.repair()
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
-    // Only voters need to tell disks apart.
+    // A voter's seat belongs to its disk, so each new disk needs a unique identity. Without voters any number will do.
     let identity = roles == nil ? UInt64(host) : diskGenerator.next()
     var store = DiskFormat(cluster: cluster, identityLow: identity, identityHigh: 0)
     var writes = [DiskCall.write(store.image, at: 0)]

@@ -23,6 +23,7 @@ extension Cluster {
   mutating func catchUp(_ host: Int) {
     guard hosts[host].processor == nil else { return waitForCore(host) }
     while canReadSocket(host) { _ = readSocket(of: host) }
+    // Forget the old deadline, so that `scheduleWakeUp` sets a new wake-up.
     hosts[host].deadline = .distantFuture
     scheduleWakeUp(host)
   }
@@ -37,13 +38,15 @@ extension Cluster {
     if wakesIdleCore { queue.add(.coreIsFree(id), at: time + processor.perTurn) }
   }
 
-  /// Gives the next process its turn. Its datagrams leave at the start of the turn.
+  /// Lets the next process in the run queue use a core. We simulate all its work at once, so its datagrams leave at the
+  /// start of its turn. The core then stays busy for as long as the work would have taken.
   mutating func useCore(of id: FaultID) {
     guard let processor = runQueues[id]?.processor, let host = runQueues[id]?.next() else { return }
     hosts[host].isInRunQueue = false
     let sentBefore = hosts[host].sent.datagrams
     var readCount = 0
     var timeUsed = Duration.zero
+    // With nothing to read, the process was woken for its timers.
     if hosts[host].activity == .running, hosts[host].socket.isEmpty { handle(.timePassed, on: host) }
     repeat {
       if hosts[host].activity == .running { readCount += readSocket(of: host) }

@@ -41,7 +41,8 @@ extension Cluster {
     handle(.timePassed, on: host)
   }
 
-  /// Whether this voter may lose its seat (see `ConsensusRoles`).
+  /// Whether a fault may take this voter's seat away, by replacing its disk or duplicating its name. The first voter is
+  /// always spared. With `ConsensusRoles.sparesMajority`, the other voters must also remain a quorum.
   func mayUnseat(_ voter: Int) -> Bool {
     guard let roles, roles.voters.dropFirst().contains(voter) else { return false }
     guard roles.sparesMajority else { return true }
@@ -77,7 +78,8 @@ extension Cluster {
     replaceDisk(of: host, with: hosts[host].backup)
   }
 
-  /// Swaps a host's disk. The new one inherits `isFull`, because the end of that fault only repairs the current disk.
+  /// Swaps a host's disk. `isFull` carries over to the new disk. Otherwise a disk that was set aside while full would
+  /// stay full for ever, because the action that ends that fault affects only the host's current disk.
   private mutating func replaceDisk(of host: Int, with disk: SimulatedDisk?) {
     let isFull = hosts[host].disk?.isFull == true
     hosts[host].disk = disk
@@ -93,7 +95,9 @@ extension Cluster {
   /// Counts a vote that a voter has begun to store, and triggers the pending power cut if that is due.
   mutating func triggerPowerCut(on host: Int) {
     powerCut?.votes -= 1
-    guard let cut = powerCut, cut.votes < 0 else { return }
+    guard let cut = powerCut else { return }
+    let isTriggeringVote = cut.votes < 0
+    guard isTriggeringVote else { return }
     powerCut = nil
     let voters = roles?.voters ?? []
     let victims = cut.hitsAll ? voters : [host]
@@ -104,7 +108,8 @@ extension Cluster {
     }
   }
 
-  /// Delivers a forged consensus message to a node. Its timers run first, so any effect is due to the message.
+  /// Delivers a forged consensus message to a node. The node must ignore it. We run the node's timers first, so that
+  /// any effect is due to the message.
   mutating func forgeVote(to host: Int, as voter: Int) {
     guard let record = votes(on: voter) else { return }
     handle(.timePassed, on: host)

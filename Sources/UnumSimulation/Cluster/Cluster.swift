@@ -1,21 +1,22 @@
 // A simulated cluster: real nodes in virtual time over a network with faults.
 //
 // It is a discrete-event simulation: one loop takes the next queued event or node deadline, and advances the time to
-// it. Nothing waits, so a quiet hour of five nodes takes a second. All randomness comes from one seed, through one
-// generator for each concern, so a seed repeats its run to the last byte. Real threads would allow no replay.
+// it. Nothing waits, so a quiet hour of five nodes takes a second. All randomness comes from one seed, so the same seed
+// repeats a run to the last byte. Each source of randomness, such as loss or disks, has its own generator. Real threads
+// would allow no replay.
 
 package import UnumCore
 
 /// Hosts, the network between them, and the pending events.
 package struct Cluster {
-  /// The true time.
+  /// The simulation's own time, which we call true time. Nodes see only their hosts' clocks (see `HostClock`).
   package private(set) var time = Instant(microseconds: 1)
   package internal(set) var hosts: [Host] = []
   /// The first rule that was broken; the run stops there.
   package internal(set) var violation: ViolationError?
   package internal(set) var trace: Trace
   package internal(set) var membershipLog = MembershipLog()
-  /// A planted bug.
+  /// A bug that a test has planted, to see whether a rule finds it.
   package var mutation: Mutation?
   /// When each stamp reached each host; nil unless it is being measured.
   var publications: [StampAdoption]?
@@ -30,9 +31,10 @@ package struct Cluster {
   var replays: ReplayRecorders?
   /// The voters and followers; nil without voters.
   var roles: ConsensusRoles?
+  /// The armed power cut, which a later vote will trigger.
   var powerCut: PowerCut?
 
-  /// The node of each host; if the host is down, the last one that ran.
+  /// The node of each host. A host that is down keeps the node of its last process.
   var nodes: [Node] = []
   var network: Network
   var mappings = PortMappings()
@@ -49,7 +51,7 @@ package struct Cluster {
   var arrivals: [Network.Arrival] = []
   /// When the last of the datagrams and notifies sent so far will arrive.
   package internal(set) var lastArrival = Instant(microseconds: 0)
-  /// When the last of the syncs begun so far will end.
+  /// When all disk syncs that have begun so far will have ended.
   var lastSync = Instant(microseconds: 0)
   var seedGenerator: Generator
   var latenessGenerator: Generator
@@ -98,6 +100,7 @@ package struct Cluster {
       handle(.timePassed, on: host)
       return
     }
+    // The host shares a processor. Cancel the wake-up: its timers will run when it gets a core.
     wakeUps.set(host, to: .distantFuture)
     hosts[host].deadline = .distantFuture
     waitForCore(host)
@@ -134,7 +137,8 @@ package struct Cluster {
 
   // MARK: Steps
 
-  /// Gives one event to one node, checks the rules, records the step and performs its effects.
+  /// Gives one event to one node, checks the rules, records the step and performs its effects. `moreFollow` tells the
+  /// node that further events are waiting, so that it may put off its timers.
   @discardableResult
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) -> [Effect] {
     guard violation == nil else { return [] }
@@ -241,11 +245,12 @@ package struct Cluster {
     return ConvergenceRules.difference(of: views, ignoring: invariants.ignored)
   }
 
-  /// Whether all running nodes list the same active members, and as many as are running. It takes time in proportion
-  /// to the hosts, so that we can check thousands often.
+  /// Whether all running nodes list the same active members, and as many as are running. The check takes linear time,
+  /// so we can afford it often, even with thousands of hosts.
   package var isAcquainted: Bool { shareAcquainted == 1 }
 
-  /// The share of the running nodes that list as many active members as are running, and the same ones as the first.
+  /// The share of the running nodes whose list of active members looks complete: its length is the number of running
+  /// nodes, and its digest equals that of the first running node.
   var shareAcquainted: Double {
     let running = running
     guard let first = running.first else { return 1 }
@@ -293,10 +298,11 @@ package struct Cluster {
   /// The total traffic of all hosts.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
-  /// The time until which an accusation may be a late effect of the faults. A probe whose pings all went out during the
-  /// faults fails after them, up to half a minute later with the worst local health and slow round trips. We ask each
-  /// node, because one bound for all would excuse half a minute of every trial. The accused gets a second more to
-  /// refute.
+  /// The time until which an accusation of a running member may still be due to faults that end now.
+  ///
+  /// A probe whose pings were lost during the faults fails only later: by up to half a minute, with the worst local
+  /// health and slow round trips. Allowing that much in every trial would hide bugs, so we ask each node when its
+  /// current probe ends. We add a second for the accused member to refute.
   var faultEffectsEnd: Instant {
     var lastProbeEnd = time
     for host in running {
@@ -308,8 +314,8 @@ package struct Cluster {
 
   // MARK: Lost writes
 
-  /// How many writes a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash, as one pair in
-  /// 65,535 does: then the process may be wrong.
+  /// How many of the writes that a host's process accepted were lost. Call this only when all nodes hold one stamp.
+  /// Returns nil if two stamps share a hash, as one pair in 65,535 does, because a node may then miscount its losses.
   package func losses(of host: Int) -> Int? { invariants.losses(of: host) }
 
   /// How many of their writes the running nodes count as overwritten, and how many as unknown.
@@ -332,7 +338,7 @@ package struct Cluster {
     violation = violation ?? invariants.check(view, of: host, at: time)
   }
 
-  /// Throws the rule that was broken, if one was: figures of such a run mean nothing.
+  /// Throws if a rule was broken, because measurements of such a run mean nothing.
   package func check() throws(ViolationError) {
     if let violation { throw violation }
   }

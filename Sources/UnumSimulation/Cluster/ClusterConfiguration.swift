@@ -1,12 +1,12 @@
 package import UnumCore
 
-/// The initial state of a cluster: its seed, its network, and what each host starts with.
+/// The initial state of a cluster: its random seed, its network, and what each host starts with.
 package struct ClusterConfiguration: Sendable {
   package var seed: UInt64
   package var conditions = NetworkConditions.lan
-  /// The settings of every host; only the names of its seeds come from `seeds`.
+  /// The settings of every host. `Settings.seeds` is replaced by one made-up name for each of the host's `seeds`.
   package var settings = Settings()
-  /// For each host, the hosts that each of its seeds' names resolves to.
+  /// The seed names: `seeds[host][name]` lists the hosts that this name of this host resolves to.
   package var seeds: [[[Int]]]
   /// The hosts that have a disk.
   package var disks: [Int] = []
@@ -16,7 +16,7 @@ package struct ClusterConfiguration: Sendable {
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts encrypt with.
   package var keys: KeyRing<SimulatedKey>?
-  /// Whether `TraceReplayCheck` can run the processes again. It takes memory for each host.
+  /// Whether to record each process's events, so that `TraceReplayCheck` can replay them. Recording costs memory.
   package var isRecorded = false
 
   package init(seed: UInt64, seeds: [[[Int]]]) {
@@ -24,12 +24,12 @@ package struct ClusterConfiguration: Sendable {
     self.seeds = seeds
   }
 
-  /// Configures this many hosts, which know the first one by name.
+  /// Configures this many hosts. Host 0 is the seed of all the others.
   package init(seed: UInt64, hosts: Int) {
     self.init(seed: seed, seeds: ClusterConfiguration.joiningFirst(hosts))
   }
 
-  /// The seeds of this many hosts that know the first one by name.
+  /// The `seeds` of a cluster in which host 0 is the seed of all the others.
   static func joiningFirst(_ hosts: Int) -> [[[Int]]] {
     let seedForFirstHost = [0]
     return (0..<hosts).map { host in

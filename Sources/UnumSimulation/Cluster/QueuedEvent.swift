@@ -7,7 +7,7 @@ enum QueuedEvent {
   case read([UInt8], from: Address, host: Int, process: Int)
   /// A notify over HTTP arrives at this address.
   case post(Stamp, Lineage, by: Int, to: Address)
-  /// An event for one process, and not for the next one on its host.
+  /// An event for one process. It is dropped if the host has started another process meanwhile.
   case event(Event, host: Int, process: Int)
   /// A process's stamp has reached the disk.
   case synced(Stamp, host: Int, process: Int)

@@ -78,8 +78,8 @@ enum ConvergedVotersCheck {
     checkReads(&cluster)
   }
 
-  /// Checks that an add succeeds on each host while the hosts form a quorum. A given `timeout` must suffice for the
-  /// first try.
+  /// Checks that an add succeeds on each host while the hosts form a quorum. A failed add is retried for
+  /// `recoveryTime`, and gets at least `minimumTries`. With an explicit `timeout`, that minimum does not apply.
   static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
     var deadline = cluster.time + recoveryTime
     for host in hosts {
@@ -87,7 +87,8 @@ enum ConvergedVotersCheck {
         let outcome = request(.add(1), on: host, within: timeout, &cluster)
         guard cluster.violation == nil, canDecide(cluster, among: hosts) else { return }
         if case .done = outcome { break }
-        // The add has completed a round that the faults had interrupted, with a timed write in it.
+        // The faults had interrupted a timed write, and our add has just caused it to commit. Adds are refused while
+        // its timer runs, so wait for the timer.
         if case .timerRunning = outcome, tries <= minimumTries {
           checkTimersEnd(on: hosts, &cluster)
           deadline = cluster.time + recoveryTime
@@ -120,7 +121,8 @@ enum ConvergedVotersCheck {
   }
 
   private static func checkReads(_ cluster: inout Cluster) {
-    // A voter stores the stamp that it shows a moment after the last round.
+    // Wait until the disks are idle. A voter syncs once more shortly after the last round, and we must not blame that
+    // sync on a read.
     while cluster.violation == nil, cluster.time < cluster.lastSync + .milliseconds(200) {
       cluster.run(for: .milliseconds(200))
     }

@@ -12,9 +12,9 @@ extension Experiment {
   }
 
   /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
-  package func detectionTimes(of end: FailureKind, count times: Int) throws(ViolationError) -> Distribution {
+  package func detectionTimes(of failure: FailureKind, count times: Int) throws(ViolationError) -> Distribution {
     try repeated(times, gapInMilliseconds: 5000..<7000) { cluster, host, _ in
-      let duration = detectionTime(of: host, end, in: &cluster, within: Experiment.timeLimit)
+      let duration = detectionTime(of: host, failure, in: &cluster, within: Experiment.timeLimit)
       cluster.run(for: .seconds(1))
       cluster.perform(.start(host))
       cluster.run(for: .seconds(3))
@@ -24,11 +24,11 @@ extension Experiment {
   }
 
   /// Pauses a process, and later lets its machine vanish. Returns how long all others take to mark it dead.
-  package func detectionTime(afterPauseOf stop: Duration, quietFor quiet: Duration) throws(ViolationError) -> Duration?
+  package func detectionTime(afterPauseOf pause: Duration, quietFor quiet: Duration) throws(ViolationError) -> Duration?
   {
     try measure { cluster in
       cluster.perform(.pause(1))
-      cluster.run(for: stop)
+      cluster.run(for: pause)
       cluster.perform(.resume(1))
       cluster.settle(within: .seconds(600))
       cluster.run(for: quiet)
@@ -38,11 +38,11 @@ extension Experiment {
 
   /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if the bound passes first.
   private func detectionTime(
-    of host: Int, _ end: FailureKind, in cluster: inout Cluster, within bound: Duration
+    of host: Int, _ failure: FailureKind, in cluster: inout Cluster, within bound: Duration
   ) -> Duration? {
     let start = cluster.time
     let expectedDeaths = cluster.membershipLog.trueDeaths + hosts - 1
-    switch end {
+    switch failure {
     case .process: cluster.perform(.crash(host))
     case .machine: cluster.perform(.vanish(host))
     }

@@ -13,7 +13,7 @@ package struct Experiment: Sendable {
     configuration = ClusterConfiguration(seed: seed, hosts: hosts)
     configuration.conditions = conditions
     configuration.settings = settings
-    // Nobody reads the summaries, and they are most of a quiet node's work.
+    // Turn off the periodic reports. Nobody reads them here, and they are most of a quiet node's work.
     configuration.settings.reportInterval = .zero
   }
 

@@ -1,4 +1,4 @@
-// Measures a cluster of thousands in the situations in which the member list is the limit.
+// Measures a cluster of thousands in the situations whose cost grows with the member list.
 //
 // The hosts and the network are those of a trial, but only the rules about stamps and about load are checked (see
 // `Cluster.checkOnlyStampsAndLoad`). Each node has a processor of its own, whose work takes no time.
@@ -54,7 +54,8 @@ package struct Fleet: Sendable {
   /// The maximum number of nodes in `heal`. Its work grows with the square of the nodes, and takes minutes at this
   /// size.
   package static let maximumPartitionedNodes = 1000
-  /// The longest that a situation may last: several times what a death takes to reach ten thousand members.
+  /// The longest that a situation may last: several times as long as the news of a death takes to reach ten thousand
+  /// members.
   private static let timeLimit: Duration = .seconds(120)
   /// How long members run before they are measured, so that they no longer count as new.
   private static let warmUp: Duration = .seconds(11)
@@ -73,7 +74,7 @@ package struct Fleet: Sendable {
 
   /// Plays a situation on a cluster of its own.
   /// - Parameter progress: gets the share of the nodes that agree, now and then.
-  /// - Throws: the rule that was broken, also if the nodes do not agree in the end.
+  /// - Throws: the rule that was broken. Failing to agree in time also breaks a rule.
   package func play(_ situation: Situation, progress: (Double) -> Void = { _ in }) throws(ViolationError) -> Result {
     var cluster = Cluster(seed: seed, conditions: conditions)
     cluster.checkOnlyStampsAndLoad()
@@ -84,7 +85,7 @@ package struct Fleet: Sendable {
     var meter = Meter(cluster)
     begin(situation, in: &cluster)
     var waits: (quiet: Duration, busy: Duration)?
-    if let quietWait {
+    if situation == .churn, let quietWait {
       let busyWait = MajorityWaits.maximumWaitDuringJoins(in: &cluster, usual: quietWait)
       waits = (quietWait, busyWait)
     }
@@ -92,7 +93,8 @@ package struct Fleet: Sendable {
     var result = meter.result(of: situation, cluster)
     result.waits = waits
     if situation == .join {
-      // Members list a newcomer before they verify it, which takes up to three times `Context.spreadWindow`.
+      // All members now list the newcomer, but have yet to verify it. That takes up to three times
+      // `Context.spreadWindow`. Keep running, so that the figures include those requests.
       cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
       let later = meter.result(of: situation, cluster)
       result.peakRequests = later.peakRequests
@@ -137,8 +139,10 @@ package struct Fleet: Sendable {
     let secondHalf = Array(count / 2..<count)
     cluster.perform(.impair(FaultID(1), Impairment.partition([firstHalf, secondHalf])))
     // Each node declares every node of the other half dead.
-    let deaths = cluster.membershipLog.falseAlarms.deaths + 2 * firstHalf.count * secondHalf.count
-    let isSplit = cluster.run(until: cluster.time + Fleet.timeLimit) { $0.membershipLog.falseAlarms.deaths >= deaths }
+    let expectedDeaths = cluster.membershipLog.falseAlarms.deaths + 2 * firstHalf.count * secondHalf.count
+    let isSplit = cluster.run(until: cluster.time + Fleet.timeLimit) {
+      $0.membershipLog.falseAlarms.deaths >= expectedDeaths
+    }
     if !isSplit {
       cluster.recordViolation(.deadIsDead, on: 0, "the halves still list each other \(Fleet.timeLimit) after the cut")
     }
@@ -182,7 +186,7 @@ private struct Meter {
   private let suspicionsAtStart: Int
   /// The datagrams to and from each host at the start.
   private let loadsAtStart: [Int]
-  /// The arrivals at each host without a process, at each sample of the last second.
+  /// The samples of the last second, oldest first. Each has the number of datagrams that had reached each dead host.
   private var recent: [(time: Instant, arrivals: [Int])] = []
   private var peakToDeadHost = 0
 

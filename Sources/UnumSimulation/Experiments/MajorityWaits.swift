@@ -11,7 +11,8 @@ enum MajorityWaits {
   private static let writeInterval: Duration = .milliseconds(600)
   /// The timeout of a wait: several times what ten thousand members need.
   private static let timeout: Duration = .seconds(10)
-  /// A wait below this time always passes the check: in a small cluster, one lost ping multiplies it.
+  /// A wait below this time always passes the check: in a small cluster, waits are so short that one lost ping makes
+  /// them several times longer.
   private static let negligibleWait: Duration = .milliseconds(100)
 
   /// The most nodes that join, if every wait times out.
@@ -27,7 +28,8 @@ enum MajorityWaits {
     return waited
   }
 
-  /// Makes a few writes, one after another, and returns the longest wait.
+  /// Makes a few writes, one after another, and returns the longest wait for a majority. From `firstJoin` on, a new
+  /// node joins every `joinInterval`. By default none joins.
   static func maximumWait(in cluster: inout Cluster, firstJoin: Instant = .distantFuture) -> Duration {
     var nextJoin = firstJoin
     var maximum = Duration.zero

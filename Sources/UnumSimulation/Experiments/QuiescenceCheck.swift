@@ -1,5 +1,6 @@
-// Checks a cluster that has settled after the faults: each node accepts a write that reaches all others, nobody is
-// accused, and one node leaves. All this must hold at once, not within a bound, so it is the strictest part of a trial.
+// Checks a cluster that has settled after the faults: each node accepts a write that reaches all others, no member is
+// suspected, and one node leaves. All this must hold at once, not within a bound, so it is the strictest part of a
+// trial.
 
 internal import UnumCore
 
@@ -9,10 +10,11 @@ package enum QuiescenceCheck {
   package static func run(on cluster: inout Cluster) {
     guard cluster.violation == nil else { return }
     checkLosses(&cluster)
+    let hasVoters = cluster.roles != nil
     // Voters that have lost their majority keep retrying, so their traffic never becomes idle.
-    if cluster.roles == nil || ConvergedVotersCheck.canDecide(cluster) { checkTraffic(&cluster) }
+    if !hasVoters || ConvergedVotersCheck.canDecide(cluster) { checkTraffic(&cluster) }
     let suspicionsBefore = cluster.membershipLog.falseAlarms.suspicions
-    if cluster.roles == nil {
+    if !hasVoters {
       for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     } else {
       ConvergedVotersCheck.run(on: &cluster)
@@ -30,8 +32,10 @@ package enum QuiescenceCheck {
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
-      // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
+      // Skip a node that has retracted a stamp because its clock was wrong by years. We cannot tell which writes its
+      // next stamp was built on.
       guard status.retractions == 0, let actualLosses = cluster.losses(of: host) else { continue }
+      // Compare three figures: the node's counter, the losses that it reported as they happened, and the real losses.
       let counted = Int(status.overwrittenWrites)
       let reported = cluster.invariants.overwritten(host)
       if counted > reported {
@@ -70,12 +74,15 @@ package enum QuiescenceCheck {
   private static func pollDatagrams(_ cluster: borrowing Cluster) -> Int {
     let voters = cluster.running.count { cluster.votingDisk(of: $0) != nil }
     let followers = cluster.running.count - voters
-    // A poll takes two datagrams.
-    let amongVoters = 2 * voters * (voters - 1)
-    return amongVoters + followers * voters
+    let datagramsPerPoll = 2
+    let secondsPerFollowerPoll = 2
+    let amongVoters = datagramsPerPoll * voters * (voters - 1)
+    let withFollowers = datagramsPerPoll * followers * voters / secondsPerFollowerPoll
+    return amongVoters + withFollowers
   }
 
-  /// The datagrams sent so far, without joins: nodes contact lost members and their seeds' unused addresses for ever.
+  /// The datagrams sent so far, without joins. Even idle nodes keep sending joins, to lost members and to seed
+  /// addresses where no node runs.
   private static func sentWithoutJoins(_ cluster: borrowing Cluster) -> Int {
     var joins = 0
     for host in cluster.running { joins += Int(cluster.nodes[host].counters.datagrams(.join, .sent)) }
@@ -111,13 +118,15 @@ package enum QuiescenceCheck {
       "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
   }
 
-  /// Checks that every node comes to see all others as current. Two nodes that exchanged the push know it at once. Any
-  /// other pair learns it when one probes the other, which happens within two rounds of probes.
+  /// Checks that every node comes to see all others as current. If one node pushed the last write to another, both know
+  /// at once. Any other pair learns it when one probes the other, which happens within two rounds of probes.
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
     let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
-    // Voters finish their writes sooner, when local health may still be poor and a round of probes far from its end.
-    let probeRounds = cluster.roles == nil ? 2 : 4
+    // With voters, the preceding checks end sooner. Probes may then still be slowed by poor local health, so we allow
+    // twice as many rounds.
+    let hasVoters = cluster.roles != nil
+    let probeRounds = hasVoters ? 4 : 2
     let deadline = cluster.time + interval * probeRounds * running.count
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
@@ -161,8 +170,8 @@ package enum QuiescenceCheck {
       let wasDeclaredDead = statusChanges.contains { $0.observer == host && $0.to == .dead }
       return listed?.status != .left || wasDeclaredDead
     }
-    // Rumours end after a bounded number of packets, so one leave in some thousand misses somebody, who finds it dead
-    // instead. It is a bug only if most nodes miss it.
+    // Rumours end after a bounded number of packets, so in one of a few thousand leaves, some node misses the rumour
+    // and declares the leaver dead. It is a bug only if most nodes miss the rumour.
     let didMostMiss = 2 * uninformedHosts.count > cluster.running.count
     guard didMostMiss, let firstHost = uninformedHosts.first else { return }
     cluster.recordViolation(

@@ -1,5 +1,6 @@
-// Ends a trial with voters with one lasting fault: every node must report who can vote, and a bare quorum must write.
-// The faults of a schedule overlap and end within seconds, so they allow no such check.
+// A final step of a consensus trial. It injects one permanent fault, and checks that every node reports who can vote,
+// and that a minimal quorum can still write. Scheduled faults cannot test this, because they overlap and end within
+// seconds.
 
 internal import UnumCore
 
@@ -49,6 +50,7 @@ struct QuorumCheck {
     for (host, state) in faultyDisks {
       let fault: Action = state == .diskHung ? .slowDisk(host, .seconds(3600)) : .breakDisk(host)
       cluster.perform(fault)
+      // A write makes the voter use its disk, and so notice the fault.
       cluster.perform(.operate(host, .add(1), if: nil))
       // A sync counts as hung after eight seconds.
       let secondsToNotice = state == .diskHung ? 8 : 1
@@ -56,7 +58,8 @@ struct QuorumCheck {
     }
   }
 
-  /// Restarts a voter once on an empty disk. The quorum needs this voter's seat, so the voter must keep it.
+  /// Restarts a voter with its disk unmounted, and then again with the disk. The voter must not lose its seat in
+  /// between, because the quorum needs it.
   private static func startOnceWithoutDisk(_ voter: Int, _ cluster: inout Cluster) {
     for isMounted in [false, true] {
       cluster.perform(.crash(voter))
@@ -70,7 +73,7 @@ struct QuorumCheck {
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
-      // Only voters that wait at the same time can preempt each other's ballots.
+      // Give all voters an operation at the same time, so that their ballots can preempt each other.
       cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.maximumConsensusTimeout))
     }
     ConvergedVotersCheck.checkAdds(on: voters, timeout: Settings.maximumConsensusTimeout, &cluster)
@@ -108,6 +111,13 @@ struct QuorumCheck {
     if let proposer = status.proposer {
       guard hasQuorum, group.map(Host.name).contains(proposer) else { return false }
     }
+    return areVoterStatesExpected(at: host, in: group, hasQuorum: hasQuorum, status, members)
+  }
+
+  /// Whether a node shows the right state for each voter. `group` holds the voters whose view the node shares.
+  private func areVoterStatesExpected(
+    at host: Int, in group: [Int], hasQuorum: Bool, _ status: ConsensusStatus, _ members: [Member]
+  ) -> Bool {
     let isFollower = !groups.joined().contains(host)
     let isSplit = groups.count { !$0.isEmpty } > 1
     let activeNames = members.filter(\.status.isActive).map(\.name)
@@ -115,6 +125,7 @@ struct QuorumCheck {
     let areMostVotersAway = 2 * activeVoters.count < status.voters.count
     return status.voters.allSatisfy { shown in
       guard let voter = groups.joined().first(where: { Host.name($0) == shown.name }) else {
+        // A voter that is in no group is not running.
         return shown.state == .away
       }
       let isInQuorum = hasQuorum && group.contains(voter)
@@ -127,9 +138,10 @@ struct QuorumCheck {
         guard hasQuorum else { return true }
         return shown.state != .voting
       }
-      // Voters that cannot reach each other may declare each other dead. A voter then shows the others as away, and
-      // its own group as voting.
+      // Voters that cannot reach each other may declare each other dead. A dead voter is shown as away.
       guard activeVoters.contains(shown) else { return shown.state == .away }
+      // A voter counts as cut off only if a majority is active and it cannot reach that majority. So if most voters are
+      // away, the host shows its own group as voting.
       if group.contains(voter), areMostVotersAway { return shown.state == .voting }
       return shown.state == .cutOff
     }

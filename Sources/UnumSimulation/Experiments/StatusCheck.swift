@@ -34,9 +34,10 @@ enum StatusCheck {
 
   private static func alarms(of host: Int) -> AlarmSet {
     if host.isMultiple(of: 2) { return AlarmSet(rawValue: 0) }
+    // Use the host's number as a bit pattern, so that hosts have different alarms.
     return AlarmSet(rawValue: UInt32(host))
   }
 
-  /// More than a round may take among ten thousand members.
+  /// Longer than collecting a status can take among ten thousand members.
   private static let timeLimit: Duration = .seconds(60)
 }

@@ -1,5 +1,5 @@
-// Checks tombstone expiry, with hours shortened to a minute: nodes forget the dead, a node rejoins after sleeping until
-// the others forgot it, and one that stayed away for as long returns as an unverified peer.
+// Checks tombstone expiry, with hours shortened to a minute. Nodes must forget dead members. A node that was paused
+// until the others forgot it must rejoin. A node that was down for that long must return as an unverified peer.
 //
 // A trial with short tombstone lifetimes runs this after its faults, where no other fault can hide a problem. Real
 // hours would be too slow: a quiet hour of five nodes takes as long as fifteen trials.

@@ -25,14 +25,14 @@ package struct Trial: Sendable {
   /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
   package var sharesName = false
   /// Whether each clock is wrong by up to 300 days. Even with the day or two that faults add, that is less than the
-  /// year that nodes tolerate. This sets `released` to 0, because nodes would otherwise correct a clock that is before
-  /// the release.
+  /// year that nodes tolerate. It also sets `settings.released` to 0, because nodes would otherwise correct a clock
+  /// that shows a time before Unum's release date.
   package var hasWrongClocks = false {
     didSet { if hasWrongClocks { settings.released = 0 } }
   }
-  /// Whether only the last host has seeds, namely all the others. It introduces them and leaves for good before the
-  /// first fault, so nothing but their address books holds them together. A restarted process would know nobody, so we
-  /// leave out kinds of fault that end processes.
+  /// Whether the last host introduces the others to each other. It has them all as seeds, and they have no seeds. It
+  /// leaves for good before the first fault, so only their address books hold them together. A restarted process would
+  /// know nobody, so we leave out kinds of fault that end processes.
   package var isIntroduced = false {
     didSet { if isIntroduced { kinds.removeAll(where: \.endsProcesses) } }
   }
@@ -44,7 +44,7 @@ package struct Trial: Sendable {
     self.faults = faults
   }
 
-  /// The same trial without timed and forced writes, single bits, and full batches.
+  /// The same trial without timed writes, forced writes, writes of single bits, or full batches.
   package var untimed: Trial {
     var trial = self
     trial.kinds.removeAll { [.timedWrites, .forcedWrites, .fullBatches].contains($0) }
@@ -75,7 +75,7 @@ package struct Trial: Sendable {
     let schedule = schedule(from: start)
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
-    // A sync that hangs is a fault until it ends.
+    // The faults are not over until the last hanging sync has returned.
     cluster.run(until: cluster.lastSync)
     let settling = settle(&cluster, lastStart: schedule.lastStart)
     // Ask this before the checks: they make a node leave, and that node may be the only voter.
@@ -106,8 +106,8 @@ package struct Trial: Sendable {
     let bound = settings.settlingTime(hosts: hosts)
     let settling = cluster.settle(within: bound)
     cluster.run(until: max(cluster.faultEffectsEnd, arrivalsEnd, lastStart))
-    // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
-    // process that had just left started again.
+    // Settle again, because the first agreement may not have lasted: a delayed datagram may have arrived since, or a
+    // process that had left may have restarted.
     cluster.settle(within: bound)
     if settings.tombstoneLifetime < Trial.shortTombstoneLifetime {
       TombstoneCheck.run(on: &cluster, returning: 0..<permanentHosts, within: bound, seed: seed)
@@ -146,8 +146,7 @@ extension Trial {
   private static let seedCount = 3
 
   /// A host's seeds, as operators usually write them: the first three hosts name each other, and the others name one of
-  /// those. Some operators start the first nodes without any. Each seed is the list of the hosts that its name resolves
-  /// to.
+  /// those. The first `seedless` hosts have no seeds. Each seed is the list of the hosts that its name resolves to.
   private func seeds(of host: Int) -> [[Int]] {
     if isIntroduced {
       let isIntroducer = host >= permanentHosts
@@ -168,6 +167,7 @@ extension Trial {
   private func isWantedInTheEnd(_ host: Int) -> Bool {
     if host == 0 { return true }
     // Without these hosts, restarted nodes could form two clusters that no seed connects.
+    // Host 3 has only host 0 as its seed, host 4 only host 1, and so on (see `seeds(of:)`).
     let isOnlySeedOfAnother = host < Trial.seedCount && host + Trial.seedCount < hosts
     let connectsSeedlessHosts = host == Trial.seedCount - 1 && seedless > 1
     if isOnlySeedOfAnother || connectsSeedlessHosts { return true }
@@ -180,8 +180,8 @@ extension Trial {
 
 extension Settings {
   /// How long a cluster may take to converge after the faults. It is the sum of all delays: the longest pause between
-  /// pulls or refutations, twenty entries of the address book in the wrong order, and two rounds of probes at the worst
-  /// local health. The median is below a second, but a smaller bound would report rare bad luck as a bug.
+  /// pulls or refutations, twenty attempts at the wrong entries of the address book, and two rounds of probes at the
+  /// worst local health. The median is below a second, but a smaller bound would report rare bad luck as a bug.
   fileprivate func settlingTime(hosts: Int) -> Duration {
     // Members that count as long gone are contacted only a tenth as often.
     let contactIntervals = longGoneAfter < .seconds(60) ? 200 : 20

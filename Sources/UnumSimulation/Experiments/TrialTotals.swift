@@ -38,8 +38,10 @@ package struct TrialTotals: Sendable {
     trial.drawsRates = true
     var timers = Generator(seed: seed, for: "timers")
     if !timers.chance(TrialTotals.shareWithTimers) { trial = trial.untimed }
-    // A forced write hides which of the plain writes before it were lost, so half of these trials go without.
+    // A forced write hides which of the plain writes before it were lost, so half of these trials have no forced
+    // writes.
     if timers.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
+    // This generator draws the cluster's configuration. Each unusual set-up gets a share of the trials.
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
     if shape.chance(0.2) {
@@ -63,13 +65,14 @@ package struct TrialTotals: Sendable {
   }
 
   /// The trial of a seed with one, three or five voters. Under all faults at once voters rarely have a quorum, and so
-  /// rarely a chance to go wrong. So two trials in three leave out most of the faults that need no voters.
+  /// rarely a chance to go wrong. So two trials in three leave out most of the faults that are not specific to
+  /// consensus.
   package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var shape = Generator(seed: seed, for: "voters")
     let wantedVoters = drawVoterCount(using: &shape)
     let minimumFollowers = wantedVoters == 1 ? 2 : 1
     var drawnHosts = wantedVoters + minimumFollowers + shape.below(2)
-    // Every 64th trial is large: a quarter of its seed is a multiple of 16 (see `hosts(of:)`).
+    // Every 64th trial is large. `hosts(of:)` returns a large size for multiples of 16, and `seed / 4` is one.
     if seed.isMultiple(of: 64) { drawnHosts = TrialTotals.hosts(of: seed / 4) }
     let hosts = hosts ?? drawnHosts
     var trial = TrialTotals.trial(seed, hosts: hosts, faults: faults)
@@ -80,8 +83,9 @@ package struct TrialTotals: Sendable {
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
     var shuffledHosts = Array(0..<hosts)
     shape.shuffle(&shuffledHosts)
-    let voters = VoterSet.sizes.last { $0 <= min(wantedVoters, hosts) } ?? 1
-    var roles = ConsensusRoles(voters: Array(shuffledHosts.prefix(voters)), hosts: hosts)
+    // The greatest allowed number of voters that fits.
+    let voterCount = VoterSet.sizes.last { $0 <= min(wantedVoters, hosts) } ?? 1
+    var roles = ConsensusRoles(voters: Array(shuffledHosts.prefix(voterCount)), hosts: hosts)
     if shape.chance(0.3) {
       let exponent = UInt64(shape.below(50))
       roles.initial = Stamp(generation: 1 << exponent, value: 7)
@@ -89,7 +93,8 @@ package struct TrialTotals: Sendable {
     roles.sparesMajority = shape.chance(0.8)
     trial.roles = roles
     if shape.chance(0.2) { trial.grace = .zero }
-    // Short deadlines pass in the middle of a round, and long ones outlast a voter's seat.
+    // A short timeout expires in the middle of a round. A long one lets an operation still wait when its voter loses
+    // its seat.
     let timeouts: [Duration] = [.milliseconds(100), .seconds(2), .seconds(2), .seconds(10)]
     trial.settings.consensusTimeout = timeouts[shape.below(timeouts.count)]
     return trial
@@ -111,8 +116,8 @@ package struct TrialTotals: Sendable {
       switch kind {
       case .timedWrites: return hasTimers
       case .forcedWrites: return false
-      // Most trials leave out the next three kinds. With cloned disks, no new disk is ever empty. Distant sites make
-      // rounds rare. Full batches take up most of a trial's steps.
+      // Most trials leave out the next three kinds, because each crowds out other cases. With cloned disks, no new disk
+      // is ever empty. Distant sites make rounds rare. Full batches take up most of a trial's steps.
       case .clonedDisk: return image.chance(0.3)
       case .sites: return sites.chance(0.3)
       case .fullBatches: return batches.chance(0.25)
@@ -133,9 +138,9 @@ package struct TrialTotals: Sendable {
 
   /// The number of hosts for a seed: three to seven, or eight to twenty with every sixteenth seed.
   ///
-  /// Most protocol bugs show up with few nodes. Others need many (missed leaves, a choice of helpers, pages of several
-  /// buckets), but a few large trials find them. Twenty nodes take thirteen times as long as five, so a large cluster
-  /// in every sixteenth trial makes a sweep a third longer.
+  /// Most protocol bugs show up with few nodes. Some need many nodes, such as bugs in spreading a leave, in choosing
+  /// helpers for a probe, or in paging the member list. A few large trials are enough to find those. Twenty nodes take
+  /// thirteen times as long as five, so a large cluster in every sixteenth trial makes a sweep a third longer.
   package static func hosts(of seed: UInt64) -> Int {
     func pick(from sizes: ClosedRange<Int>, by number: UInt64) -> Int {
       sizes.lowerBound + Int(number % UInt64(sizes.count))
@@ -165,8 +170,8 @@ package struct TrialTotals: Sendable {
   /// The fewest trials whose settling is judged. With fewer, the 99th percentile is mostly noise.
   private static let minimumTrialsToJudge = 200
   /// The limits of the median and the 99th percentile of settling in seconds, after faults of 10 s and of a minute. In
-  /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. Settling
-  /// that is twice as slow exceeds the limits, and another draw of the same faults does not.
+  /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. The limits
+  /// catch a change that makes settling twice as slow, but tolerate the variation between sets of seeds.
   private static let limitsAfterShortFaults = (median: 0.4, p99: 12.0)
   private static let limitsAfterLongFaults = (median: 1.3, p99: 30.0)
   /// The limits for at least `largeSweepSize` trials with a minute of faults. The usual figures of 3,000 trials are 0.7

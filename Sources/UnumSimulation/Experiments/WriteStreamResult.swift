@@ -9,9 +9,10 @@ package import UnumCore
 package struct WriteStreamResult: Sendable {
   /// Writes that nodes accepted.
   package var accepted = 0
-  /// The writes that a concurrent write replaced: all accepted writes, minus the rise of the generation.
+  /// The writes that a concurrent write replaced. Each surviving write raises the generation by one, so all other
+  /// accepted writes were lost.
   package var lost = 0
-  /// Writes that nodes count as overwritten, and those of which they cannot tell.
+  /// Writes that nodes count as overwritten, and writes whose fate the nodes do not know.
   package var overwritten = 0
   package var unknown = 0
   /// The time from a write until all nodes hold it or a newer one, in milliseconds.
@@ -57,7 +58,7 @@ package struct WriteStreamResult: Sendable {
     cluster.run(until: cluster.time + timeLimit) { cluster in
       running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: running[0]) }
     }
-    // If a run broke a rule, its generation says nothing, and nobody will use the run.
+    // If a run broke a rule, its figures are meaningless, and the caller discards them.
     guard cluster.violation == nil else { return stream }
     stream.accepted = writes
     let survivingWrites = Int(cluster.stamp(of: firstHost).generation - generationBefore)

@@ -44,8 +44,8 @@ package enum Action: Equatable, Sendable {
   case forget(Int)
   /// A firewall forgets connections to the host that were idle for this long; nil ends that.
   case setIdleTimeout(Int, Duration?)
-  /// A proxy starts or stops serving the host's HTTP port. It accepts connections whether or not the process runs.
-  case proxy(Int, Bool)
+  /// A proxy starts or stops serving the host's HTTP port. It accepts connections even while the process is down.
+  case proxy(Int, isOn: Bool)
   /// The wall clock is set forward or back.
   case turnClock(Int, by: Duration)
   /// The clocks run too fast by this many parts per million. The host must be down.
@@ -54,12 +54,12 @@ package enum Action: Equatable, Sendable {
   case slow(Int, Duration)
   /// These hosts have to share one processor.
   case share(FaultID, CPUModel, among: [Int])
-  /// The host's HTTP port refuses connections, as if bound to loopback, or accepts them again, as after a start.
+  /// If true, the host's HTTP port refuses connections, as if bound to loopback. False, or a restart, ends that.
   case refuseHTTP(Int, Bool)
   /// The host's disk, if it has one, fails until the next process starts.
   case breakDisk(Int)
   /// The host's disk becomes full, or has room again.
-  case fillDisk(Int, Bool)
+  case fillDisk(Int, isFull: Bool)
   /// Each sync that the host's disk begins from now on takes this much longer. Zero ends that.
   case slowDisk(Int, Duration)
   /// Replaces the keys of a host that has some, and tells its process.
@@ -69,7 +69,7 @@ package enum Action: Equatable, Sendable {
   /// The host's next process advertises the address of the host `as`, or its own again if that is nil. The host must be
   /// down.
   case advertise(Int, as: Int?)
-  /// The host's next process speaks the made-up later version, or ours again. The host must be down.
+  /// The host's next process speaks `FutureWireFormat` if true, and our version if false. The host must be down.
   case upgrade(Int, Bool)
   /// These impairments begin.
   case impair(FaultID, [Impairment])
@@ -102,18 +102,25 @@ package enum Action: Equatable, Sendable {
   case writeTogether(Int, [Write.Change])
   /// The host gets a new disk, which is empty or a clone of the machine image. The host must be a voter that is down.
   case wipe(Int)
-  /// The host gets an empty directory in place of its disk, or its disk again. The host must be a voter that is down.
+  /// If false, an empty directory replaces the host's disk; if true, the disk returns. The host must be a voter that is
+  /// down.
   case mount(Int, Bool)
   /// Somebody copies a voter's disk.
   case backUp(Int)
   /// The last backup replaces the disk. The host must be a voter that is down.
   case restore(Int)
-  /// The next process of a host that is down gets an empty disk and the name of the host `as`, which may be itself.
+  /// The host's next process gets an empty disk and the name of the host `as`. Pass the host's own number to restore
+  /// its name. The host must be down.
   case rename(Int, as: Int)
-  /// Arms a power cut that a later vote triggers; nil disarms it.
-  case powerCut(PowerCut?)
-  /// The adversary sends the host a consensus message, as this voter might.
+  /// Arms a power cut that a later vote triggers.
+  case armPowerCut(PowerCut)
+  /// Cancels the armed power cut, if no vote has triggered it yet.
+  case disarmPowerCut
+  /// The adversary sends the host a consensus message in the name of the voter `as`.
   case forgeVote(Int, as: Int)
+
+  static func unmountDisk(_ host: Int) -> Action { .mount(host, false) }
+  static func remountDisk(_ host: Int) -> Action { .mount(host, true) }
 }
 
 /// The condition of a client's operation.
@@ -130,7 +137,7 @@ package enum OperationCondition: Equatable, Sendable {
 package struct PowerCut: Equatable, Sendable {
   /// How many votes are stored before the one that triggers the cut.
   var votes: Int
-  /// The time from that vote's write to the cut, which may come before the sync or after it.
+  /// The time from the write of the triggering vote to the cut. The cut may come before or after the vote's sync.
   var delay: Duration
   var outage: Duration
   /// Whether all voters lose their power, or only this one.

@@ -27,8 +27,9 @@ struct EpisodeGenerator {
     gapPercent = drawsRate ? Int64(rateGenerator.number(in: 25...200)) : 100
   }
 
-  /// Draws episodes one after another. Each has a gap and a length between zero and twice the given mean, in seconds;
-  /// `gapPercent` scales the gap.
+  /// Draws episodes one after another. `gap` is the mean time between episodes and `length` their mean duration, both
+  /// in seconds; each is drawn between zero and twice its mean. The closure gets the beginning and end of an episode,
+  /// and adds its actions.
   mutating func plan(
     every gap: Int64, lasting length: Int64, _ plan: (inout EpisodeGenerator, Instant, Instant) -> Void
   ) {

@@ -17,10 +17,10 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
   case clonedDisk, sites, fullBatches
 
-  /// The kinds that apply to a cluster without voters.
+  /// The kinds that apply to a cluster without voters: all those declared before `operations`.
   package static let plain = Array(allCases.prefix { $0 != .operations })
 
-  /// Whether this kind ends processes, which then start again, or makes them start over.
+  /// Whether this kind restarts processes, or makes a running process start over, as a change of address does.
   var endsProcesses: Bool {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,

@@ -6,7 +6,7 @@ enum HostFaults {
 
   static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
-    case .pause, .longPause, .busyHost, .clockJump: planStops(kind, &episodes)
+    case .pause, .longPause, .busyHost, .clockJump: planTimingFaults(kind, &episodes)
     case .refusedHTTP: planRefusals(&episodes)
     case .resets, .halfOpen:
       episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
@@ -15,7 +15,7 @@ enum HostFaults {
         episodes.add(action, at: begin)
       }
     case .idleTimeout:
-      // A node uses each of its connections every six seconds.
+      // A node uses each connection every six seconds, so some of these timeouts expire and others do not.
       episodes.plan(every: 20, lasting: 30) { episodes, begin, end in
         let host = episodes.randomHost()
         episodes.add(.setIdleTimeout(host, .seconds(episodes.generator.number(in: 1...10))), at: begin)
@@ -24,8 +24,8 @@ enum HostFaults {
     case .proxy:
       episodes.plan(every: 20, lasting: 20) { episodes, begin, end in
         let host = episodes.randomHost()
-        episodes.add(.proxy(host, true), at: begin)
-        episodes.add(.proxy(host, false), at: end)
+        episodes.add(.proxy(host, isOn: true), at: begin)
+        episodes.add(.proxy(host, isOn: false), at: end)
       }
     case .renumbering:
       episodes.plan(every: 30, lasting: 4) { episodes, begin, end in
@@ -46,7 +46,7 @@ enum HostFaults {
   private static func planRestarts(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
       var targets = [episodes.randomHost()]
-      // All end at once, and then all join at once.
+      // All processes end at once, and later all join at once.
       if kind == .restartOfAll { targets = Array(0..<episodes.hosts) }
       if kind == .crashOfMany { targets = (0..<episodes.hosts).filter { _ in episodes.generator.chance(0.7) } }
       for host in targets {
@@ -59,7 +59,7 @@ enum HostFaults {
         case .move: episodes.add(.move(host), at: end)
         case .restartInThePast:
           episodes.add(.turnClock(host, by: .seconds(-episodes.generator.below(secondsPerDay))), at: end)
-        // Most stay upgraded, so that in the end the cluster is mixed.
+        // Most restarts upgrade and the others downgrade, so that the cluster ends up with both versions.
         case .upgrade: episodes.add(.upgrade(host, episodes.generator.chance(0.7)), at: end)
         case .clockDrift: episodes.add(.drift(host, Int64(episodes.generator.number(in: -1000...1000))), at: end)
         default: break
@@ -69,7 +69,7 @@ enum HostFaults {
     }
   }
 
-  private static func planStops(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
+  private static func planTimingFaults(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     let meanLength: Int64 = kind == .longPause ? 30 : 3
     episodes.plan(every: 15, lasting: meanLength) { episodes, begin, end in
       let host = episodes.randomHost()
@@ -98,7 +98,8 @@ enum HostFaults {
     }
   }
 
-  /// Plans ports that refuse connections: for a while, or until their process ends, even after the faults.
+  /// Plans ports that refuse connections. Half of them recover with the end of the episode. The others refuse until
+  /// their process ends, which may be after the faults.
   private static func planRefusals(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
       let host = episodes.randomHost()
@@ -112,13 +113,13 @@ enum HostFaults {
     episodes.plan(every: 40, lasting: 10) { episodes, begin, end in
       let host = episodes.randomHost()
       if kind == .fullDisk {
-        episodes.add(.fillDisk(host, true), at: begin)
+        episodes.add(.fillDisk(host, isFull: true), at: begin)
         // In half of the cases somebody restarts the process while the disk is still full.
         if episodes.generator.chance(0.5) {
           episodes.add(.crash(host), at: begin)
           episodes.add(.start(host), at: begin)
         }
-        episodes.add(.fillDisk(host, false), at: end)
+        episodes.add(.fillDisk(host, isFull: false), at: end)
       } else {
         episodes.add(.breakDisk(host), at: begin)
       }
@@ -144,13 +145,15 @@ enum HostFaults {
   private static func planHangingDisks(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 60, lasting: 5) { episodes, begin, end in
       let host = episodes.randomHost()
-      episodes.add(.slowDisk(host, .seconds(31)), at: begin)
+      let longerThanNodesWait = Duration.seconds(31)
+      episodes.add(.slowDisk(host, longerThanNodesWait), at: begin)
       episodes.add(.slowDisk(host, .zero), at: end)
     }
   }
 
-  /// Plans key rotations in three steps, each at its own time on each host. In the first episode a cluster that has a
-  /// key begins to encrypt with it; later ones bring new keys.
+  /// Plans key rotations. Each host takes each step at a random time, but all finish a step before the next begins. The
+  /// first episode switches encryption on: hosts prefer it, and then require it. Each later episode rotates the key:
+  /// hosts add the new key, encrypt with it, and drop the old one.
   private static func planRotations(_ episodes: inout EpisodeGenerator) {
     var key = SimulatedKey.first
     var isFirst = true
@@ -172,7 +175,8 @@ enum HostFaults {
     }
   }
 
-  /// Plans processes that advertise another's address. They never become members, so each ends with its episode.
+  /// Plans processes that advertise another's address. Such a process never becomes a member, so the host restarts with
+  /// its own address when the episode ends.
   private static func planDuplicates(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 40, lasting: 15) { episodes, begin, end in
       let host = episodes.randomHost()

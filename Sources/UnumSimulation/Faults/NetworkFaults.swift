@@ -6,7 +6,8 @@ enum NetworkFaults {
     episodes.planSwitch(every: 20, lasting: 10) { episodes, id in .worsen(id, conditions(of: kind, &episodes)) }
   }
 
-  /// Spreads the hosts over three sites, up to 160 ms of round trip apart, for long enough to move the proposer.
+  /// Spreads the hosts over three sites, with round trips of up to 160 ms between them. An episode lasts long enough
+  /// for the role of proposer to move to another voter.
   static func planSites(_ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 6, lasting: 10) { episodes, id in
       let sitePositions = [0, episodes.generator.below(20), episodes.generator.number(in: 20..<80)]

@@ -52,7 +52,8 @@ enum OutsideFaults {
     // A server that always lists every address may add any number of unused ones.
     let listsEveryAddress = generator.chance(0.5)
     if listsEveryAddress { return NameServerBehaviour(strays: strays) }
-    // A server that omits addresses changes their order, so that it lists them later. It adds few unused ones.
+    // A server that omits addresses must vary their order, so that each is listed in the end. It adds at most five
+    // unused addresses.
     return NameServerBehaviour(order: order, maximumAddresses: generator.number(in: 1...8), strays: strays % 6)
   }
 
@@ -65,7 +66,8 @@ enum OutsideFaults {
     if episodes.generator.chance(0.3) { episodes.add(.set(nextHost, value + 1), at: time) }
     let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
     episodes.add(.awaitCopies(host, goal), at: time + .microseconds(1))
-    // A status request shares the rate limit of that wait. The random value also chooses the alarms and the timing.
+    // Sometimes ask for the status too, because that competes with the wait for one rate limit. `value` is random, so
+    // we reuse it to choose the alarms, and whether and when to ask.
     episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: time)
     if value.isMultiple(of: 3) { episodes.add(.askStatus(host), at: time + .microseconds(value)) }
   }
@@ -74,7 +76,8 @@ enum OutsideFaults {
     let gap: Int64 =
       switch kind {
       case .noise, .lies: 1
-      // After the first high notify every generation is near the ceiling, so the first should come late in most runs.
+      // One high notify leaves all later generations near the ceiling. A long gap keeps most of a run at low
+      // generations.
       case .highNotifies: 60
       default: 3
       }

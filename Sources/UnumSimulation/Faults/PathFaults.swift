@@ -1,5 +1,5 @@
-// Faults of paths: cuts, lossy and flapping links, paths that lose large datagrams, and gateways. A gateway is more a
-// configuration than a fault, so half of the mappings outlast the faults: a cluster must converge with them too.
+// Faults of paths: cuts, lossy and flapping links, paths that lose large datagrams, and gateways. A gateway (NAT) is a
+// normal setup, with which a cluster must converge too. So half of the port mappings remain after the faults.
 
 internal import UnumCore
 

@@ -1,21 +1,22 @@
 // A schedule of faults, drawn from a seed before the run begins.
 //
-// Each kind of fault draws from its own generator, so leaving out one kind, to narrow down the cause of a failure,
-// keeps the others where they were. With voters, some clients' requests are timed by faults, so they do change when a
-// fault is left out.
+// Each kind of fault draws from its own generator. So you can leave out one kind to narrow down a failure, and the
+// other kinds keep their times. With voters, some clients' requests are timed by faults, so they do change when a fault
+// is left out.
 
 package import UnumCore
 
 /// The actions of a trial, with their times.
 package struct Schedule: Sendable {
-  /// The distance between the values that clients of voters set: more than the adds of any trial.
+  /// With voters, clients set only multiples of this number. No trial has this many additions of 1, so a value shows
+  /// which `.set` it descends from (see `ClientHistory`).
   package static let valueSpacing: Int64 = 1_000_000
 
   /// The planned actions, not sorted by time.
   package private(set) var planned: [(time: Instant, action: Action)] = []
   /// When all faults have ended.
   package let end: Instant
-  /// When the last process may start: one that was leaving when the faults ended.
+  /// The latest time at which a process starts. A host that is leaving when the faults end cannot restart at once.
   package var lastStart: Instant { end + .milliseconds(1500) }
   /// The number of episodes of each kind of fault.
   package private(set) var counts: [(kind: FaultKind, episodes: Int)] = []
@@ -40,7 +41,8 @@ package struct Schedule: Sendable {
     }
     var generator = Generator(seed: seed, for: "end")
     for host in 0..<hosts {
-      // The first host always returns. Draw for each of the others, whatever `isWantedInTheEnd` says.
+      // The first host always returns. For the others we draw before we ask `isWantedInTheEnd`, so that its result does
+      // not shift later draws.
       let mayStayDown = host > 0 && generator.chance(0.1)
       repair(host, staysDown: mayStayDown && !isWantedInTheEnd(host))
     }
@@ -70,7 +72,7 @@ package struct Schedule: Sendable {
     }
   }
 
-  /// Sends clients to the voters just before faults.
+  /// Adds clients' operations just before faults, so that the faults hit rounds in progress.
   private mutating func addClients(_ episodes: EpisodeGenerator) {
     var episodes = episodes
     for (time, action) in planned {
@@ -84,7 +86,7 @@ package struct Schedule: Sendable {
     planned += episodes.planned
   }
 
-  /// Gives each planned set a value of its own (see `ClientHistory`).
+  /// Gives each planned `.set` and `.setTimed` a unique value (see `ClientHistory`).
   private mutating func assignUniqueValues() {
     var value: Int64 = 0
     func nextValue() -> Int64 {

@@ -16,7 +16,7 @@ enum TimedWriteEpisodes {
       if episodes.generator.chance(0.15) {
         episodes.addWrite(episodes.timed(value, for: .seconds(1)), hasVoters: hasVoters, at: begin)
       }
-      // Half of the timed writes are followed by another write, at the latest around their end.
+      // Half of the timed writes are followed by another write, while the timer runs or just as it ends.
       guard episodes.generator.chance(0.5) else { return }
       let changes = [episodes.timed(value, for: duration), .set(value + 1), episodes.randomBit(hasVoters: hasVoters)]
       let change = episodes.generator.pick(changes)
@@ -47,15 +47,15 @@ enum TimedWriteEpisodes {
 }
 
 extension EpisodeGenerator {
-  /// A timer's duration. Without voters a few outlast the trial. With voters all must end, because the trial's final
-  /// checks use `add`, which is refused while a timer runs.
+  /// A timer's duration. Without voters, a few timers outlast the trial. With voters, every timer must end, because the
+  /// trial's final checks use `add`, which is refused while a timer runs.
   fileprivate mutating func randomDuration(hasVoters: Bool) -> Duration {
     if !hasVoters, generator.chance(0.05) { return Stamp.Timer.durations.upperBound }
     let spread = generator.pick([1, 1000, 7000])
     return .seconds(1) + .milliseconds(generator.below(spread))
   }
 
-  /// Any time while a timer runs, or within two milliseconds of its end.
+  /// A random wait that ends while a timer of this duration runs, or within two milliseconds of the timer's end.
   fileprivate mutating func randomWait(within duration: Duration) -> Duration {
     if generator.chance(0.4) { return duration + .microseconds(generator.number(in: -2000..<2000)) }
     return generator.duration(below: duration)
@@ -66,7 +66,7 @@ extension EpisodeGenerator {
     return .setTimed(value, for: duration, then: then)
   }
 
-  /// A change of a random bit; with voters, one that keeps the value positive and far from an overflow.
+  /// A change of a random bit. With voters, we use only bits that keep the value positive and far from an overflow.
   fileprivate mutating func randomBit(hasVoters: Bool) -> Write.Change {
     let bits = hasVoters ? 40..<44 : 0..<64
     return .setBit(generator.number(in: bits), to: generator.chance(0.5))

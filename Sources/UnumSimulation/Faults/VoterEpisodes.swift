@@ -1,8 +1,8 @@
 // Faults and load for voters: their clients, lost and restored disks, duplicate names, and faults in quick succession.
 //
-// A consensus round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. At
-// random times, faults would nearly always hit idle voters. So clients' requests are planned just before faults, power
-// cuts are triggered by a vote, and the kind `turmoil` causes a fault every few rounds.
+// A consensus round takes a millisecond and a change of proposer some tens of milliseconds, but ordinary faults come
+// seconds apart. Faults at random times would therefore nearly always hit idle voters. So we plan clients' requests
+// just before faults, let votes trigger power cuts, and have the kind `turmoil` cause a fault every few rounds.
 
 internal import UnumCore
 
@@ -28,7 +28,8 @@ enum VoterEpisodes {
         episodes.addWipe(of: episodes.generator.pick(roles.voters), from: begin, to: end)
       }
     case .clonedDisk:
-      // Always the same voter, so that one clone follows another in its seat (see `ConsensusRoles.usesImage`).
+      // With `ConsensusRoles.usesImage`, a wipe installs a clone of one disk image. We wipe the same voter again and
+      // again, so that identical disks claim its seat one after another.
       let voter = episodes.generator.pick(roles.voters)
       episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
         episodes.addWipe(of: voter, from: begin, to: end)
@@ -78,13 +79,21 @@ enum VoterEpisodes {
 
 extension EpisodeGenerator {
   /// A random time up to `span` after `time`.
-  private mutating func randomTime(within span: Duration, of time: Instant) -> Instant {
+  private mutating func randomTime(upTo span: Duration, after time: Instant) -> Instant {
     time + generator.duration(below: span)
+  }
+
+  private mutating func randomTime(from start: Instant, before limit: Instant) -> Instant {
+    randomTime(upTo: limit - start, after: start)
+  }
+
+  private mutating func randomTime(from start: Instant, through last: Instant) -> Instant {
+    randomTime(from: start, before: last + .microseconds(1))
   }
 
   // MARK: Clients
 
-  /// Adds a few clients' operations (rarely dozens) within two rounds of this time, at this host or a random one.
+  /// Adds a few operations (rarely dozens) from 3 ms before this time to 1 ms after it, at this host or a random one.
   mutating func addBurst(around time: Instant, on host: Int? = nil) {
     let host = host ?? randomHost()
     let maximumCount = generator.chance(0.005) ? 80 : 3
@@ -92,13 +101,13 @@ extension EpisodeGenerator {
     for _ in 0..<count {
       let change = randomChange()
       let condition = randomCondition()
-      let start = randomTime(within: .milliseconds(4), of: time - .milliseconds(3))
+      let start = randomTime(from: time - .milliseconds(3), before: time + .milliseconds(1))
       let timeout = randomTimeout()
       add(.operate(host, change, if: condition, within: timeout), at: min(start, end))
     }
   }
 
-  /// A random change. `Schedule` later replaces the value of each set with a unique one.
+  /// A random change. `Schedule` later replaces the value of each `.set` with a unique one.
   private mutating func randomChange() -> ConsensusOperation.Change {
     let overflows = generator.chance(0.02)
     if overflows { return .add(.max) }
@@ -117,13 +126,17 @@ extension EpisodeGenerator {
 
   /// Adds more writes at one host than a batch holds: of small numbers, of large ones, or of both.
   fileprivate mutating func addFullBatch(at time: Instant) {
-    let onlySmall = (count: Wire.maximumBatchSize / 2 + 5, shareOfLarge: 0.0)
-    let onlyLarge = (count: Wire.maximumBatchSize / 9, shareOfLarge: 1.0)
+    let bytesPerAddition = 2
+    // A large write takes more than its value alone, so `onlyLarge` overfills the batch too.
+    let minimumBytesPerLargeValue = 9
+    let surplus = 5
+    let onlySmall = (count: Wire.maximumBatchSize / bytesPerAddition + surplus, shareOfLarge: 0.0)
+    let onlyLarge = (count: Wire.maximumBatchSize / minimumBytesPerLargeValue, shareOfLarge: 1.0)
     let mixed = (count: 80, shareOfLarge: 0.5)
     let batch = generator.pick([onlySmall, onlyLarge, mixed])
     let changes = (0..<batch.count).map { _ -> Write.Change in
       guard generator.chance(batch.shareOfLarge) else { return .add(1) }
-      // Nine or ten bytes on the wire. Among so many values, no two sets draw the same (see `ClientHistory`).
+      // The range is so wide that each write gets a unique value, which `ClientHistory` relies on.
       let multiple = generator.number(in: (1 << 40)..<(1 << 43))
       return .set(Int64(multiple) * Schedule.valueSpacing)
     }
@@ -142,8 +155,8 @@ extension EpisodeGenerator {
     let powerCut = PowerCut(
       votes: votes, delay: delay, outage: outage, hitsAll: generator.chance(0.3),
       wipes: generator.chance(wipeProbability))
-    add(.powerCut(powerCut), at: begin)
-    add(.powerCut(nil), at: end)
+    add(.armPowerCut(powerCut), at: begin)
+    add(.disarmPowerCut, at: end)
   }
 
   fileprivate mutating func addWipe(of host: Int, from begin: Instant, to end: Instant) {
@@ -155,27 +168,28 @@ extension EpisodeGenerator {
   /// Starts a voter once without its disk, and then with it again.
   fileprivate mutating func addEmptyStart(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     let voter = generator.pick(roles.voters)
-    addRestart(of: voter, after: .mount(voter, false), at: begin)
-    addRestart(of: voter, after: .mount(voter, true), at: end)
+    addRestart(of: voter, after: .unmountDisk(voter), at: begin)
+    addRestart(of: voter, after: .remountDisk(voter), at: end)
   }
 
-  /// Restores a voter's disk from a backup, so that it forgets some writes. A minority was cut off from those writes,
-  /// and the voters that still have them may be down after the restore.
+  /// Restores a voter's disk from a backup, so that it forgets some writes. A minority of the voters never saw those
+  /// writes, because it was cut off. The other voters still have them, but most of these go down at the restore.
   fileprivate mutating func addRestore(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var voters = roles.voters
     generator.shuffle(&voters)
     let restored = voters.removeLast()
     let minority = Array(voters.prefix(voters.count / 2))
+    let otherUpToDateVoters = voters.filter { !minority.contains($0) }
     let middle = begin + (end - begin) / 2
     add(.backUp(restored), at: begin)
     let upToDate = roles.voters.filter { !minority.contains($0) }
     addCut(Impairment.partition([minority, upToDate]), from: begin, to: middle)
     addRestart(of: restored, after: .restore(restored), at: middle)
-    for voter in voters.dropFirst(minority.count) where generator.chance(0.8) {
+    for voter in otherUpToDateVoters where generator.chance(0.8) {
       add(.crash(voter), at: middle)
       add(.start(voter), at: end)
     }
-    for _ in 0..<8 { addBurst(around: randomTime(within: end - begin + .microseconds(1), of: begin)) }
+    for _ in 0..<8 { addBurst(around: randomTime(from: begin, through: end)) }
   }
 
   /// Kills a process, makes a change while its host is down, and starts the next process at once.
@@ -198,12 +212,13 @@ extension EpisodeGenerator {
   fileprivate mutating func addDuplicateName(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
     let host = generator.pick(roles.followers)
+    // The first voter always keeps its name (see `ConsensusRoles.voters`).
     let voter = generator.pick(Array(roles.voters.dropFirst()))
     addRestart(of: host, after: .rename(host, as: voter), at: begin)
     addRestart(of: host, after: .rename(host, as: host), at: end)
     guard generator.chance(0.6) else { return }
     let others = (0..<hosts).filter { $0 != voter }
-    // The voter's last batch gets out, and the commit does not get back.
+    // Write just before the cut, so that the voter's batch gets out, but the commit does not get back.
     add(.operate(voter, .set(0), if: nil), at: begin - .microseconds(20))
     addCut(Impairment.partition([[voter], others]), from: begin, to: end)
   }
@@ -228,12 +243,13 @@ extension EpisodeGenerator {
     var next = begin
     while next < end {
       addBurst(around: next)
-      next = randomTime(within: .milliseconds(100), of: next)
+      next = randomTime(upTo: .milliseconds(100), after: next)
     }
-    next = randomTime(within: maximumGap, of: begin)
+    next = randomTime(upTo: maximumGap, after: begin)
     while next < end {
-      addShortFault(roles, from: next, to: min(randomTime(within: maximumGap, of: next), end))
-      next = randomTime(within: maximumGap, of: next)
+      let faultEnd = randomTime(upTo: maximumGap, after: next)
+      addShortFault(roles, from: next, to: min(faultEnd, end))
+      next = randomTime(upTo: maximumGap, after: next)
     }
   }
 

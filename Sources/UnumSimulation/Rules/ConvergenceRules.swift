@@ -1,7 +1,8 @@
 // After the faults, the cluster must converge: one stamp, one view of who is alive, nobody accused.
 //
 // The final stamp must also be the greatest that any running node held. That needs no check: the stamps of a running
-// process only grow (`StampRules`), and here all are equal. Digests need none either: they are sums of what we compare.
+// process only grow (`StampRules`), and here all are equal. The digests of the member lists need no check either,
+// because they are computed from the entries that we compare.
 
 internal import UnumCore
 

@@ -15,7 +15,7 @@ struct Invariants {
     var isImpostor = false
     /// The identity of its disk, if it votes.
     var votingDisk: UInt64?
-    /// The number of voters in a cluster without a size, where a majority of copies means a majority of voters.
+    /// The number of voters, if `Settings.size` is not set. A majority of copies then means a majority of the voters.
     var countedVoters: Int?
     var results = ResultRules()
     var stamps: StampRules
@@ -79,7 +79,7 @@ struct Invariants {
     if let initial = settings.voters?.initial { history.allow(initial) }
     writeBases.processStarted(host, at: time)
     load.processStarted(host, at: time)
-    // The voters' first stamp is part of the cluster's identity, which every disk has.
+    // The voters' initial stamp is part of the cluster's identity, so every disk counts as having stored it.
     var storedStamp = disks[host].synced
     if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
     receipts.processStarted(host, with: node.stamp, stored: storedStamp)
@@ -101,7 +101,7 @@ struct Invariants {
       earlyEnds.check(votes.state.stamp, at: time, &findings)
     }
     if voting?.ledger.isCommitted(votes.state.stamp) == true { history.allow(votes.state.stamp) }
-    // A blank disk stands for the first stamp.
+    // A blank disk counts as having accepted the initial stamp.
     if let initial = voting?.history.initial { receipts.markAccepted(max(votes.state.stamp, initial), on: host) }
     return violation(findings, host, at: time)
   }
@@ -148,7 +148,7 @@ struct Invariants {
   /// The stamp that the host's process published last.
   func published(_ host: Int) -> Stamp { processes[host].stamps.published }
 
-  /// How many writes of the host's process were lost if it holds the last stamp (see `Cluster.losses`).
+  /// How many writes of the host's process were lost, assuming that its stamp is final (see `Cluster.losses`).
   func losses(of host: Int) -> Int? {
     if history.hasCollision { return nil }
     return processes[host].stamps.losses(history)
@@ -170,7 +170,7 @@ struct Invariants {
     let publishedBefore = published(host)
     let released = processes[host].settings.released
     voting?.check(step, shown: publishedBefore, disk: processes[host].votingDisk, &findings)
-    // What a voter shows is on a majority of disks, which need not include its own.
+    // `DiskRules` do not apply to a voter: it shows what a majority of disks has, even if its own disk lags.
     if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
     processes[host].results.check(step, publishedBefore: publishedBefore, &history, &findings)
     if voting == nil { earlyEnds.check(step, &history, &findings) }
@@ -193,7 +193,7 @@ struct Invariants {
     return violation(findings, host, at: step.time)
   }
 
-  /// Checks the history of the voters' clients. No single host is to blame for a violation.
+  /// Checks the history of the voters' clients. No single host is to blame, so a violation names host 0.
   func checkHistory(at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     voting?.checkHistory(&findings)

@@ -1,13 +1,13 @@
 // The rules that a cluster must keep, and the report of a broken one.
 //
-// Each rule says one thing, so that its name in a report says where to look, and so that we can plant a bug for each
-// that no other rule finds (`PlantedBugTests`).
+// Each rule says one thing, so its name in a report says where to look. For each rule, `PlantedBugTests` plants a bug
+// that no other rule finds.
 
 package import UnumCore
 
 /// A rule that was broken, when and by whom.
 package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The rules for each step, for the end of the faults, and for the quiet after that.
+  /// The rules, grouped by when they are checked.
   package enum Rule: String, CaseIterable, Sendable {
     // After each step, whatever the network does.
 
@@ -30,48 +30,50 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
-    /// No process claims to be authoritative, or accepts a write, until it has heard from an authoritative process or
-    /// has waited long enough for one. So a new process does not ignore the value of reachable members.
+    /// No process claims to be authoritative (to know the cluster's value), or accepts a write, until it has heard from
+    /// an authoritative process or has waited long enough for one. So a new process does not ignore the value of
+    /// reachable members.
     case authorityIsEarned
     /// A node that accepts a client's write knows every stamp that a member within reach has held for longer than
-    /// spreading takes. One that has restarted without seeds may not: the others have to find it first.
+    /// spreading takes. A node that has restarted without seeds is exempt, because the others have to find it first.
     case writesAreOnTop
-    /// No datagram is longer than its kind may be, or goes where none can arrive.
+    /// No datagram exceeds the size limit of its kind, or is sent to an unroutable address.
     case datagramSize
     /// An unverified peer gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
     case noAmplification
-    /// An address that has never responded to a process gets no notify and hardly any datagrams from it, whoever names
-    /// it.
+    /// A process sends no notify and hardly any datagrams to an address that has never responded to it, no matter who
+    /// has mentioned the address.
     case reachedBeforeUsed
     /// No process sends more datagrams in a second than its limits and incoming requests allow.
     case trafficIsBounded
-    /// All members together ask no host more than a fixed number of times a second, however many they are.
+    /// The requests per second that one host gets from all members stay below a limit, whatever the cluster's size.
     case loadIsBounded
-    /// Deadlines move on: after a node has run its timers nothing is due, after a few wake-ups at most.
+    /// No node is caught in a busy loop: after a few wake-ups at most, its next deadline is in the future.
     case deadlineMovesOn
     /// No event has too many effects.
     case effectsAreBounded
-    /// Only addresses that a process had are members.
+    /// Nodes list a member only if a process has really run at its address.
     case membersExist
-    /// No node lists a member at an incarnation that nobody gave it.
+    /// No node lists a member at a higher incarnation than the member, or a liar with a valid cookie, has announced.
     case incarnationsAreOwn
-    /// No accusation names an accuser that did not make it.
+    /// The accuser that an accusation names has really made it.
     case accusationsAreOwn
     /// A node that no datagram reaches accuses nobody.
     case deafAccuseNobody
     /// A node that gets a newer first-hand record from an active member lists that member as alive: no lie survives its
     /// refutation.
     case firstHandClaimCounts
-    /// No node marks a member dead unless it suspected it, and its own pings went unacknowledged often enough. In a
-    /// large cluster once is enough, after another member has declared the death.
+    /// A node marks a member dead only after suspecting it, and after enough of the node's own pings went
+    /// unacknowledged. In a large cluster one such ping is enough, if another member has already declared the death.
     case deathIsProven
-    /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
-    /// shown as behind was heard since ours changed.
+    /// If a node shows a stamp for a member, the member's process really held it. A node shows a member as behind only
+    /// if it has heard from the member since the node's own stamp changed.
     case copiesAreShownTruly
-    /// No client hears of more copies of its write than there are, in memory or on disks; a concurrent write is not a
-    /// copy. And none hears that its write is overwritten when it is not.
+    /// A receipt never overstates the copies of a write, in memory or on disks; a concurrent write is not a copy. A
+    /// receipt says "overwritten" only if that is true.
     case receiptsAreTrue
-    /// If a majority is confirmed, more than half of all hosts held the write, so only one side of a partition can.
+    /// If a node confirms a majority, more than half of all hosts held the write. So at most one side of a partition
+    /// can confirm one.
     case majorityIsTrue
     /// A datagram that decryption rejects changes no value and adds no member. A node that requires encryption accepts
     /// no unencrypted datagram.
@@ -83,13 +85,14 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
 
     /// No timed write ends before the fastest clock has counted its duration, from its first acceptance or its commit.
     case timersAreNeverEarly
-    /// Without voters, a running node ends a timed write when its countdown runs out, and a stopped one as it resumes.
-    /// So it is late by no more than the time that the stamp took to reach it.
+    /// Without voters, a node ends a timed write when its countdown runs out or, if it is paused then, when it resumes.
+    /// So a running node is late by at most the time that the stamp took to reach it.
     case timersEndOnTime
-    /// No node sends or stores more time left than follows from its disk, from the stamp's arrival, and from what
-    /// members have told it. So no stall, restart or change of proposer restarts a countdown.
+    /// No node overstates the time left of a timer, in a datagram or on its disk (see `CountdownRules`). So no stall,
+    /// restart or change of proposer restarts a countdown.
     case timeLeftIsTrue
-    /// Without voters, a write on top of a timed one is above that one's end. With voters the history shows that.
+    /// Without voters, a write on top of a timed write outranks the stamp in which the timer would end. With voters,
+    /// `historyIsLinearizable` covers this.
     case endsUndoNoWrite
     /// No timed write is reported as overwritten by its own end.
     case endsAreNoCollisions
@@ -104,8 +107,9 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case votesAreKept
     /// A ballot has one proposer and one state for each round, and no commit contradicts another.
     case decisionsAreFinal
-    /// Nothing follows the bootstrap before all voters have it. Then a round vacates or fills one seat at most, on top
-    /// of a commit of its own ballot; and it vacates a seat only if a quorum has stored that commit without it.
+    /// No round follows the bootstrap until all voters have stored the bootstrap. A later round vacates or fills at
+    /// most one seat, and only if the previous round was committed in the same ballot. To vacate a seat, a quorum of
+    /// the other seats must have stored that previous round.
     case seatsChangeSafely
     /// An unverified peer's consensus message changes nothing, and gets no vote in response.
     case unverifiedPeersHaveNoVote
@@ -113,13 +117,13 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case completedInTime
     /// One order of all operations explains all results and commits, and agrees with the order in time.
     case historyIsLinearizable
-    /// That order needs no operation whose client was told "not applied".
+    /// An operation whose client was told "not applied" never takes effect.
     case notAppliedIsTrue
-    /// A write gets a higher generation than its node showed when the client asked, and a read no lower stamp. This
-    /// holds even after a disk was restored from a copy.
+    /// Results never fall below the stamp that the node showed when the client asked: a write gets a higher generation,
+    /// and a read gets at least that stamp. This holds even after a disk was restored from a copy.
     case neverBelowShown
-    /// A voter that knows of a write, or has just started in a bootstrapped cluster, is not ready before its disk has
-    /// had a seat.
+    /// In a bootstrapped cluster, a voter whose disk never had a seat is not ready. The exception is a voter that knows
+    /// of no write, and has timed out waiting for a sign of the bootstrap.
     case readyOnlyWithSeat
 
     // After the faults, within a bound.
@@ -162,13 +166,13 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case votersAreShownTruly
     /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
     case majorityIsReached
-    /// Every node learns that every other holds what it holds. A status shows that, and exactly the members' alarms.
+    /// Every node learns that all members hold its stamp. Its status says so, and shows each member's alarms correctly.
     case allAreCurrent
     /// All nodes keep agreeing, and nobody is accused.
     case quiescent
     /// Most nodes know that a node has left before anybody finds it dead.
     case goodbyeIsHeard
-    /// Replaying what a process saw in its last minute ends in the same node.
+    /// Replaying the events of a process's last minute reproduces the exact state of its node.
     case replaysAreExact
 
     /// The rules that hold only as long as no disk forgets a vote.

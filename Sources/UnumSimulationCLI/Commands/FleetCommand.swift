@@ -22,9 +22,10 @@ struct FleetCommand: ParsableCommand {
   @Flag(help: "Fail if members send one address over 1000 requests in a second.") var limitLoad = false
   @Flag(help: "Print JSON instead of text.") var json = false
 
-  /// The limits of `--nodes`: a tenth must be at least one node, and a node lists no more than 10,000.
+  /// The limits of `--nodes`: the situation `tenth` needs ten nodes to kill one, and a node lists at most 10,000
+  /// members.
   private static let sizes = 10...Settings().maximumMembers
-  /// The limit of `--loss`. With more, running members are suspected so often that lists may never agree.
+  /// The limit of `--loss`. At a higher loss, running members are suspected so often that lists may never agree.
   private static let maximumLossPercent = 20
 
   func validate() throws {

@@ -72,7 +72,8 @@ struct TrialPlan: Equatable, Sendable {
     return totals
   }
 
-  /// The most trials in one task. They take a quarter of a second, so the bar moves and the cores finish together.
+  /// The maximum number of trials in one task. Such a batch takes only a quarter of a second, so the progress bar moves
+  /// steadily and the cores finish together.
   private static let maximumBatchSize = 8
   /// A short run uses smaller batches, so that each core still gets this many.
   private static let minimumBatchesPerCore = 4

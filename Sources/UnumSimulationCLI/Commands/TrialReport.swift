@@ -51,7 +51,8 @@ struct TrialReport {
     return row("Settled", "\(median) s after the faults (median), \(p99) (99 %), \(worst) (worst)")
   }
 
-  /// How the trials exceeded their settling limits, or nil. No limits are known for a chosen size or for voters.
+  /// A description of how the clusters settled too slowly; nil if they were fast enough. It is also nil with `--nodes`
+  /// or `--voters`, for which no limits are known.
   var slowness: String? {
     guard plan.nodes == nil, !plan.hasVoters else { return nil }
     return totals.slowness(after: plan.faults)
@@ -61,11 +62,13 @@ struct TrialReport {
   private static let maximumListedFailures = 10
 
   private var nodeHours: Double { totals.nodeTime.inSeconds / 3600 }
+  /// Simulated seconds per real second. The lower bound prevents a division by zero.
   private var speed: Double { totals.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
 
   /// How often each kind of fault occurred, for the kinds that apply to these clusters.
   private var faults: [(name: String, count: Int)] {
     let kinds = plan.hasVoters ? FaultKind.allCases : FaultKind.plain
+    // The counts are in the order of `allCases`, which begins with the plain kinds.
     return zip(kinds, totals.faults).map { kind, count in (kind.rawValue, count) }
   }
 

@@ -1,5 +1,5 @@
 // `unum-sim trials`: checks that clusters keep their invariants under every kind of fault, and recover. It has few
-// options on purpose: each one would be needed to replay a seed.
+// options on purpose: to replay a failure, you need every option that the trial ran with.
 
 import ArgumentParser
 import UnumCore
@@ -70,8 +70,8 @@ struct TrialsCommand: AsyncParsableCommand {
   func report() async -> TrialReport {
     let start = ContinuousClock.now
     var bar = ProgressBar(isShown: Output.showsProgress, startedAt: start)
-    let sweep = await plan.run { done in Output.show(bar.update(to: done, at: .now)) }
+    let totals = await plan.run { done in Output.show(bar.update(to: done, at: .now)) }
     Output.show(bar.end())
-    return TrialReport(plan: plan, totals: sweep, elapsed: ContinuousClock.now - start)
+    return TrialReport(plan: plan, totals: totals, elapsed: ContinuousClock.now - start)
   }
 }

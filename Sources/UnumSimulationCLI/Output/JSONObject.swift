@@ -36,6 +36,6 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
 }
 
 extension Double {
-  /// The figure to six decimals. More would only show how the last bits were rounded.
+  /// The figure to six decimals. Further decimals would only show floating-point noise.
   var printable: Double { (self * 1e6).rounded() / 1e6 }
 }

@@ -2,8 +2,9 @@
 struct ProgressBar {
   private let isShown: Bool
   private let start: ContinuousClock.Instant
-  private var isVisible = false
-  private var shownPercent = -1
+  /// The percentage on the screen; nil until the bar is first drawn.
+  private var shownPercent: Int?
+  private var isVisible: Bool { shownPercent != nil }
 
   /// The time after which the bar appears; shorter work needs none.
   private static let delay: Duration = .seconds(1)
@@ -21,7 +22,6 @@ struct ProgressBar {
     let percent = Int(min(max(share, 0), 1) * 100)
     guard percent != shownPercent else { return "" }
     shownPercent = percent
-    isVisible = true
     let full = percent * ProgressBar.width / 100
     let bar = String(repeating: "█", count: full) + String(repeating: "░", count: ProgressBar.width - full)
     return "\r\(bar) \(percent) %"

@@ -94,16 +94,18 @@ struct Adversary {
     }
   }
 
-  /// A member's lie, which nodes believe until its victim refutes it. `cookie` marks the liar's datagrams to the host.
+  /// A member's lie, which nodes believe until its victim refutes it. `cookie` authenticates the liar to the host.
   ///
   /// The lie says that a host is suspect, dead, gone or alive at an incarnation that the host never had, or that
-  /// members run at addresses that no host ever had. Joining is open, so nothing keeps liars out, but no lie may last.
+  /// members run at addresses that no host ever had. Anybody may join, so nothing keeps liars out. The cluster must
+  /// instead recover from every lie.
   mutating func forgery(to host: Int, as liar: Int, cookie: UInt64, _ targets: AdversaryView) -> Datagram {
     if generator.chance(0.25) { return fakeMembers(to: host, as: liar, cookie: cookie, targets) }
     let victim = generator.below(targets.hosts.count)
     let state = randomState()
     let address = targets.address(of: victim)
-    // Nodes believe others up to a day ahead; half a day stays credible even if clocks were turned back.
+    // Incarnations come from the wall clock, and a node accepts one up to a day ahead of its own clock. We add half a
+    // day at most, which leaves a margin for clocks that were turned back.
     let halfDayInMicroseconds = 43_200_000_000
     let largeIncrease = UInt64(generator.number(in: 1...halfDayInMicroseconds))
     let incarnation = targets.incarnations.highest(of: address) + generator.either(1, or: largeIncrease)
@@ -166,9 +168,10 @@ struct Adversary {
     let ballot = Ballot(counter: record.promised.counter + 1, seat: seat, random: generator.next())
     var next = record
     next.promised = ballot
+    // A state without seats is blank, and must keep round 0 or the message would not decode.
     if !next.state.seats.isEmpty { next.state.round += 1 }
     next.state.stamp.generation += 1
-    // If a timer runs, the forged operation is its end.
+    // If a timer is running, forge the operation that would end it.
     var operation = ConsensusOperation(.set(-1))
     if let timer = record.state.stamp.timer { operation = ConsensusOperation(.set(timer.then), if: record.state.stamp) }
     let operations = [operation]
@@ -203,9 +206,9 @@ struct Adversary {
   mutating func floodDatagram(of flood: Flood, to host: Int, sent: Int, _ targets: AdversaryView) -> Datagram {
     let source = source(of: flood, to: host, sent: sent, targets)
     let isHost = targets.isHost(source)
-    // The sender claims its own address or, half of the time, somebody else's: often that of the same third party.
+    // A datagram from a host's address claims to be from that host. Half of the others claim a third party's address.
     let claimsOwnAddress = isHost || generator.chance(0.5)
-    // Half of these draws are clamped to the same number.
+    // The clamping gives half of these draws the same number, so that one third party is named very often.
     let thirdParty = min(generator.below(2 * Adversary.floodAddressCount), Adversary.floodAddressCount)
     let claimed = claimsOwnAddress ? source : Adversary.floodAddress(thirdParty)
     let incarnation = isHost ? max(1, targets.incarnations.highest(of: source)) : targets.wall(of: host)
@@ -256,7 +259,8 @@ struct Adversary {
 
   // MARK: Addresses
 
-  /// The flood address with this number, in 100.64.0.0/10, where no host is. The last is only claimed, never a source.
+  /// The flood address with this number, in 100.64.0.0/10, where no host is. The number `floodAddressCount` is the
+  /// favourite third party of `floodDatagram`, and is never used as a source.
   private static func floodAddress(_ number: Int) -> Address {
     Address(ipv4: floodNetwork | UInt32(number), port: DefaultPort.gossip)
   }

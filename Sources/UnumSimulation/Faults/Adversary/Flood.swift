@@ -13,7 +13,7 @@ package struct Flood: Equatable, Sendable {
     case some(Int)
     /// Another address outside each time.
     case many
-    /// The IP address of this host, at any port but its own.
+    /// The IP address of this host, with a random port other than its gossip port.
     case neighbour(of: Int)
     /// This host's exact address.
     case impostor(of: Int)

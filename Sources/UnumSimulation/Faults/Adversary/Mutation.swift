@@ -19,7 +19,7 @@ package struct Mutation {
   package var effects: (_ host: Int, Event, [Effect]) -> [Effect] = { $2 }
   /// The deadline that is used in place of the node's.
   package var deadline: (_ host: Int, Instant) -> Instant = { $1 }
-  /// The calls that a process makes to its disk in place of this one. It sees the result of the last of them.
+  /// The calls that a process makes to its disk in place of this one. The process sees only the last call's result.
   package var disk: (_ host: Int, DiskCall) -> [DiskCall] = { [$1] }
   /// Whether a process closes its HTTP port before it announces its leave.
   package var closesBeforeLeaving: (_ host: Int) -> Bool = { _ in false }

@@ -1,8 +1,8 @@
 // Processors that are too few or too slow for the processes on them.
 //
-// Without one, a node handles any number of datagrams in no time, and overload cannot sustain itself: a response is
-// never late because of the requests before it. With one, a process that has something to do waits for a core, and its
-// datagrams wait in its socket. Unlike `Host.lateness`, this delay grows with load.
+// Without a `CPUModel`, a node handles any number of datagrams in no time. A response is then never delayed by earlier
+// requests, so overload cannot sustain itself. With a model, a process waits for a core, and its datagrams wait in its
+// socket. Unlike `Host.lateness`, this delay grows with load.
 
 internal import UnumCore
 
@@ -36,7 +36,7 @@ struct RunQueue {
     idleCores = processor.cores
   }
 
-  /// Queues a host. Returns whether a core was idle, and now wakes up.
+  /// Queues a host. Returns true if this wakes an idle core, whose turn the caller must then schedule.
   mutating func add(_ host: Int) -> Bool {
     waiting.append(host)
     guard idleCores > 0 else { return false }

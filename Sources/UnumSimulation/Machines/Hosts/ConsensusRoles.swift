@@ -2,14 +2,15 @@ package import UnumCore
 
 /// The voters and followers of a simulated cluster, and whose disk may be lost.
 package struct ConsensusRoles: Sendable {
-  /// The hosts that vote. The first keeps its disk and its name, or blank disks could bootstrap a new cluster.
+  /// The hosts that vote. No fault takes the first voter's disk or name: if all voters had blank disks, they could
+  /// bootstrap a second cluster.
   package let voters: [Int]
   package let followers: [Int]
   package var initial = Stamp.initial
-  /// Whether a disk is wiped, or a name taken, only while the others are a quorum. Otherwise many clusters lose their
-  /// quorum for good, and test little after that.
+  /// Whether to skip a wipe or a duplicate name that would leave the other voters without a quorum. Otherwise many
+  /// clusters lose their quorum for good, and the rest of their trial tests little.
   package var sparesMajority = true
-  /// Whether all new disks are clones of one directory that has never voted, at the bootstrap and as replacements.
+  /// Whether every new disk, initial or replacement, is a clone of one machine image (see `SimulatedDisk.image`).
   package var usesImage = false
 
   package init(voters: [Int], hosts: Int) {

@@ -19,9 +19,9 @@ package struct Host: Sendable {
   package internal(set) var clock: HostClock
   /// The hosts that each of its seeds' names resolves to.
   package internal(set) var seeds: [[Int]]
-  /// The address that its next process advertises, if it is not its own.
+  /// Another host's address, which the next process will advertise; nil for the host's own address.
   var advertised: Address?
-  /// The voter whose name its next process has, if it is not its own.
+  /// Another host, a voter, whose name the next process will use; nil for the host's own name.
   var namesake: Int?
   /// Whether the process advertises an address that the host no longer has.
   var isRenumbered = false
@@ -29,7 +29,7 @@ package struct Host: Sendable {
   package var settings: Settings
   /// The maximum delay of events while the host is busy; zero if it is not.
   var lateness = Duration.zero
-  /// The processor that it has to wait for; nil if its work takes no time.
+  /// The shared processor that the host waits for, as a key of `Cluster.runQueues`; nil if its work takes no time.
   var processor: FaultID?
   var isInRunQueue = false
   /// The disk where its processes store the value; nil if there is none.
@@ -54,7 +54,7 @@ package struct Host: Sendable {
   var encryption: Encryption<SimulatedKey>?
   /// Whether the process was asked to leave.
   package internal(set) var isLeaving = false
-  /// The deadline that its wake-up was set for, so that its lateness is drawn once.
+  /// The node's deadline when we last scheduled its wake-up. We draw a new lateness only when the deadline changes.
   var deadline = Instant.distantFuture
   /// The time of a wake-up that was scheduled while the host was busy. It stays late even if the host recovers.
   var lateWakeUp: Instant?

@@ -1,7 +1,7 @@
 internal import UnumCore
 
-/// The ground truth about incarnations: the highest that each address got from its process or from a forgery with a
-/// valid cookie.
+/// The highest incarnation that nodes may believe for each address. An incarnation counts if the address's own process
+/// chose it, or if the adversary claimed it with a valid cookie.
 struct IncarnationLedger {
   private var bySlot: [UInt64] = []
 

@@ -1,7 +1,7 @@
 // What a machine's disk holds of its node's file, and what is left after a power cut.
 //
-// Each eight bytes of unsynced data either survive or do not: disks promise no more. The same goes for the name of a
-// new file, until its directory is synced. Now and then a bit or a whole block is lost as well. The file and its
+// Unsynced data survives or is lost in pieces of eight bytes, because disks promise no more. A new file may be lost
+// altogether until its directory is synced. Now and then a bit or a whole block is lost as well. The file and its
 // recovery are the real ones (`DiskFormat`).
 
 internal import UnumCore
@@ -15,7 +15,7 @@ package enum DiskCall: Equatable, Sendable {
   /// Flushes the name of a new file to the disk.
   case syncDirectory
 
-  /// The writes that put a record into both copies of the slots.
+  /// The two writes that store a record. The file keeps two copies of each record (see `DiskFormat`).
   static func writes(_ record: (offset: Int, block: [UInt8])) -> [DiskCall] {
     DiskFormat.copyOffsets.map { .write(record.block, at: $0 + record.offset) }
   }
@@ -75,7 +75,7 @@ struct SimulatedDisk: Sendable {
       }
       unsyncedWrites.append((offset, bytes))
     case (.sync, .healthy):
-      // In place: to copy the file for each sync would be a tenth of the work of a trial with voters.
+      // `take()` lets us change the bytes in place. A copy for each sync would be a tenth of a voter trial's work.
       guard var synced = file.take() else { break }
       for (offset, bytes) in unsyncedWrites { SimulatedDisk.put(bytes, at: offset, into: &synced) }
       file = synced
@@ -106,7 +106,7 @@ struct SimulatedDisk: Sendable {
     file = nameSurvives ? survivingBytes : nil
   }
 
-  /// Flips a bit of the slots, or fills an aligned block of 4, 16 or 64 KiB around it with zeros.
+  /// Picks a byte of the stored records. Flips one of its bits, or zeroes the aligned 4, 16 or 64 KiB block around it.
   private static func damage(_ file: inout [UInt8], using generator: inout Generator) {
     let offsetInBothCopies = generator.below(2 * DiskFormat.copySize)
     let copy = offsetInBothCopies / DiskFormat.copySize

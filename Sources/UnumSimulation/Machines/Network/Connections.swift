@@ -16,7 +16,8 @@ struct Connections {
   }
 
   private var monitored: [Int: [Address]] = [:]
-  /// The connections that each host has opened. Every notify looks at its sender's, so those must be quick to find.
+  /// The connections that each host has opened. Each notify searches its sender's connections, so we index them by
+  /// host.
   private var opened: [[Connection]] = []
   /// How long connections to each host may be idle before a firewall forgets them.
   private var idleTimeouts: [Int: Duration] = [:]
@@ -29,7 +30,7 @@ struct Connections {
     opened[host].removeAll { !members.contains($0.member) }
   }
 
-  /// Opens the connection of a delivered notify, if the member is monitored.
+  /// Records that a notify was delivered. Its connection stays open only if the sender monitors the member.
   mutating func open(from: Process, to: Process, of member: Address, at now: Instant) {
     guard monitored[from.host]?.contains(member) == true else { return }
     opened[from.host].removeAll { $0.member == member }
@@ -57,7 +58,8 @@ struct Connections {
     idleTimeouts[host] = limit
   }
 
-  /// Removes and returns the connection for the next notify if it was forgotten: the sender notices only now.
+  /// Removes and returns the host's connection to this member, if a firewall has forgotten it. Call this for each
+  /// notify, because a sender notices a forgotten connection only when it tries to use it.
   mutating func takeForgotten(from host: Int, of member: Address, at now: Instant) -> Connection? {
     forgetIdle(at: now)
     guard let index = opened[host].firstIndex(where: { $0.member == member && $0.isForgotten }) else { return nil }

@@ -1,8 +1,8 @@
 // A made-up later version of the wire format, to test upgrades against a version that does not exist yet.
 //
-// It rewrites our datagrams, because a second encoder would have to follow every change of the first. It adds whatever
-// a later version may add: a higher maximum version, flags, a kind, and extra bytes after the body, after each record
-// and after the last record. A node that ignores all that behaves as if nobody had been upgraded.
+// It rewrites our datagrams, because an encoder of its own would have to follow every change of the real one. It adds
+// whatever a later version may add: a higher maximum version, flags, a kind, and extra bytes after the body, after each
+// record and after the last record. A node that ignores all that behaves as if nobody had been upgraded.
 
 internal import UnumCore
 
@@ -11,12 +11,13 @@ package enum FutureWireFormat {
   package static let number = Wire.version + 1
   /// The kind number that this version uses for `gossip`. A node treats an unknown kind as `gossip`.
   package static let kind: UInt8 = 77
-  /// The releases that upgraded and other nodes name. They are fixed, or each real release would change every run.
+  /// The releases that nodes announce after and before the upgrade. We avoid the real release number, because every new
+  /// release would then change the hash of every run.
   static let release = SoftwareVersion(0, 2, 0)
   static let earlierRelease = SoftwareVersion(0, 1, 0)
 
-  /// A datagram of ours as a node of the made-up version would send it. It has the same size if it was padded, and is
-  /// no longer than a node sends on this path; if there is no room for more bytes, only kinds and flags are new.
+  /// A datagram of ours as a node of the made-up version would send it. A padded datagram keeps its size, and any other
+  /// stays within its size limit. If the extra bytes do not fit, only the version, kind and flags change.
   package static func rewritten(_ bytes: [UInt8]) -> [UInt8] {
     // A datagram that is only a header does not decode, and is the same in every version.
     guard var header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster)
@@ -45,9 +46,10 @@ package enum FutureWireFormat {
       // A record begins with its size.
       bytes[position] += UInt8(extraRecordSize)
     }
-    // If the message omits its alarms, extra bytes would be read as alarms, so no version may add any.
+    // Alarms are an optional field at the end of the body. If they are absent, extra bytes would be mistaken for them,
+    // so no version may extend such a body.
     guard message.alarms != nil else { return }
-    // The body sits between its size, which follows the sender's address and any timer, and the number of records.
+    // The layout is: sender's address, optional timer, body size, body, number of records (one byte), records.
     var sizeFieldOffset = Wire.addressOffset + Wire.size(of: message.sender.address)
     if message.stamp.timer != nil { sizeFieldOffset += timerSize }
     let bodyStart = sizeFieldOffset + MemoryLayout<UInt16>.size
@@ -60,6 +62,7 @@ package enum FutureWireFormat {
     bytes.replaceSubrange(sizeFieldOffset..<bodyStart, with: bigEndian(bodySize | existingFlags | extendedBodyFlag))
   }
 
+  /// The size to which a datagram may grow. One that was small enough for every path must stay so.
   private static func maximumSize(_ size: Int, isPadded: Bool) -> Int {
     if isPadded { return size }
     return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
@@ -74,7 +77,8 @@ package enum FutureWireFormat {
   /// The flag that announces the added bytes of a body.
   private static let extendedBodyFlag: UInt16 = 0x2000
 
-  // The bytes that further fields would take. Those of a body are enough to be mistaken for any optional field.
+  // The bytes that further fields would take. `extraBodySize` is large enough for a faulty decoder to mistake the bytes
+  // for any of the optional fields.
   private static let extraBodySize = 11
   private static let extraRecordSize = 5
   private static let trailerSize = 16

@@ -1,4 +1,5 @@
-/// A fault of the paths from some hosts to others. It loses all datagrams (a cut), a share, or the large ones.
+/// A fault of the paths from some hosts to others. The paths lose all datagrams (we call that a cut), a share of them,
+/// or only the large ones.
 package struct Impairment: Equatable, Sendable {
   package var from: HostSet
   package var to: HostSet
@@ -15,7 +16,7 @@ package struct Impairment: Equatable, Sendable {
     self.sparesHTTP = sparesHTTP
   }
 
-  /// A path that lets no larger datagrams through.
+  /// Paths that lose every datagram of more than `size` bytes.
   package init(from: [Int], to: [Int], above size: Int) {
     self.init(from: from, to: to, sparesHTTP: true)
     maximumSize = size

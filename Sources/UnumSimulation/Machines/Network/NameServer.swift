@@ -1,8 +1,8 @@
 // The name server that all hosts ask: what it lists for a name, in which order, and whether that is true.
 //
-// A name belongs to some hosts, and the response lists their addresses at the time of the query. The server chooses the
-// order, how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for
-// long. To give one host a different response, put other hosts behind its seeds.
+// A name belongs to some hosts, and the response lists their addresses at the time of the query. The server may reorder
+// the addresses, leave some out, and add unused ones. Nodes must soon find each other anyway. The server treats all
+// hosts alike; to give one host a different response, change its `Host.seeds`.
 
 internal import UnumCore
 
@@ -37,8 +37,8 @@ struct NameServer {
   /// The response for a name that stands for these addresses; nil during an outage.
   mutating func resolve(_ addresses: [Address]) -> [Address]? {
     guard outages.isEmpty else { return nil }
-    // Other clients query the server too. If only our nodes asked, a node that asks once a second, in step with the
-    // others, might see the same part of the list for ever.
+    // Pretend that other clients query the server too, and so advance its rotation. Otherwise nodes that ask in a fixed
+    // rhythm might each see the same part of the list for ever.
     lookUps += 1 + generator.below(3)
     var listed = (0..<behaviour.strays).map { NameServer.unusedAddress($0) }
     switch lies.last?.lie {

@@ -1,9 +1,9 @@
 /// How the name server responds.
 package struct NameServerBehaviour: Equatable, Sendable {
   package enum Order: Equatable, Sendable {
-    /// As the seeds are written, each time.
+    /// Always in the order of `Host.seeds`.
     case given
-    /// The first one goes to the end at each look-up, as round-robin name servers do.
+    /// The first address moves to the end at each look-up, as with round-robin name servers.
     case rotated
     /// In a new random order at each look-up.
     case shuffled
@@ -24,7 +24,7 @@ package struct NameServerBehaviour: Equatable, Sendable {
 
 /// A kind of false response from the name server.
 package enum NameLie: Equatable, Sendable {
-  /// The addresses that hosts had before they moved, or would have had.
+  /// Addresses that look out of date: no host has them now.
   case stale
   /// Addresses of another network.
   case otherNetwork

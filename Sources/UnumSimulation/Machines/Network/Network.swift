@@ -1,7 +1,7 @@
 // The network between simulated hosts: it decides what happens to each datagram.
 //
-// Every kind of fault draws from its own generator for every datagram, whether or not the fault is on. So a run without
-// one kind of fault has the same other faults as before, as long as the nodes send the same datagrams.
+// Every kind of fault draws from its own generator for every datagram, whether or not the fault is on. So switching off
+// one kind of fault does not shift the draws of the other kinds, as long as the nodes send the same datagrams.
 
 internal import UnumCore
 
@@ -58,7 +58,7 @@ struct Network {
 
   private mutating func combine() { conditions = addedConditions.reduce(base) { $0.combined(with: $1.conditions) } }
 
-  /// Whether nothing at all passes from one host to the other, not over HTTP either.
+  /// Whether both datagrams and HTTP are completely blocked from one host to the other.
   func isCut(from: Int, to: Int) -> Bool {
     let httpLoss = lossRate(from: from, to: to) { !$0.sparesHTTP }
     return httpLoss >= 1
@@ -67,7 +67,8 @@ struct Network {
   /// Whether the path from one host to the other is free of impairments.
   func isOpen(from: Int, to: Int) -> Bool { lossRate(from: from, to: to) == 0 }
 
-  /// Whether only cuts lose datagrams, and all others arrive within a few milliseconds, or some tens when overtaken.
+  /// Whether the network as a whole is lossless and fast; single paths may still be impaired. Datagrams then arrive
+  /// within a few milliseconds, or within some tens if they are reordered.
   var isQuiet: Bool {
     let isLossless = conditions.loss == 0 && conditions.burst == 0
     let isIntact = conditions.corruption == 0 && conditions.truncation == 0
@@ -118,7 +119,7 @@ struct Network {
     let jitter = delayGenerator.below(Int(conditions.jitter.microseconds) + 1)
     var delay = conditions.delay.microseconds + Int64(jitter)
     if delayGenerator.chance(conditions.tail) {
-      // One in a thousand of these delays is a thousand times as long, and none is longer.
+      // A Pareto tail: multiply `tailDelay` by 1000/n, for a random n from 1 to 1000.
       delay += conditions.tailDelay.microseconds * 1000 / Int64(1 + delayGenerator.below(1000))
     }
     if delayGenerator.chance(conditions.reordering) {

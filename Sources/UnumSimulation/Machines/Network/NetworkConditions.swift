@@ -13,7 +13,8 @@ package struct NetworkConditions: Equatable, Sendable {
   /// The site of each host, as a point on a line. The distance between two points is added to the delay. Empty if there
   /// is one site.
   package var sites: [Duration] = []
-  /// The probability of a long delay: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
+  /// The probability of a long delay. Such a delay is at least `tailDelay`, and follows a Pareto distribution: one in
+  /// ten is ten times as long or more, one in a hundred a hundred times.
   package var tail = 0.0
   package var tailDelay: Duration = .milliseconds(20)
   /// The probability of arriving twice; the copy has its own delay.
@@ -45,7 +46,7 @@ package struct NetworkConditions: Equatable, Sendable {
     return max(sites[one], sites[other]) - min(sites[one], sites[other])
   }
 
-  /// The worse of the two in every respect, with the other's sites if it has any.
+  /// Combines two sets of conditions by taking the worse value of each field. If `other` has sites, they replace ours.
   func combined(with other: NetworkConditions) -> NetworkConditions {
     var worst = NetworkConditions()
     worst.loss = max(loss, other.loss)

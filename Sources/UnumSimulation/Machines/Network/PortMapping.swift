@@ -1,4 +1,5 @@
-/// The source address of a host behind a gateway. Datagrams reach the host both there and at its own address.
+/// How a gateway (NAT) rewrites the source address of a host's datagrams. The host receives datagrams at both the
+/// rewritten address and its own.
 package enum PortMapping: Equatable, Sendable, CaseIterable {
   /// The host's own IP address at another port.
   case port

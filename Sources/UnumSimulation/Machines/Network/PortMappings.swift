@@ -12,15 +12,15 @@ struct PortMappings {
 
   func isMapped(_ host: Int) -> Bool { list.contains { $0.host == host } }
 
-  /// Where a datagram of a host at this address seems to come from; the last mapping counts.
+  /// The source address that `destination` sees in this host's datagrams. Of several mappings, the newest applies.
   func source(of host: Int, at address: Address, to destination: Address) -> Address {
     guard let mapping = list.last(where: { $0.host == host })?.mapping else { return address }
     switch mapping {
-    case .port: return address.with(port: PortMappings.port)
-    case .gateway: return PortMappings.gateway(of: host, port: PortMappings.port)
+    case .port: return address.with(port: PortMappings.mappedPort)
+    case .gateway: return PortMappings.gateway(of: host, port: PortMappings.mappedPort)
     case .symmetric:
       let hash = Hash.mix(destination.high ^ destination.low ^ UInt64(destination.port))
-      return PortMappings.gateway(of: host, port: PortMappings.port + 1 + UInt16(hash % 10_000))
+      return PortMappings.gateway(of: host, port: PortMappings.mappedPort + 1 + UInt16(hash % 10_000))
     }
   }
 
@@ -29,10 +29,12 @@ struct PortMappings {
     for (_, host, mapping) in list.reversed() {
       switch mapping {
       case .port:
-        if address.port == PortMappings.port, ownerOf(address.with(port: DefaultPort.gossip)) == host { return host }
-      case .gateway: if address == PortMappings.gateway(of: host, port: PortMappings.port) { return host }
+        if address.port == PortMappings.mappedPort, ownerOf(address.with(port: DefaultPort.gossip)) == host {
+          return host
+        }
+      case .gateway: if address == PortMappings.gateway(of: host, port: PortMappings.mappedPort) { return host }
       case .symmetric:
-        if address.port > PortMappings.port, address == PortMappings.gateway(of: host, port: address.port) {
+        if address.port > PortMappings.mappedPort, address == PortMappings.gateway(of: host, port: address.port) {
           return host
         }
       }
@@ -40,7 +42,8 @@ struct PortMappings {
     return nil
   }
 
-  private static let port: UInt16 = 40_000
+  /// The source port after a mapping. Symmetric mappings use the 10,000 ports above it.
+  private static let mappedPort: UInt16 = 40_000
 
   /// A host's gateway, in 203.0.113.0/24, which is reserved for documentation.
   private static func gateway(of host: Int, port: UInt16) -> Address {

@@ -1,10 +1,10 @@
 // Who accuses whom: an accusation names its accuser, and nobody may accuse in another's name. Each further accuser
-// makes a suspicion shorter, so an accusation with a wrong name would count as one that nobody made.
+// shortens a suspicion, so a wrong name would shorten it without any evidence.
 //
 // To see an accusation we must decode the datagram, which costs ten times as much as reading its header. So we decode
-// only datagrams of a process that suspects somebody. No other process sends accusations, except when it marks a member
-// dead, which it reports. If a process accuses without a suspicion, we find that when somebody passes it on. A
-// refutation needs no such rule: only its author can make one, which `incarnationsAreOwn` checks.
+// only datagrams of a process that suspects somebody. The only other accusations are deaths, which we learn from the
+// process's reports. If a process accuses without a suspicion, we notice when another process passes the accusation on.
+// Refutations need no such rule, because `incarnationsAreOwn` finds a forged one.
 
 internal import UnumCore
 
@@ -49,7 +49,8 @@ struct AccusationRules {
 
   /// Records the suspects, failed probes and accusations that a step reports. Returns whether a suspicion began.
   private mutating func recordMemberChanges(in step: Step, _ node: Node, _ accusations: inout Set<Accusation>) -> Bool {
-    // A corroborated member that misses its verification is reported as `probeFailed` too, but no probe has ended then.
+    // The reason `probeFailed` is also reported when a corroborated member fails its verification, which is not a
+    // probe. So we ask the node's counter whether a probe has really failed.
     var hasNewFailure = node.counters.failedProbes > failedProbes
     failedProbes = node.counters.failedProbes
     var hasNewSuspect = false
@@ -80,7 +81,8 @@ struct AccusationRules {
     _ record: Record, by accuser: Address, _ localAddress: Address, _ accusations: inout Set<Accusation>,
     _ findings: inout ViolationCollector
   ) {
-    // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
+    // A process may always name itself as the accuser. It does so without a report when its probe of an already suspect
+    // member fails.
     let accusation = Accusation(accuser: accuser, accused: record.address, incarnation: record.incarnation)
     if accuser == localAddress { accusations.insert(accusation) }
     guard !accusations.contains(accusation) else { return }

@@ -1,11 +1,12 @@
 // Compares what a node shows about the others' copies (the classes current, behind and unheard of `/members`) with what
 // they really held.
 //
-// The process whose incarnation is shown must have held the stamp that is shown. If that is not less than ours, the
-// member is current for good, because stamps of a process only grow. A member that is behind held less when it sent the
-// last thing that we heard; it may have ours by now. An unheard member may hold anything.
+// If a node shows a member with a stamp, the process with that member's incarnation must have held the stamp. The
+// member is current if that stamp is at least the node's own; it cannot fall back, because a process's stamps only
+// grow. A member is behind if its last datagram had a lower stamp, though it may have caught up since. An unheard
+// member may hold anything.
 //
-// After every step we check the member that the step was about, and one more in turn. That costs two searches.
+// To keep steps cheap, each checks only two members: the datagram's sender, and one more in round-robin order.
 
 internal import UnumCore
 
@@ -117,8 +118,8 @@ struct CopyRules {
     _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout ViolationCollector
   ) {
     guard shown.convergence == .unheard, shown.stamp != nil else { return }
-    // The datagram must be later by the node's clock too. Two microseconds of true time may be just one on a slow
-    // clock.
+    // The node must see the datagram as later than its last stall or change of stamp. On a slow clock, two microseconds
+    // of true time may be just one, so we require more than two.
     guard step.time - max(stampChangedAt, lastStall) > .microseconds(2) else { return }
     guard let sender = try? Wire.decode(bytes, cluster: cluster).sender else { return }
     guard sender.incarnation == shown.incarnation, node.recognizes(sender.cookie, of: shown.address) else { return }

@@ -1,4 +1,5 @@
-// Checks that only addresses that a process had are members, and that no node marks one dead on a rumour alone.
+// Checks that a process has really run at each member's address, and that no node marks a member dead on a rumour
+// alone.
 
 internal import UnumCore
 
@@ -84,7 +85,7 @@ struct DeathRules {
   }
 
   private mutating func recordStatus(_ status: MemberStatus, of address: Address, reason: StatusChangeReason) {
-    // An earlier refusal came from the port of an earlier process.
+    // The member is alive again, so any refusal that we remember concerned its previous process.
     if status == .alive { refused.remove(address) }
     suspects.removeAll { $0.address == address }
     guard status == .suspect else { return }
@@ -113,7 +114,8 @@ struct DeathRules {
     guard let ack = try? Wire.decode(bytes, cluster: cluster) else { return }
     guard let pingIndex = suspects[index].nonces.firstIndex(where: { $0.nonce == ack.nonce }) else { return }
     let ping = suspects[index].nonces.remove(at: pingIndex)
-    // A node forgets its requests after five seconds. An ack around that time may or may not count.
+    // A node forgets its requests after five seconds. An ack near that limit may or may not count, so we leave a margin
+    // of a second.
     let isInTime = now - ping.sentAt < .seconds(4)
     if isInTime { suspects[index].missedPings = 0 }
   }

@@ -1,5 +1,5 @@
-// Checks that a node lists no member at an incarnation that nobody gave it, and accepts an active member's newer record
-// about itself. Each check costs one search in the member list, so it can run after every step.
+// Checks that a node invents no incarnations, and that it accepts a newer first-hand record from an active member. Each
+// check costs one search in the member list, so it can run after every step.
 
 internal import UnumCore
 
@@ -38,7 +38,8 @@ struct IncarnationRules {
     }
   }
 
-  /// How many members one step checks. Most trials have no more, and checking eight costs a tenth of a step.
+  /// How many members one step checks. Most trials have at most eight members, and checking eight costs a tenth of a
+  /// step.
   private static let checkedPerStep = 8
 
   /// The node's record of a datagram's sender before the step, if the sender is active and has a newer incarnation.
@@ -65,7 +66,8 @@ struct IncarnationRules {
     if let after, after.incarnation > record.incarnation { return }
     if let after, after.incarnation == record.incarnation, after.state == .alive { return }
     let afterDescription = after.map { "\($0)" } ?? "unknown"
-    findings.broken(.firstHandClaimCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")
+    findings.broken(
+      .firstHandClaimCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")
   }
 
   /// Whether the node noticed a stall that was longer than the tombstone lifetime.

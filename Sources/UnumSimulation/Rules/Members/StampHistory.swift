@@ -7,8 +7,9 @@ struct StampHistory {
     var incarnation: UInt64
   }
 
-  /// The processes that had each incarnation. Two may share one: a process whose clock was turned back picks a number
-  /// above what others remember, which its predecessor may have reached elsewhere.
+  /// The processes that had each incarnation. Two processes may share an incarnation. After its clock was turned back,
+  /// a new process picks a number just above what its peers remember. Its predecessor may have used that number without
+  /// those peers hearing of it.
   private var processesByIncarnation: [Key: [Int]] = [:]
   /// The incarnations that a liar with a member's cookie claimed for itself. The member may take the same one later.
   private var forgedIncarnations: Set<Key> = []
@@ -28,7 +29,7 @@ struct StampHistory {
     processesByIncarnation[Key(address: address, incarnation: incarnation), default: []].append(process)
   }
 
-  /// Records an incarnation that a liar claims as the member itself.
+  /// Records an incarnation that a liar claims for the member whom it impersonates.
   mutating func markClaimedByLiar(_ address: Address, _ incarnation: UInt64) {
     forgedIncarnations.insert(Key(address: address, incarnation: incarnation))
   }

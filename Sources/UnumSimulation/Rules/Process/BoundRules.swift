@@ -15,7 +15,9 @@ struct BoundRules {
         findings.broken(.deadlineMovesOn, "still due after \(overdueWakeUps) wake-ups")
       }
     }
+    // Each member may be a suspect to ping, or a tombstone to forget.
     let memberAllowance = 4 * members
+    // Each received record may change one member.
     let recordAllowance = 2 * BoundRules.maximumRecords(in: step.event)
     let bound = BoundRules.baseAllowance + memberAllowance + recordAllowance
     guard step.effects.count > bound else { return }
@@ -42,10 +44,11 @@ struct BoundRules {
     return bytes.count / minimumRecordSize
   }
 
-  /// How many wake-ups in a row may leave a node overdue. Timers may need one each; more means a busy loop.
+  /// How many wake-ups in a row may leave a node overdue. Each of the node's timers may need a wake-up of its own; any
+  /// more than that are a busy loop.
   private static let maximumOverdueWakeUps = 16
-  /// The effects allowed for any event, beyond those per member (suspects to ping, tombstones to forget) and per
-  /// received record (at most one change). A node reports a change and pushes it to a few members, or a write to all.
-  /// After a flood and a stall many verifications are due at once, and one event continues 32 of them.
+  /// The effects allowed for any event, on top of the allowances per member and per record. This covers reporting and
+  /// pushing a change. It also covers the 32 verifications that one event may continue, when many are due at once after
+  /// a flood and a stall.
   private static let baseAllowance = 64
 }

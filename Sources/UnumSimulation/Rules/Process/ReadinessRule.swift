@@ -1,10 +1,10 @@
 // Checks, by the headers of datagrams, that no write is based on a stale initial value.
 //
 // A new process neither claims to be authoritative nor accepts a write until it has heard from an authoritative
-// process, or has timed out waiting for one. By induction, it starts from a stamp that the cluster held. The wait
-// counts from the look-up of its seeds. In a cluster with a size, the process also waits to meet a majority: for ever
-// if it holds generation 0, and for a minute if it holds a value. A forced write that needs nothing from the old value
-// ends the wait for a majority.
+// process, or has timed out waiting for one. Every authoritative process has followed the same rule, so the new one
+// starts from a stamp that the cluster held. The wait counts from the look-up of its seeds. If `Settings.size` is set,
+// the process also waits to meet a majority: for ever if it holds generation 0, and for a minute if it holds a value. A
+// forced write that needs nothing from the old value ends the wait for a majority.
 
 internal import UnumCore
 
@@ -97,6 +97,7 @@ struct ReadinessRule {
 
   /// Whether the process holds a written stamp that is not its own write of this step.
   private func knowsOfAWrite(_ step: Step) -> Bool {
+    // If this step is a write, generation 1 may be that very write.
     if case .writeRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
   }
 }

@@ -18,7 +18,8 @@ struct ReplayRecorders {
     recorders[host] = EventRecorder(limit: ReplayRecorders.bytesPerHost)
   }
 
-  /// Whether to call `saveCheckpoint` before the next event. Passing the node in each time would copy it.
+  /// Whether to call `saveCheckpoint` before the next event. This is a separate call because passing the node with
+  /// every event would copy it.
   func needsCheckpoint(_ host: Int, at time: Instant) -> Bool { recorders[host].isDue(at: time) }
 
   /// Saves this node as a starting point for replays.
@@ -29,7 +30,7 @@ struct ReplayRecorders {
     recorders[host].append(event, at: now, moreFollow: moreFollow)
   }
 
-  /// Whether replaying a host's last minute ends in this same node.
+  /// Whether replaying a host's last minute reproduces the state of `node`. True if there is nothing to replay.
   func endsIn(_ node: Node, on host: Int, at time: Instant) -> Bool {
     guard let replayedNode = recorders[host].replay(since: time - .seconds(60), { _, _ in }) else { return true }
     return replayedNode == node

@@ -73,8 +73,8 @@ extension Action {
     case .backUp(let host): "n\(host)'s disk is copied"
     case .restore(let host): "n\(host)'s disk is put back from the copy"
     case .rename(let host, let namesake): "n\(host) will run as n\(namesake), with an empty disk"
-    case .powerCut(let powerCut?): "a power cut waits for \(powerCut.votes + 1) more votes"
-    case .powerCut(nil): "no power cut waits"
+    case .armPowerCut(let powerCut): "a power cut waits for \(powerCut.votes + 1) more votes"
+    case .disarmPowerCut: "no power cut waits"
     case .forgeVote(let host, let voter): "the adversary sends n\(host) what the voter n\(voter) might say"
     }
   }

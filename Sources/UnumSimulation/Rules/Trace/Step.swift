@@ -7,19 +7,19 @@ struct Step {
   var effects: [Effect]
   /// The node's stamp after the event.
   var stamp: Stamp
-  /// The base of the next write: the node's last write, if its disk does not have it yet.
+  /// The stamp that the next write goes on top of. It differs from `stamp` while a write waits for the disk.
   var latest: Stamp
   /// Whether the node's deadline is still in the past after the event.
   var isOverdue: Bool
   var time: Instant
   /// The host's wall clock.
   var wall: UInt64
-  /// The node's earlier record of the sender, if the datagram comes from a newer incarnation of it.
+  /// The node's record of the datagram's sender before this step; nil unless the datagram has a newer incarnation.
   var previousSenderRecord: RecordSnapshot?
   var hasVoters = false
 
-  /// Whether `RequestResult.done` confirms a write that this node made by itself. `VotingRules` checks the voters'
-  /// results.
+  /// Whether a `.done` result in this step confirms a write that this node made alone. It does not for a notify, which
+  /// brings somebody else's write, or with voters, whose results `VotingRules` checks.
   var confirmsOwnWrites: Bool {
     if case .notified = event { return false }
     return !hasVoters

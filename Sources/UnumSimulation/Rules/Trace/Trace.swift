@@ -1,5 +1,5 @@
-// The record of a run: a hash of everything that happened, which two runs of one seed must share, and, on request,
-// lines for people. To read a failed run, run it again; that way no run pays for lines that nobody reads.
+// The record of a run. It always has a hash of everything that happened, which two runs of one seed must share.
+// Readable lines are costly, so they are written only on request: to read a failed run, repeat it with tracing on.
 
 package import UnumCore
 
@@ -37,8 +37,8 @@ package struct Trace: Sendable {
     steps += 1
     add(UInt64(step.host), step.time)
     if case .received(let bytes, _) = step.event { add(bytes) }
-    // Sum the effects' hashes, so that their order does not count. Only the order of datagrams has consequences, and
-    // those show in later steps.
+    // Sum the effects' hashes, so that their order does not count. Only the order of datagrams matters, and a change of
+    // that order shows in the hashes of later steps.
     var sum = hash
     for effect in step.effects {
       hash = 0

@@ -4,9 +4,11 @@ internal import UnumCore
 
 /// The rules of the datagrams of one process.
 struct DatagramRules {
-  /// The bytes from unverified peers in the last ten seconds that no datagram to such a peer has used up, oldest first.
+  /// The bytes that the process may still send to unverified peers, oldest first. Each datagram from such a peer adds
+  /// its size, and each datagram to such a peer uses up its size.
   private var credit: [(bytes: Int, receivedAt: Duration)] = []
-  /// How long the process has run. Pauses do not count, because afterwards it still pings addresses claimed before.
+  /// How long the process has run. Credit must not expire during a pause, because the resumed process still pings the
+  /// addresses that were claimed before the pause.
   private var runningTime = Duration.zero
   private var lastStepTime = Instant(microseconds: 0)
   /// How long a datagram counts as credit. The pings to a claimed address end within three seconds.
@@ -58,8 +60,8 @@ struct DatagramRules {
     return cost
   }
 
-  /// Whether a datagram to an unverified peer responds to what the peer sent just now. A ping or a notice that is due
-  /// at the same time was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
+  /// Whether a datagram to an unverified peer responds to what the peer sent just now. A ping or a notice does not: an
+  /// earlier datagram caused it. Nor does a join, which goes to a seed's address unprompted.
   private static func isResponse(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false
@@ -68,7 +70,8 @@ struct DatagramRules {
     }
   }
 
-  /// Whether this kind may exceed the size that every path carries, because it is repeated or requested again.
+  /// Whether this kind may exceed the size that every path carries. Losing such a datagram does no harm, because its
+  /// content is sent or requested again.
   private static func mayBeLarge(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .gossip, .directMail, .pull, .page: true

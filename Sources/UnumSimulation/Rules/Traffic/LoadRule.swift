@@ -1,8 +1,8 @@
-// How many requests a host gets: no more in a large cluster than in a small one, whatever the others think of it.
+// Checks that a host gets no more requests in a large cluster than in a small one, even while it is suspect.
 //
-// Requests are counted where they are sent, because an overloaded host does not read them. Otherwise a host only gets
-// responses that it asked for, and pushes, which each sender limits and spreads evenly (`TrafficRule`). A newcomer's
-// requests do not count: seeds admit newcomers at a rate of their own.
+// Requests are counted where they are sent, because an overloaded host does not read them. Besides requests, a host
+// gets only responses that it asked for, and pushes, which each sender limits and spreads evenly (`TrafficRule`). A
+// newcomer's requests do not count: seeds admit newcomers at a rate of their own.
 
 internal import UnumCore
 

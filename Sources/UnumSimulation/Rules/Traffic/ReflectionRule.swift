@@ -13,7 +13,7 @@ struct ReflectionRule {
   /// Records that the process began with these members in its list.
   mutating func recordPreloaded(members: [Address]) { responders.formUnion(members) }
 
-  /// Records that this address has responded, as a datagram's source or sender, so bytes sent there no longer count.
+  /// Records that a datagram came from this address, or named it as its sender. Bytes sent there no longer count.
   private mutating func recordResponse(from address: Address) {
     let isFirstResponse = responders.insert(address).inserted
     guard isFirstResponse, let bytes = bytesSent.removeValue(forKey: address) else { return }
@@ -42,7 +42,8 @@ struct ReflectionRule {
         // Joins are exempt: they go to seeds, which the operator named.
         guard !responders.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
         bytesSent[address, default: 0] += bytes.count
-        // Each of a thousand unverified peers may trigger a challenge to an address of its own.
+        // The total leaves out the adversary's addresses: a flood from a thousand of them may earn each one a
+        // challenge.
         if !Adversary.isUnverifiedPeer(address) { totalBytesSent += bytes.count }
         let bytesToAddress = bytesSent[address, default: 0]
         if bytesToAddress > ReflectionRule.maximumBytesPerAddress || totalBytesSent > ReflectionRule.maximumTotalBytes {
@@ -55,10 +56,11 @@ struct ReflectionRule {
     }
   }
 
-  /// The limit for one address, in bytes per second. An address that somebody mentions gets two pings and then a pause
-  /// of a second. A member that only others reach gets one from each probe, one a second while it is suspect, and some
-  /// in the name of others. An address that a flood claims gets the most: six verifying pings and, where two slots of
-  /// `SourceRateLimiter` meet, eight challenges, of 190 bytes each.
+  /// The limit for one address, in bytes per second. It must cover three cases. An address that somebody mentions gets
+  /// two pings, and then none for a second. An indirect-only member gets a ping per probe, a ping per second while it
+  /// is suspect, and some pings on behalf of other members. An address that a flood claims gets the most: six verifying
+  /// pings, and eight challenges if the second spans two slots of `SourceRateLimiter`. That makes 14 datagrams of 190
+  /// bytes.
   private static let maximumBytesPerAddress = 2700
   /// The limit for all such addresses: a burst of 100 addresses plus 100 a second, each with two pings of 120 bytes.
   private static let maximumTotalBytes = 50_000

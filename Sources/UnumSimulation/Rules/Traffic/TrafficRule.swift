@@ -50,38 +50,41 @@ struct TrafficRule {
     findings.broken(.trafficIsBounded, "\(consensusSent) datagrams about consensus in a second")
   }
 
-  /// The datagrams per request. A ping-req allows a ping, a nack and an indirect ack; a newcomer's join allows an ack
-  /// and three pings; and whatever an unverified peer sends, the node may ask who it is.
+  /// The datagrams that one request may cause. The worst case is a newcomer's join, with an ack and three pings. A
+  /// ping-req causes a ping, a nack and an indirect ack. Any datagram from an unverified peer counts as a request,
+  /// because the node may ask who the peer is.
   private static let allowancePerRequest = 4
 
-  /// The datagrams per cause: a commit and the next proposal, to five voters and a node with a duplicate name.
-  private static let roundAllowance = 12
-  /// The datagrams per second for retries: some fifty to each of those six.
-  private static let retryAllowance = 300
+  /// The most nodes that a consensus message goes to: five voters and a node with a duplicate name.
+  private static let maximumRecipients = 6
+  /// The datagrams for each of `consensusCauses`: a commit and the next proposal to each recipient.
+  private static let roundAllowance = 2 * maximumRecipients
+  /// The datagrams per second for retries: some fifty to each recipient.
+  private static let retryAllowance = 50 * maximumRecipients
 
   /// The datagrams for a wait for copies: one second's worth of pings, plus their burst (`CopyWaits`).
-  private static let copyWaitAllowance = 656
+  private static let copyWaitAllowance = 400 + 256
 
   /// The quick pings to a member whose port refuses: before and after it is accused.
   private static let refusedPortAllowance = 20
 
-  /// The datagrams that a node may send in a second: pushes and single responses, each with its burst; verifying pings
-  /// that no request caused; joins to the addresses of seeds; one probe per period with all its retries; pings of every
-  /// other member as a suspect; and a few dozen leaves, joins and pulls.
+  /// The datagrams that a node may send per second, besides the allowances for requests and for waits for copies.
   private func limit(members: Int) -> Int {
     func maximumPerSecond(every interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let pushes = settings.pushRate + settings.pushBurst
     let replies = settings.replyRate + settings.replyBurst
     let news = settings.newsRate + settings.newsBurst
+    // Only the verifying pings that no request caused.
     let verifyingPings = 4 * settings.unverifiedPeerRate
-    // Up to 11 quick contacts fall into one second, each to 16 addresses (see `SeedAddresses`).
+    // A node contacts a seed up to 11 times in a second, each time at up to 16 addresses (see `SeedAddresses`).
     let joinsPerSeed = 11 * 16
     let joins = settings.seeds.count * joinsPerSeed
     let datagramsPerProbe = settings.directPings.count + settings.indirectPings.count * settings.helpers
     let probes = maximumPerSecond(every: settings.period) * datagramsPerProbe
     let pingsPerSuspect = maximumPerSecond(every: settings.suspectPingInterval) + TrafficRule.refusedPortAllowance
+    // At worst, every member is suspect.
     let suspectPings = members * pingsPerSuspect
-    let miscellaneous = 64
-    return pushes + replies + news + verifyingPings + joins + probes + suspectPings + miscellaneous
+    let leavesJoinsAndPulls = 64
+    return pushes + replies + news + verifyingPings + joins + probes + suspectPings + leavesJoinsAndPulls
   }
 }

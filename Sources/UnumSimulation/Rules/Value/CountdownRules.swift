@@ -1,8 +1,9 @@
 // Checks that no process counts a timer for longer than it has to.
 //
-// The rules keep their own countdown for each process. It begins with the whole duration when the process learns the
-// stamp, or with what its disk has when it starts, and each member's datagram may shorten it. No stall, turn of the
-// wall clock or change of proposer extends it. So a node is late by at most the time that the stamp took to reach it.
+// The rules keep their own countdown for each process. The countdown begins with the whole duration when the process
+// learns the stamp, or with the time left on the disk when the process starts. A member's datagram with less time left
+// shortens it. No stall, turn of the wall clock or change of proposer extends it. So a node is late by at most the time
+// that the stamp took to reach it.
 
 internal import UnumCore
 
@@ -32,7 +33,7 @@ struct CountdownRules {
     countdown = (stamp, end(after: timeLeft ?? timer.duration, from: time))
   }
 
-  /// Records whether the host runs, and is not busy.
+  /// Updates `punctualFrom`. A host that has just recovered is punctual only once its delayed events have run.
   mutating func updatePunctuality(of host: Int, _ snapshot: HostsSnapshot) {
     guard snapshot.isHealthy(host) else {
       punctualFrom = .distantFuture
@@ -52,7 +53,7 @@ struct CountdownRules {
       }
     }
     guard countdown != nil else { return }
-    // A step may store the time that is left before it reads its datagram, but it sends afterwards.
+    // The order matters: a node may store the time left before it reads the step's datagram, but sends only afterwards.
     for effect in step.effects { checkStored(effect, at: step.time, &findings) }
     shorten(step, node)
     checkSent(step, &findings)

@@ -24,9 +24,10 @@ struct DiskRules: Sendable {
       case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         greatestConfirmed = max(greatestConfirmed, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
-      // The end of a timed write waits for no disk: the next process would make it again.
+      // The end of a timed write may be shown unsynced, because after a crash the next process would end the timer
+      // again.
       case .publish(let stamp) where !step.effects.contains(where: { $0.isEnd(stamp) }):
-        // The node shows other nodes' stamps at once, because those nodes have them.
+        // Only these events publish the node's own writes. Stamps from other nodes may be shown before they are synced.
         switch step.event {
         case .writeRequested, .timePassed, .stored:
           if stamp > synced { findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)") }
@@ -37,7 +38,7 @@ struct DiskRules: Sendable {
         if let stamp = DatagramPreview(bytes)?.stamp, stamp > synced, stamp > step.stamp {
           findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
         }
-      // The node gave up a stamp that no clock allowed.
+      // The node gave up a stamp that was too far ahead of its clock, so its next process need not have that stamp.
       case .retract(let stamp): greatestConfirmed = min(greatestConfirmed, stamp)
       default: break
       }

@@ -25,7 +25,8 @@ struct EarlyEndRule {
     starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
   }
 
-  /// Checks the ends that a step publishes, without voters. Nobody wrote an end, but nodes may hold it once it appears.
+  /// Checks the ends that a step publishes, without voters. No client writes an end, so we add each end to the
+  /// history's allowed stamps when it first appears.
   mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     for case .publish(let stamp) in step.effects {
       recordStart(stamp, at: step.time)

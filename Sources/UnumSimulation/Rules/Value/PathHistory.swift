@@ -16,7 +16,7 @@ struct PathHistory {
     return clearSince[one][other]
   }
 
-  /// Updates the paths after an action. `isQuiet` says that only cuts lose datagrams, and there is no flood.
+  /// Updates the paths after an action. `isQuiet` means that there is no random loss, no long delay and no flood.
   mutating func updatePaths(_ snapshot: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreCorrect: Bool) {
     let count = snapshot.hosts.count
     guard count <= PathHistory.maximumHosts else { return }
@@ -31,11 +31,18 @@ struct PathHistory {
       for other in (one + 1)..<count {
         let areHealthy = snapshot.isHealthy(one) && snapshot.isHealthy(other)
         let isClear = isQuiet && areHealthy && isOpenBothWays(one, other)
-        let start = isClear ? min(clearSince[one][other], snapshot.time) : .distantFuture
+        let start = startOfPeriod(clearSince[one][other], holdsNow: isClear, at: snapshot.time)
         clearSince[one][other] = start
         clearSince[other][one] = start
       }
     }
-    namesCorrectSince = namesAreCorrect ? min(namesCorrectSince, snapshot.time) : .distantFuture
+    namesCorrectSince = startOfPeriod(namesCorrectSince, holdsNow: namesAreCorrect, at: snapshot.time)
+  }
+
+  /// Since when a condition has held without a break; the distant future if it does not hold now.
+  private func startOfPeriod(_ previousStart: Instant, holdsNow: Bool, at now: Instant) -> Instant {
+    guard holdsNow else { return .distantFuture }
+    let heldBefore = previousStart <= now
+    return heldBefore ? previousStart : now
   }
 }

@@ -29,7 +29,7 @@ struct ProcessHistory {
     return listedAt < time
   }
 
-  /// The last adoption up to that time; nil if it was not running yet.
+  /// The last adoption up to that time; nil if the process was not running yet.
   func adoption(at time: Instant) -> Adoption? { history.last { $0.since <= time } }
 
   mutating func append(_ step: Step, localAddress: Address, tombstoneLifetime: Duration) {
@@ -46,6 +46,7 @@ struct ProcessHistory {
         } else if listedSince[other] == nil {
           listedSince[other] = step.time
         }
+      // After so long a stall, a node forgets all members.
       case .report(.stalled(let stall)) where stall > tombstoneLifetime: listedSince = [:]
       default: break
       }

@@ -1,8 +1,8 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
 // A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or a
-// stamp that keeps it (see `WriteHistory`). But a majority is a majority of hosts, however often they restart. Two
-// majorities share a host, so the two sides of a partition can never both confirm one.
+// stamp that keeps it (see `WriteHistory`). For a majority, however, we count hosts, so that a host that has restarted
+// counts once. Two majorities share a host, so the two sides of a partition can never both confirm one.
 
 internal import UnumCore
 
@@ -19,7 +19,7 @@ struct ReceiptRule: Sendable {
   private var processes: [Process] = []
   /// The process that each host has now.
   private var currentProcess: [Int: Int] = [:]
-  /// The greatest stamp that each voter's disk has accepted. Its process need not know that it was committed.
+  /// The greatest stamp that each voter's disk has accepted. The voter may not know yet of its commit.
   private var accepted: [Int: Stamp] = [:]
   /// The open requests for a majority.
   private var majorityRequests: Set<RequestID> = []

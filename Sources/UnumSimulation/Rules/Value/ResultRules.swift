@@ -4,6 +4,7 @@ internal import UnumCore
 
 /// The rules of the results of one process.
 struct ResultRules {
+  /// The requests without a result yet. `change` is nil for a notify, a wait for copies, or a consensus operation.
   private var outstanding: [(request: RequestID, change: Write.Change?)] = []
 
   var hasPendingRequest: Bool { !outstanding.isEmpty }
@@ -44,7 +45,8 @@ struct ResultRules {
     }
   }
 
-  /// A write that had to wait may reach the disk, and so the next process, before its client gets a result.
+  /// Allows a requested write as soon as it is being stored. After a crash, the next process may start with that write,
+  /// although its client never got a result.
   private func recordStore(of stamp: Stamp, in step: Step, _ history: inout WriteHistory) {
     let wasRequested = outstanding.contains { $0.change?.canMake(stamp) == true }
     guard wasRequested else { return }

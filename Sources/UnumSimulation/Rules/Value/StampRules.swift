@@ -15,7 +15,7 @@ struct StampRules {
   private var chainedGenerations: [ClosedRange<UInt64>] = []
   /// The base of the next write.
   private var latest: Stamp
-  /// The latest write that was accepted.
+  /// The latest accepted write; nil once it was retracted, or a loss was reported.
   private var ownWrite: Stamp?
   /// The changes of pending requests.
   private var changes: [RequestID: Write.Change] = [:]
@@ -34,7 +34,7 @@ struct StampRules {
     latest = stamp
   }
 
-  /// Checks a step's stamps. `released` is the setting from which the node derives its ceiling.
+  /// Checks a step's stamps. `released` is `Settings.released`, the earliest time that a correct clock can show.
   mutating func check(
     _ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
@@ -57,6 +57,7 @@ struct StampRules {
         checkOverwritten(write, by: winner, step, history, &findings)
       case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForcedStore(stamp)
       case .complete(let request, .done(let stamp, _)) where !step.hasVoters:
+        // The result of a notify confirms no write of this node.
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
@@ -111,7 +112,8 @@ struct StampRules {
     if let change { check(stamp, of: change, onTopOf: base, &findings) }
   }
 
-  /// Checks a forced write that gets its stamp at once, as all do but those in a node's first moments.
+  /// Checks that the node forces a write whenever its clock allows, and that a forced stamp is above all earlier ones.
+  /// The second check skips writes that get their stamp in a later step, which happens only just after a start.
   private mutating func checkForced(
     _ step: Step, released: UInt64, _ history: WriteHistory, _ findings: inout ViolationCollector
   ) {
@@ -141,14 +143,17 @@ struct StampRules {
     findings.broken(.forcedWritesWin, "\(step.latest) was forced, and is not above \(rival)")
   }
 
-  /// Records the base of a write that nobody sees yet. Several writes of one step are made on top of each other.
+  /// Records the base of a new write that waits for the disk. Several writes of one step are made on top of each other.
   private mutating func rememberBase(of step: Step) {
     defer { latest = step.latest }
-    guard step.latest != step.stamp, step.latest != latest else { return }
+    let waitsForDisk = step.latest != step.stamp
+    let isNewWrite = step.latest != latest
+    guard waitsForDisk, isNewWrite else { return }
     let base = max(latest, step.stamp)
     bases[base.nextGeneration] = base
     batches.append((base, step.latest))
-    if base.nextGeneration < step.latest.generation {
+    let mayHaveSeveralWrites = base.nextGeneration < step.latest.generation
+    if mayHaveSeveralWrites {
       chainedGenerations.append((base.nextGeneration + 1)...step.latest.generation)
     }
   }
@@ -165,8 +170,8 @@ struct StampRules {
     findings.broken(.resultsAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
   }
 
-  /// Checks a published stamp. `isLatest` is false while a write waits for the disk; such a write is on top of the
-  /// earlier ones, and keeps them from being lost.
+  /// Checks a published stamp. `isLatest` is false while a newer write waits for the disk. That write keeps the
+  /// process's earlier writes, so the node need not report a loss.
   private func checkPublished(
     _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout ViolationCollector
   ) {
@@ -178,8 +183,8 @@ struct StampRules {
     }
   }
 
-  /// Checks a retraction. A node gives up a stamp only if its clock no longer allows it, and then takes one that was
-  /// written, or the first generation of the value that it had.
+  /// Checks a retraction. A node may give up a stamp only if its generation is above the ceiling that the clock allows.
+  /// The replacement is either a stamp that somebody wrote, or the old value with generation 1.
   private func checkRetracted(
     to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
@@ -190,8 +195,8 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// How many accepted writes the published stamp certainly does not keep. Plain writes that precede a forced one are
-  /// not counted.
+  /// How many accepted writes are certainly lost, if the published stamp is final. Plain writes that precede a forced
+  /// one are not counted.
   func losses(_ history: WriteHistory) -> Int {
     let path = history.path(to: published)
     let lostForced = acceptedForced.count { !history.possibleKeepers(of: $0, isForced: true).contains(published) }

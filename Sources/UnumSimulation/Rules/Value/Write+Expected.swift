@@ -1,9 +1,11 @@
-// What the guide promises of a write without voters. This does not call the core, whose mistakes it must find.
+// The stamps that writes should produce without voters, according to the user guide. We do not call the core for this,
+// because the rules would then share its mistakes.
 
 internal import UnumCore
 
 extension Stamp {
-  /// The generation of a write on top of this stamp, without voters. The end of a timed write takes the one between.
+  /// The generation of a write on top of this stamp, without voters. A timed stamp reserves the next generation for its
+  /// end.
   var nextGeneration: UInt64 { timer == nil ? generation + 1 : generation + 2 }
 }
 

@@ -1,12 +1,16 @@
-// Checks that a client's write goes on top of what every member within reach has held for longer than a stamp takes to
-// spread. The sides of a partition are exempt: they write concurrently, and report the loss later.
+// Checks that no node writes on top of an outdated stamp. If a reachable member has held a stamp for longer than
+// `spreadingTime`, the writing node must know that stamp. The sides of a partition are exempt: they write concurrently,
+// and report the loss later.
 //
-// The protocol only promises that stamps spread, so the rule says when that is certain. Suppose that the path between
-// two hosts was clear, and each listed the other, since before one of them adopted its stamp. Then that host pushed the
-// stamp to the other or, if it lists more members than it pushes to, to its neighbours in the ring, which pushed it to
-// theirs. Also, a starting process asked its seed, if the seed was running and reachable and its name resolved
-// correctly. But pushes during faults may be lost, and the next probe may take a minute at the worst local health. The
-// rule exempts that case; `ConvergenceRules` checks that all nodes converge in the end.
+// The protocol promises no deadline for spreading, so the rule applies only in two cases where delivery is certain.
+//
+// First, two hosts listed each other and had a clear path since before one of them adopted the stamp. That host then
+// pushed the stamp to the other: directly in a small cluster, and from neighbour to neighbour around the ring of
+// members in a larger one. Second, a process started while its seed was running, reachable and correctly resolved. It
+// then asked that seed.
+//
+// In other cases a push may be lost, and the next probe may take a minute at the worst local health. `ConvergenceRules`
+// checks that all nodes still converge in the end.
 
 internal import UnumCore
 
@@ -48,8 +52,8 @@ struct WriteBaseRule {
     }
   }
 
-  /// The stamp that a host must have learnt from another by now; nil if that is not certain, or if the other held
-  /// nothing above this generation. That is nearly always so, and then there is no need to look at all paths.
+  /// The stamp that `host` must have learnt from `other` by now; nil if delivery is not certain. Also nil if `other`
+  /// held no generation above `base`. We test that early, because it is nearly always so and saves a look at all paths.
   private func requiredStamp(for host: Int, from other: Int, above base: UInt64, _ snapshot: HostsSnapshot) -> Stamp? {
     let cutoff = snapshot.time - WriteBaseRule.spreadingTime
     guard paths.clearSince(host, other) <= cutoff else { return nil }
@@ -97,9 +101,12 @@ struct WriteBaseRule {
   /// The generation on top of which the node accepted the first client's write of this step; nil without a write.
   private func base(of step: Step) -> UInt64? {
     // If there is a disk, the node makes the write now, and shows and confirms it later.
-    if case .writeRequested = step.event, step.latest > step.stamp, step.latest != processes[step.host].latest {
-      return step.latest.generation - 1
+    if case .writeRequested = step.event {
+      let waitsForDisk = step.latest > step.stamp
+      let isNewWrite = step.latest != processes[step.host].latest
+      if waitsForDisk, isNewWrite { return step.latest.generation - 1 }
     }
+    // Results at `.stored` belong to writes that we checked when they were requested.
     guard step.confirmsOwnWrites, step.event != .stored else { return nil }
     // The stamp published with the result is the one that was written, whatever the result says.
     var written: Stamp?

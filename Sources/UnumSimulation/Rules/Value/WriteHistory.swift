@@ -1,15 +1,18 @@
 // What really happened to each write: the ground truth for a node's account of lost writes.
 //
-// A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So
-// the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
-// A write's base is the stamp that it was made on top of. A stamp keeps a write if the path to it passes that write.
+// A node sees hashes of the last few stamps. The simulation sees every write, and the stamp that the node held when it
+// wrote. So the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to
+// the last. A write's base is the stamp that it was made on top of. A stamp keeps a write if the path to it passes that
+// write.
 //
-// A timed write takes two generations: its end is on the path, even if a write on top has cancelled the timer.
-// A forced write is also kept by a repetition, which is a greater stamp with the same value and timer, and by every
-// stamp that keeps a repetition.
+// A timed write takes two generations: its own, and that of its end (the stamp that follows when the timer runs out).
+// The end is on the path even if a later write has cancelled the timer.
 //
-// In two cases even the simulation cannot say whether a write was kept. A stamp from outside has an unknown base. And
-// if two nodes wrote the same value in the same generation on top of different stamps, both led to the same stamp.
+// A repetition of a write is a greater stamp with the same value and timer. A forced write counts as kept by its
+// repetitions too, and by every stamp that keeps one of them.
+//
+// In two cases even the simulation cannot say whether a write was kept. A stamp from outside has an unknown base. And a
+// stamp has two bases if two nodes, holding different stamps, wrote the same value in the same generation.
 
 internal import UnumCore
 
@@ -27,7 +30,8 @@ struct WriteHistory {
   mutating func recordWrite(_ stamp: Stamp, onTopOf base: Stamp, isForced: Bool = false) {
     if isForced { forced.insert(stamp) }
     link(stamp, to: base.end ?? base)
-    // A forced write that repeats a timed one may skip its end. Another node's write that equals the end is then lost.
+    // A forced repetition of a timed write may follow that write directly, without the timer's end between them. If
+    // another node wrote a stamp that happens to equal the end, that node's write is then lost.
     if isForced, forced.contains(base), stamp.repeats(base) { link(stamp, to: base) }
     linkEnd(of: base)
   }
@@ -82,7 +86,8 @@ struct WriteHistory {
     var currentGeneration = stamp.generation
     var current: Set<Stamp> = [stamp]
     while currentGeneration > generation {
-      // A stamp of unknown origin ends the path. So does a forced one: the plain writes before it may be replaced.
+      // A stamp of unknown origin ends the path. So does a forced stamp, which is allowed to replace earlier plain
+      // writes.
       let endsHere = current.contains { knownBases(of: $0) == nil || forced.contains($0) }
       if endsHere {
         path.earliestGeneration = currentGeneration
@@ -95,7 +100,8 @@ struct WriteHistory {
     return path
   }
 
-  /// Whether a stamp certainly keeps a write: each path to it passes the write or, if that was forced, a repetition.
+  /// Whether `stamp` certainly keeps `write`: every path back from `stamp` passes the write. For a forced write,
+  /// passing a repetition is enough.
   func certainlyKeeps(_ write: Stamp, isForced: Bool = false, in stamp: Stamp) -> Bool {
     var unvisited: Set<Stamp> = [stamp]
     while let next = unvisited.max() {
@@ -103,7 +109,7 @@ struct WriteHistory {
       let isRepetition = next > write && next.value == write.value && next.timer == write.timer
       if next == write { continue }
       if isForced, isRepetition { continue }
-      // If another node forced the very same stamp, this one may be on top of only that node's write.
+      // Our write was plain, but another node forced an equal stamp. `next` may be on top of that node's write only.
       if isRepetition, forced.contains(write), forced.contains(next) { return false }
       guard next > write, let bases = knownBases(of: next) else { return false }
       guard bases.allSatisfy({ $0 < next }) else { return false }
@@ -115,6 +121,7 @@ struct WriteHistory {
   /// All stamps that may keep a write. Repetitions are recognised by their hashes, as in a node.
   func possibleKeepers(of write: Stamp, isForced: Bool) -> Set<Stamp> {
     var keepers: Set<Stamp> = [write]
+    // The forced writes whose repetitions keep `write`.
     var repeatable = isForced ? [write] : []
     let laterStamps = written.union(parents.keys).filter { $0.generation > write.generation }
     for stamp in laterStamps.sorted() {
@@ -122,7 +129,7 @@ struct WriteHistory {
       let isRepetition = repeatable.contains {
         Lineage.hash(of: Stamp(generation: stamp.generation, value: $0.value, timer: $0.timer)) == hash
       }
-      // The end of a cancelled timer was never shown, so it repeats nothing.
+      // A stamp that no node ever showed, such as the end of a cancelled timer, does not count as a repetition.
       let wasShown = written.contains(stamp) || forced.contains(stamp)
       let keepsByRepeating = isRepetition && wasShown
       guard keepsByRepeating || mayBeOnTop(stamp, ofAny: keepers) else { continue }
@@ -137,7 +144,8 @@ struct WriteHistory {
     return bases.contains(where: candidates.contains)
   }
 
-  /// Whether a lineage cannot tell two stamps of one generation apart, which happens to one pair in 65,535.
+  /// Whether two stamps of one generation have the same `Lineage` hash, as one pair in 65,535 does. Nodes cannot tell
+  /// such stamps apart.
   var hasCollision: Bool {
     let stampsByGeneration = Dictionary(grouping: written.union(parents.keys), by: \.generation)
     return stampsByGeneration.values.contains { stamps in

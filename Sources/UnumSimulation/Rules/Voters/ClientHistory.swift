@@ -1,14 +1,15 @@
 // The history of clients' operations, and a check that it is linearizable: that one order explains all results.
 //
-// In general that takes a search through all orders. Here one sweep is exact, because each write raises the generation
-// by one, so results say where in the order they belong. What remains is to find, for each generation that no result
-// claims, an operation with an unknown outcome that could have written it. Clients make that easy:
+// In general that takes a search through all orders. Here one pass is enough: each write raises the generation by one,
+// so a result's generation gives its place in the order. Some generations have no confirmed write. For each of these we
+// must find an open operation (one whose outcome is unknown) that could have written it. The simulated clients make
+// that easy:
 //
 // - They add 1, or so much that it always overflows.
-// - Each sets its own multiple of `Schedule.valueSpacing`, so a value shows its set and how many adds have followed.
+// - Each `.set` writes a unique multiple of `Schedule.valueSpacing`. So 3,000,002 is a set of 3,000,000 and two adds.
 // - A condition is a stamp that the history has as a result, or one that can never exist.
 //
-// Timed writes and single bits do not keep to that, so `HistoryMatching` checks the histories that have some.
+// Timed writes and single bits break these conventions, so `HistoryMatching` checks histories that contain them.
 
 package import UnumCore
 
@@ -102,11 +103,13 @@ private struct LinearizabilitySweep {
   private var values: [UInt64: Int64]
   /// The generations that confirmed writes made.
   private var written: Set<UInt64> = []
-  /// The values of the sets that somebody saw. Such a set cannot stand in for a write that nobody saw.
+  /// The values of the `.set` operations that results show or imply. Each of these operations has a known generation,
+  /// so it cannot explain another one.
   private var seenSets: Set<Int64> = []
   /// The highest generation in any result so far.
-  private var floor: UInt64
-  /// Open writes that have started and explain no generation yet, and that fit only one particular generation.
+  private var highestSeen: UInt64
+  /// The open writes that have started and are still unused. These fit only one generation each, because they have a
+  /// condition or their value was seen.
   private var constrained: [ConsensusOperation] = []
   /// How many other open adds and sets are still unused. Those are not tied to a generation.
   private var spareAdds = 0
@@ -116,7 +119,7 @@ private struct LinearizabilitySweep {
   init(initial: Stamp) {
     self.initial = initial
     values = [initial.generation: initial.value]
-    floor = initial.generation
+    highestSeen = initial.generation
   }
 
   mutating func run(_ entries: [ClientHistory.Entry]) throws(HistoryError) {
@@ -130,18 +133,19 @@ private struct LinearizabilitySweep {
       let isFirstWriter = written.insert(stamp.generation).inserted
       guard isFirstWriter else { throw HistoryError(description: "two writes made \(stamp)") }
     }
-    var floorAtStart = [UInt64](repeating: 0, count: entries.count)
+    var highestSeenAtStart = [UInt64](repeating: 0, count: entries.count)
     for (_, index, isEnd) in events.sorted(by: { $0.time < $1.time }) {
       if isEnd {
-        try finish(entries[index], notBefore: floorAtStart[index])
+        try finish(entries[index], notBefore: highestSeenAtStart[index])
       } else {
-        floorAtStart[index] = floor
+        highestSeenAtStart[index] = highestSeen
         if entries[index].isOpen { offer(entries[index].operation) }
       }
     }
   }
 
-  /// Records a stamp, and those before it back to the last set.
+  /// Records a stamp and the stamps that it implies. For example, the value 3,000,002 implies that the two generations
+  /// before it had 3,000,001 and 3,000,000, which a `.set` wrote.
   private mutating func learn(_ seen: Stamp) throws(HistoryError) {
     guard seen.generation >= initial.generation, seen.value > 0 else {
       throw HistoryError(description: "nobody wrote \(seen)")
@@ -160,7 +164,7 @@ private struct LinearizabilitySweep {
     throw HistoryError(description: "\(seen) cannot follow \(observedStamp(stamp.generation))")
   }
 
-  /// The stamp of a generation, with a value that fits nothing if nobody saw it.
+  /// The stamp of a generation. If nobody saw it, the value is `Int64.min`, which matches no condition.
   private func observedStamp(_ generation: UInt64) -> Stamp {
     Stamp(generation: generation, value: values[generation] ?? .min)
   }
@@ -189,16 +193,18 @@ private struct LinearizabilitySweep {
         description: "\(entry.operation.description) cannot have the answer that it got, with \(stamp)")
     }
     // Somebody has written each generation up to this one by now.
-    while floor < stamp.generation {
-      floor += 1
-      if written.contains(floor) { continue }
-      guard assignOpenWrite(to: floor) else {
-        throw HistoryError(description: "no operation can have written generation \(floor), which led to \(stamp)")
+    while highestSeen < stamp.generation {
+      highestSeen += 1
+      if written.contains(highestSeen) { continue }
+      guard assignOpenWrite(to: highestSeen) else {
+        throw HistoryError(
+          description: "no operation can have written generation \(highestSeen), which led to \(stamp)")
       }
     }
   }
 
-  /// Uses up an open write for this generation: the one that is of least use later. Returns false if none fits.
+  /// Uses up an open write to explain this generation. Returns false if none fits. We take the least flexible write
+  /// first, to save the others for later generations: a constrained write, then a `.set`, then an `.add`.
   private mutating func assignOpenWrite(to generation: UInt64) -> Bool {
     let value = values[generation]
     let wasMadeBySet = value?.isMultiple(of: Schedule.valueSpacing) == true

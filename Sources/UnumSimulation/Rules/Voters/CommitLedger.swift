@@ -1,7 +1,8 @@
 // What the voters have decided: the ground truth for what nodes show and return to clients.
 //
-// The ledger looks only at disks. A state is committed when a majority of its own seats have synced it in one ballot,
-// or all of them for the bootstrap. That may be long before any node knows, and stays true when a disk is wiped.
+// The ledger looks only at disks. A state is committed when a majority of its own seats have synced it in one ballot.
+// The first state, the bootstrap, needs all seats. A state may be committed long before any node knows, and stays
+// committed when a disk is wiped.
 
 internal import UnumCore
 
@@ -66,7 +67,8 @@ struct CommitLedger {
     if let old, record.promised < old.promised || record.hasOlderVote(than: old) {
       findings.broken(.votesAreKept, "goes back on a promise or a vote, from round \(old.state.round)")
     }
-    guard record.state.round > 0 else { return false }
+    let hasAcceptedProposal = record.state.round > 0
+    guard hasAcceptedProposal else { return false }
     let id = ProposalID(ballot: record.accepted, round: record.state.round)
     if proposals[id] == nil { checkSeats(of: record.state, in: id, &findings) }
     var proposal = proposals[id] ?? Proposal(state: record.state)
@@ -83,8 +85,10 @@ struct CommitLedger {
     return committedStamps.insert(proposal.state.stamp).inserted
   }
 
-  /// Records and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
+  /// Records and checks a commit. Commits can come out of order: a slow disk may complete the quorum of a state long
+  /// after a later ballot has built on that state.
   private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout ViolationCollector) {
+    // The first commit has no predecessor, so it is compared with itself, and passes.
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot
     let isLater = state.round > old.round
@@ -108,11 +112,12 @@ struct CommitLedger {
     lastBallot = ballot
   }
 
-  /// Checks that the quorums of consecutive states intersect. Schedules that break this and also lose a write are too
-  /// rare to wait for, so we check the cause.
+  /// Checks that the quorums of consecutive states intersect. Disjoint quorums can lose a write, but trials rarely get
+  /// that far, so we check the cause.
   private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout ViolationCollector) {
     seatings[state.round, default: []].insert(state.holders)
-    guard state.round > 1 else { return }
+    let isAfterBootstrap = state.round > 1
+    guard isAfterBootstrap else { return }
     seatedDisks.formUnion(state.holders)
     if last == nil {
       findings.broken(.seatsChangeSafely, "round \(state.round) begins before the bootstrap is decided")

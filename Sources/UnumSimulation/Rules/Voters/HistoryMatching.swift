@@ -1,8 +1,12 @@
-// Checks a history that has timed writes or single bits, whose values do not say where they come from.
+// Checks the linearizability of a history with timed writes or `setBit`. The sweep of `ClientHistory` cannot do that,
+// because a value no longer shows which write it descends from.
 //
-// Results still say where in the order they belong. Each generation that no result claims must be the end of a timed
-// write, or have an operation of its own with an unknown outcome: a matching in a bipartite graph. A flaw that this
-// finds is real. It may miss one among stamps that nobody saw, because it assumes that each of those is whatever fits.
+// The generation in a result still gives the operation's place in the order. Every generation without a confirmed write
+// needs an explanation: either it is the end of a timed write, or an open write (one whose outcome is unknown) made it.
+// An open write explains one generation at most, so we look for a bipartite matching.
+//
+// Every flaw that this check finds is real. It may miss a flaw among stamps that nobody saw, because it assumes that
+// those had whatever value fits.
 
 internal import UnumCore
 
@@ -13,7 +17,7 @@ struct HistoryMatching {
   private var stamps: [UInt64: Stamp]
   /// The writes whose outcome is unknown.
   private let openWrites: [ClientHistory.Entry]
-  /// The generations that an open write must have made, each with the writes that can have made it.
+  /// One element for each generation that an open write must explain: the indices of the `openWrites` that fit it.
   private var candidates: [[Int]] = []
   /// For each open write that is in use, the index of its generation in `candidates`.
   private var matches: [Int: Int] = [:]
@@ -37,15 +41,16 @@ struct HistoryMatching {
       if let base = entry.impliedBase { try learn(base) }
     }
     try checkOrder(of: completed)
-    var floor = initial.generation
+    var highestSeen = initial.generation
     for entry in completed {
       try checkResult(of: entry)
       // Somebody has written each generation up to this one by now.
-      while let stamp = entry.stamp, floor < stamp.generation {
-        floor += 1
-        if written.contains(floor) { continue }
-        guard explain(floor, before: entry.end) else {
-          throw HistoryError(description: "no operation can have written generation \(floor), which led to \(stamp)")
+      while let stamp = entry.stamp, highestSeen < stamp.generation {
+        highestSeen += 1
+        if written.contains(highestSeen) { continue }
+        guard explain(highestSeen, before: entry.end) else {
+          throw HistoryError(
+            description: "no operation can have written generation \(highestSeen), which led to \(stamp)")
         }
       }
     }
@@ -58,18 +63,21 @@ struct HistoryMatching {
     throw HistoryError(description: "\(stamp) and \(other) have one generation")
   }
 
-  /// Checks that no result is below one that came before its operation began. `completed` is in the order of ends.
+  /// Checks that each result is at least as new as all results that were returned before its operation began.
+  /// `completed` is sorted by `end`.
   private func checkOrder(of completed: [ClientHistory.Entry]) throws(HistoryError) {
     var earlier = completed[...]
-    var floor = initial
+    var highestSeen = initial
     for entry in completed.sorted(by: { $0.start < $1.start }) {
       while let finished = earlier.first, finished.end < entry.start {
         earlier.removeFirst()
-        if let stamp = finished.stamp { floor = max(floor, stamp) }
+        if let stamp = finished.stamp { highestSeen = max(highestSeen, stamp) }
       }
-      guard let stamp = entry.stamp, stamp.generation < floor.generation + entry.generationIncrease else { continue }
+      guard let stamp = entry.stamp, stamp.generation < highestSeen.generation + entry.generationIncrease else {
+        continue
+      }
       throw HistoryError(
-        description: "\(entry.operation.description) began after \(floor), and was answered with \(stamp)")
+        description: "\(entry.operation.description) began after \(highestSeen), and was answered with \(stamp)")
     }
   }
 
@@ -113,7 +121,7 @@ struct HistoryMatching {
     }
   }
 
-  /// Finds the end of a timed write, or assigns an open write, that made this generation. Returns false if none can.
+  /// Explains this generation as the end of a timed write, or assigns an open write to it. Returns false if both fail.
   private mutating func explain(_ generation: UInt64, before time: Int) -> Bool {
     guard !canBeEnd(generation, before: time) else { return true }
     candidates.append(
@@ -122,7 +130,8 @@ struct HistoryMatching {
     return match(candidates.count - 1, &tried)
   }
 
-  /// Matches a generation by Kuhn's algorithm: takes a free write, or one whose generation can take another.
+  /// Assigns a write to the generation of `candidates[index]`, by Kuhn's algorithm. A write that is already assigned
+  /// can be taken, if its present generation can be matched with another write.
   private mutating func match(_ index: Int, _ tried: inout Set<Int>) -> Bool {
     for write in candidates[index] where !tried.contains(write) {
       tried.insert(write)

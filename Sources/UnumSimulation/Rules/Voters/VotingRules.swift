@@ -1,9 +1,9 @@
 // The guarantees of a cluster with voters: nobody sees what was not committed, clients get results in time, and one
 // order explains all their results.
 //
-// Each commit enters the clients' history as a read. That read ends when a node shows the commit, or when the voters
-// have learnt that their syncs finished, which takes a while in a paused process. So a write that no client ever saw
-// needs an explanation too, and no read may be older than what the voters know to be on their disks.
+// We add each commit to the clients' history as if a client had read it. So even a write that no client saw needs an
+// explanation, and no later read may return anything older. This artificial read ends when a node shows the commit, or
+// when the voters have learnt that their syncs finished. A paused voter learns that only when it resumes.
 
 internal import UnumCore
 
@@ -32,7 +32,7 @@ struct VotingRules {
   private var commits: [(stamp: Stamp, awaitingSync: Set<Int>)] = []
   /// The pending requests of each host, oldest first.
   private var waiting: [[PendingRequest]]
-  /// Counts starts, results and commits. Virtual time would not order those of one microsecond.
+  /// A counter that orders starts, results and commits. Simulated time cannot order events within one microsecond.
   private var logicalTime = 0
   /// The process of each host, identified by the `logicalTime` of its start.
   private var processes: [Int]
@@ -57,7 +57,7 @@ struct VotingRules {
   mutating func processStarted(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     waiting[host] = []
     stopAwaitingSync(host)
-    processes[host] = tick()
+    processes[host] = nextLogicalTime()
     starts[host] = time
     ready.remove(host)
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
@@ -80,13 +80,14 @@ struct VotingRules {
   private mutating func addCommitsToHistory(through shown: Stamp) {
     while let oldest = commits.first, oldest.awaitingSync.isEmpty || oldest.stamp <= shown {
       let stamp = commits.removeFirst().stamp
-      let end = tick()
+      let end = nextLogicalTime()
       // The negative start puts the beginning of this read before every other operation.
       history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(stamp)))
     }
   }
 
-  /// Checks a step. `shown` was published before it, and `disk` is the identity of the node's disk, if it votes.
+  /// Checks a step. `shown` is the stamp that was published before the step, and `disk` is the identity of the node's
+  /// disk, if it votes.
   mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout ViolationCollector) {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
@@ -103,7 +104,7 @@ struct VotingRules {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
-        // The least stamp is a placeholder for a timed stamp that does not fit into the datagram.
+        // `Stamp.minimum` is a placeholder for a timed stamp that does not fit into the datagram.
         if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .minimum {
           checkShown(stamp, &findings)
         }
@@ -131,7 +132,7 @@ struct VotingRules {
   }
 
   /// Checks that a voter that never had a seat is ready only after it has timed out waiting for a sign of the
-  /// bootstrap. We check when its timers run, which a node may put off while more datagrams wait.
+  /// bootstrap. We check only at `.timePassed`, because in other steps the node may have put off its timers.
   private mutating func checkUnready(_ step: Step, _ findings: inout ViolationCollector) {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
@@ -144,8 +145,9 @@ struct VotingRules {
     if isBeforeTimeout || knowsOfWrite { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
-  /// Checks that no two processes begin the same ballot; they would rarely get as far as two proposals for one round.
-  /// Decoding is slow, so we look only at steps that store a promise, as a proposer does when it begins.
+  /// Checks that no two processes begin the same ballot. The harm would be two proposals for one round, but trials
+  /// rarely get that far, so we check the cause. Decoding is slow, so we look only at steps that store a promise, as a
+  /// proposer does when it begins.
   private mutating func checkBallots(in step: Step, _ findings: inout ViolationCollector) {
     for case .send(let bytes, _) in step.effects {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
@@ -176,11 +178,11 @@ struct VotingRules {
     _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
   ) {
     let timeout = timeout ?? settings.consensusTimeout
-    // A timer may be late by just less than a stall, and clocks drift.
+    // A delay below `stallThreshold` is not reported as a stall, so we always allow that much. Clocks also drift.
     let deadline = step.time + (timeout + settings.stallThreshold) * VotingRules.slowClockFactor
     waiting[step.host].append(
       PendingRequest(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
-    history.entries.append(.init(operation, start: tick()))
+    history.entries.append(.init(operation, start: nextLogicalTime()))
   }
 
   private mutating func end(
@@ -189,7 +191,7 @@ struct VotingRules {
     guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
     let pending = waiting[step.host].remove(at: index)
     let entry = pending.entry
-    history.entries[entry].end = tick()
+    history.entries[entry].end = nextLogicalTime()
     switch result {
     case .done, .conditionFailed, .overflow, .timerRunning, .notApplied, .unknown:
       history.entries[entry].outcome = result
@@ -218,7 +220,7 @@ struct VotingRules {
   private static let slowClockFactor = 1.01
   private static let fastClockFactor = 0.99
 
-  private mutating func tick() -> Int {
+  private mutating func nextLogicalTime() -> Int {
     logicalTime += 1
     return logicalTime
   }
