@@ -18,9 +18,10 @@ private let request = RequestID(1)
 private let identity = Identity(address: peer, name: "n1", httpPort: 8080)
 private let votes = VoterRecord(identity: 1)
 private let connectivities: [Connectivity] = [.synchronised, .first, .alone]
-private let incompatiblePeers = [IncompatiblePeer.Reason.version(9), .cluster, .otherKey, .noKey, .blockedBySeed].map {
-  IncompatiblePeer($0, peer)
-}
+private let incompatiblePeers = [IncompatiblePeer.Reason.version(9), .cluster, .otherKey, .noKey, .peerIsItselfBlocked]
+  .map {
+    IncompatiblePeer($0, peer)
+  }
 
 private var events: [Event] {
   var events: [Event] = [

@@ -95,7 +95,7 @@ extension Wire {
   /// The most bytes for the operations of one batch: room for 165 additions of 1 (2 bytes each), or for 30 writes of
   /// the largest numbers (11 bytes each). This keeps all consensus datagrams within `safePlainSize`, so that consensus
   /// works over a path that drops large ones.
-  package static let maximumBatchSize = 330
+  package static let maximumBatchBytes = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
     let argumentsSize =
@@ -456,7 +456,7 @@ extension WireDecoder {
       if tagAndFlag & OperationTag.conditionFlag != 0 { operation.condition = try stamp() }
       operations.append(operation)
     }
-    guard Wire.size(of: operations) <= Wire.maximumBatchSize else { throw DecodeError(.malformed) }
+    guard Wire.size(of: operations) <= Wire.maximumBatchBytes else { throw DecodeError(.malformed) }
     return operations
   }
 

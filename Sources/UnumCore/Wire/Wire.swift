@@ -146,7 +146,7 @@ package enum Wire {
   /// The value of those bits if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
   /// Two bytes precede a kind's fields. These bits hold the fields' size, and the others are flags.
-  package static let bodySizeBits: UInt16 = 0x07FF
+  package static let bodySizeMask: UInt16 = 0x07FF
   static let challengeFlag: UInt16 = 0x0800
   static let alarmsFlag: UInt16 = 0x1000
   package static let checksumSize = 4

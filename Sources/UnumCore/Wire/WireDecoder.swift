@@ -90,7 +90,7 @@ struct WireDecoder {
     let sizeAndFlags = try integer(UInt16.self)
     let highByte = UInt8(sizeAndFlags >> 8)
     try Wire.rejectCriticalBits(highByte)
-    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
+    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeMask))
     // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
     message.body = try fields.body(of: kind)

@@ -43,7 +43,7 @@ package enum StatusText {
   /// An alarm's name, the members that have the alarm, and its detail if the reporting node is one of them.
   private static func headline(of alarm: Alarm, in status: ClusterStatus) -> String {
     let members = status.members(with: alarm)
-    let head = "Alarm \(alarm.name) on \(folded(members.map(\.name)))"
+    let head = "Alarm \(alarm.name) on \(abbreviatedList(members.map(\.name)))"
     guard let detail = alarm.detail, let localMember = members.first(where: \.isSelf) else { return head }
     if members.count == 1 { return "\(head): \(detail)" }
     return "\(head); \(UntrustedText.name(localMember.name)) says: \(detail)"
@@ -54,7 +54,7 @@ package enum StatusText {
     guard let count else { return "This node does not know the value yet" }
     var clauses = ["\(count.holding) of \(count.all) hold it"]
     func addClause(_ label: String, _ names: [String]) {
-      if !names.isEmpty { clauses.append("\(label): \(folded(names))") }
+      if !names.isEmpty { clauses.append("\(label): \(abbreviatedList(names))") }
     }
     addClause("behind", count.behind)
     addClause("unheard", count.unheard)
@@ -113,14 +113,14 @@ package enum StatusText {
     let deadMembers = members.filter { !$0.isActive }
     let activeByKey = Dictionary(grouping: activeMembers) { $0.encryptionKey?.description ?? "none" }
     let deadByKey = Dictionary(grouping: deadMembers) { $0.encryptionKey?.description ?? "unknown" }
-    func names(of group: [Member]) -> String { folded(group.map(\.name)) }
+    func names(of group: [Member]) -> String { abbreviatedList(group.map(\.name)) }
     var clauses = activeByKey.map { key, group in "\(key) on \(names(of: group))" }
     clauses += deadByKey.map { key, group in "\(key) on the dead \(names(of: group))" }
     return "Keys: " + clauses.sorted().joined(separator: "; ")
   }
 
   /// The first few names, and how many more there are.
-  package static func folded(_ names: [String]) -> String {
+  package static func abbreviatedList(_ names: [String]) -> String {
     let list = UntrustedText.list(Array(names.prefix(maximumListedNames)))
     let omittedCount = names.count - maximumListedNames
     guard omittedCount > 0 else { return list }

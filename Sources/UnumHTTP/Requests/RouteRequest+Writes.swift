@@ -179,7 +179,7 @@ extension RouteRequest {
 
   /// How long the node may wait for the voters and then for copies; nil if the client does not say.
   func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
-    let allowedTimes = hasVoters ? WaitTime.forVoters : WaitTime.withoutVoters
+    let allowedTimes = hasVoters ? WaitTime.consensusTimeoutRange : WaitTime.waitRange
     guard let time = try duration("timeout", allowed: allowedTimes) else { return nil }
     guard try isLinearizable() || isWrite else {
       throw .badRequest(

@@ -200,7 +200,7 @@ extension UnumRoutes {
         about: [.showsTraces])
     }
     // A minute is what people mean by "just now".
-    let last = try request.duration("last", allowed: WaitTime.ofTrace) ?? .seconds(60)
+    let last = try request.duration("last", allowed: WaitTime.traceRange) ?? .seconds(60)
     do {
       let trace = try node.trace(last: last, about: request["about"])
       return .ready(TraceText.response(trace, about: request["about"], request.format))

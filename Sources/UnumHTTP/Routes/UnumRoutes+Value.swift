@@ -28,7 +28,7 @@ extension UnumRoutes {
     }
 
     let clientStamp = try request.stamp("after")
-    let waitTime = try request.duration("wait", allowed: WaitTime.withoutVoters)
+    let waitTime = try request.duration("wait", allowed: WaitTime.waitRange)
     if waitTime != nil, clientStamp == nil {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }

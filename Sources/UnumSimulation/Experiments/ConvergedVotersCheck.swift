@@ -14,7 +14,7 @@ package struct VotingTally: Equatable, Sendable {
   package private(set) var takeovers = 0
   package private(set) var reconfigurations = 0
   /// Clusters that had too few seated disks after the faults.
-  package private(set) var lost = 0
+  package private(set) var majoritiesLost = 0
 
   init() {}
 
@@ -22,7 +22,7 @@ package struct VotingTally: Equatable, Sendable {
     guard let voting = cluster.invariants.voting else { return }
     takeovers = voting.ledger.takeovers
     reconfigurations = voting.ledger.reconfigurations
-    lost = hasMajority ? 0 : 1
+    majoritiesLost = hasMajority ? 0 : 1
     // Entries with a negative start stand for commits, not for clients' operations.
     for entry in voting.history.entries where entry.start > 0 {
       switch entry.outcome {
@@ -41,7 +41,7 @@ package struct VotingTally: Equatable, Sendable {
     unknown += other.unknown
     takeovers += other.takeovers
     reconfigurations += other.reconfigurations
-    lost += other.lost
+    majoritiesLost += other.majoritiesLost
   }
 }
 

@@ -33,8 +33,8 @@ package struct Trial: Sendable {
   /// Whether the last host introduces the others to each other. It has them all as seeds, and they have no seeds. It
   /// leaves for good before the first fault, so only their address books hold them together. A restarted process would
   /// know nobody, so we leave out kinds of fault that end processes.
-  package var isIntroduced = false {
-    didSet { if isIntroduced { kinds.removeAll(where: \.endsProcesses) } }
+  package var hasIntroducer = false {
+    didSet { if hasIntroducer { kinds.removeAll(where: \.endsProcesses) } }
   }
 
   package init(seed: UInt64, hosts: Int = 5, kinds: [FaultKind] = FaultKind.common, faults: Duration = .seconds(60)) {
@@ -71,7 +71,7 @@ package struct Trial: Sendable {
   ) -> Summary {
     var cluster = Cluster(configuration, tracing: tracing, mutation: mutation, ignoring: ignored)
     let start = cluster.time + grace
-    if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
+    if hasIntroducer { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
     let schedule = schedule(from: start)
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
@@ -148,7 +148,7 @@ extension Trial {
   /// A host's seeds, as operators usually write them: the first three hosts name each other, and the others name one of
   /// those. The first `seedless` hosts have no seeds. Each seed is the list of the hosts that its name resolves to.
   private func seeds(of host: Int) -> [[Int]] {
-    if isIntroduced {
+    if hasIntroducer {
       let isIntroducer = host >= permanentHosts
       guard isIntroducer else { return [] }
       return (0..<permanentHosts).map { [$0] }
@@ -161,7 +161,7 @@ extension Trial {
   }
 
   /// The number of hosts that faults happen to.
-  private var permanentHosts: Int { isIntroduced ? hosts - 1 : hosts }
+  private var permanentHosts: Int { hasIntroducer ? hosts - 1 : hosts }
 
   /// Whether a host must run after the faults, so that the cluster can converge.
   private func isWantedInTheEnd(_ host: Int) -> Bool {

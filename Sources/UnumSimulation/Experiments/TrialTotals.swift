@@ -47,7 +47,7 @@ package struct TrialTotals: Sendable {
     if shape.chance(0.2) {
       trial.settings.tombstoneLifetime = .seconds(5 + shape.below(16))
       trial.settings.longGoneAfter = .seconds(5 + shape.below(16))
-      trial.isIntroduced = trial.hosts > 3 && shape.chance(0.5)
+      trial.hasIntroducer = trial.hosts > 3 && shape.chance(0.5)
     }
     if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
     // These clusters begin to encrypt when their keys first change.
@@ -76,7 +76,7 @@ package struct TrialTotals: Sendable {
     if seed.isMultiple(of: 64) { drawnHosts = TrialTotals.hosts(of: seed / 4) }
     let hosts = hosts ?? drawnHosts
     var trial = TrialTotals.trial(seed, hosts: hosts, faults: faults)
-    trial.isIntroduced = false
+    trial.hasIntroducer = false
     let hasTimers = trial.kinds.contains(.timedWrites)
     trial.kinds = drawFaultsWithVoters(seed: seed, hasTimers: hasTimers, using: &shape)
     // A restored disk voids the guarantees of Paxos, and so disables most of the checks.

@@ -130,8 +130,8 @@ extension EpisodeGenerator {
     // A large write takes more than its value alone, so `onlyLarge` overfills the batch too.
     let minimumBytesPerLargeValue = 9
     let surplus = 5
-    let onlySmall = (count: Wire.maximumBatchSize / bytesPerAddition + surplus, shareOfLarge: 0.0)
-    let onlyLarge = (count: Wire.maximumBatchSize / minimumBytesPerLargeValue, shareOfLarge: 1.0)
+    let onlySmall = (count: Wire.maximumBatchBytes / bytesPerAddition + surplus, shareOfLarge: 0.0)
+    let onlyLarge = (count: Wire.maximumBatchBytes / minimumBytesPerLargeValue, shareOfLarge: 1.0)
     let mixed = (count: 80, shareOfLarge: 0.5)
     let batch = generator.pick([onlySmall, onlyLarge, mixed])
     let changes = (0..<batch.count).map { _ -> Write.Change in

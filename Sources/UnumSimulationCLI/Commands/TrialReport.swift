@@ -80,7 +80,7 @@ struct TrialReport {
         "\(tally.done) done, \(tally.refused) refused, \(tally.notApplied) not applied, \(tally.unknown) unknown"),
       row(
         "Voters",
-        "\(tally.takeovers) takeovers, \(tally.reconfigurations) seat changes, \(tally.lost) majorities lost"),
+        "\(tally.takeovers) takeovers, \(tally.reconfigurations) seat changes, \(tally.majoritiesLost) majorities lost"),
     ]
   }
 
@@ -89,7 +89,7 @@ struct TrialReport {
     let tally = totals.tally
     return [
       "done": tally.done, "refused": tally.refused, "not_applied": tally.notApplied, "unknown": tally.unknown,
-      "takeovers": tally.takeovers, "seat_changes": tally.reconfigurations, "majorities_lost": tally.lost,
+      "takeovers": tally.takeovers, "seat_changes": tally.reconfigurations, "majorities_lost": tally.majoritiesLost,
     ]
   }
 

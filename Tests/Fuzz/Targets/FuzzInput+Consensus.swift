@@ -67,7 +67,7 @@ extension FuzzInput {
   mutating func operations(near clock: UInt64) -> [ConsensusOperation] {
     let (choice, first) = (below(14), operation(near: clock))
     let second = choice == 13 ? ConsensusOperation(.add((integer() as Int64) >> below(64))) : first
-    var room = Wire.maximumBatchSize
+    var room = Wire.maximumBatchBytes
     return (0..<(choice < 12 ? choice : room)).map { $0.isMultiple(of: 2) ? first : second }.prefix { operation in
       room -= Wire.size(of: operation)
       return room >= 0

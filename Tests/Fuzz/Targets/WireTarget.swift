@@ -62,7 +62,7 @@ enum WireTarget {
 
   /// More would never fit into a voter's batch.
   private static func checkLimits(_ operations: [ConsensusOperation]) throws(BrokenRule) {
-    try expect(Wire.size(of: operations) <= Wire.maximumBatchSize, "\(operations.count) operations were decoded")
+    try expect(Wire.size(of: operations) <= Wire.maximumBatchBytes, "\(operations.count) operations were decoded")
   }
 
   private static func checkAddress(_ address: Address) throws(BrokenRule) {

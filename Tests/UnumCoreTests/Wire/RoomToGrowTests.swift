@@ -90,7 +90,7 @@ struct RoomToGrowTests {
       let misread = (1...room).filter { more in
         let read = Self.read(message) { bytes in
           let word = UInt16(bytes[start]) << 8 | UInt16(bytes[start + 1])
-          bytes.insert(contentsOf: Array(repeating: filler, count: more), at: start + 2 + Int(word & Wire.bodySizeBits))
+          bytes.insert(contentsOf: Array(repeating: filler, count: more), at: start + 2 + Int(word & Wire.bodySizeMask))
           bytes.replaceSubrange(start..<start + 2, with: (word + UInt16(more)).bigEndianBytes)
         }
         return read != .success(message)

@@ -35,13 +35,13 @@ struct DetectionSweep {
       let factor = period / settings.period
       settings.period = period
       settings.probeTimeout = settings.probeTimeout * factor
-      settings.directPings = settings.directPings.map { $0 * factor }
-      settings.indirectPings = settings.indirectPings.map { $0 * factor }
+      settings.directPingOffsets = settings.directPingOffsets.map { $0 * factor }
+      settings.indirectPingOffsets = settings.indirectPingOffsets.map { $0 * factor }
     }
     add("suspicion-minimum", [200, 400, 700, 1000]) { $0.suspicionMinimum = $1 }
     add("suspicion-maximum", [700, 2800]) { $0.suspicionMaximum = $1 }
     add("ping-spacing", [40, 100]) { settings, spacing in
-      settings.directPings = settings.directPings.indices.map { spacing * $0 }
+      settings.directPingOffsets = settings.directPingOffsets.indices.map { spacing * $0 }
     }
     add("pings-in-order", [0]) { settings, _ in settings.probesInOrder = false }
     return all

@@ -21,8 +21,8 @@ let isFull = TestVariable.isOn("UNUM_FIGURES")
 func plainSwim() -> Settings {
   var settings = Settings()
   settings.probesInOrder = false
-  settings.directPings = [.zero]
-  settings.indirectPings = [.milliseconds(150)]
+  settings.directPingOffsets = [.zero]
+  settings.indirectPingOffsets = [.milliseconds(150)]
   settings.maximumLocalHealth = 0
   settings.notifyFanout = 0
   settings.reportInterval = .zero

@@ -16,12 +16,12 @@ import UnumSimulation
     guard replayed == nil else { return }
     // Rules excuse a lost majority, so the voters must not lose one by themselves. Faults that spare it one by one
     // still add up to a loss in one seed of a few thousand, but in none of these.
-    #expect(zip(trials, sweeps).allSatisfy { $1.tally.lost == 0 || $0.roles?.sparesMajority == false })
+    #expect(zip(trials, sweeps).allSatisfy { $1.tally.majoritiesLost == 0 || $0.roles?.sparesMajority == false })
     var all = TrialTotals()
     for sweep in sweeps { all.add(sweep) }
     let tally = all.tally
     #expect(tally.done > 1000 && tally.refused > 100 && tally.notApplied > 100 && tally.unknown > 100, "\(tally)")
-    #expect(tally.takeovers > 50 && tally.reconfigurations > 20 && tally.lost < 8, "\(tally)")
+    #expect(tally.takeovers > 50 && tally.reconfigurations > 20 && tally.majoritiesLost < 8, "\(tally)")
   }
 
   @Test(arguments: 1...4 as ClosedRange<UInt64>)
@@ -51,7 +51,7 @@ import UnumSimulation
   }
 
   @Test func `the goodbye of the only voter is no lost majority`() {
-    #expect(TrialTotals.trialWithVoters(4355, faults: .seconds(10)).untimed.run().tally.lost == 0)
+    #expect(TrialTotals.trialWithVoters(4355, faults: .seconds(10)).untimed.run().tally.majoritiesLost == 0)
   }
 
   /// A node got its own name back, and a voter kept listing it as its namesake, which kept that voter from its seat.

@@ -61,7 +61,8 @@ extension IncompatiblePeer {
       "\(role) \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
     case .otherKey: "\(role) \(node) encrypts its datagrams with a key that this node does not have"
     case .noKey: "\(role) \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
-    case .blockedBySeed: "member \(node) does not know the value either, and is incompatible with one of its seeds"
+    case .peerIsItselfBlocked:
+      "member \(node) does not know the value either, and is incompatible with one of its seeds"
     }
   }
 
@@ -70,7 +71,7 @@ extension IncompatiblePeer {
     switch reason {
     case .cluster: [.cluster, .voters, .initialValue]
     case .otherKey, .noKey: [.keys]
-    case .version, .blockedBySeed: []
+    case .version, .peerIsItselfBlocked: []
     }
   }
 
@@ -87,7 +88,7 @@ extension IncompatiblePeer {
         + " change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
         + "make it the first, 3. remove the old one"
     case .version: "Run releases that speak the same version on both nodes, or remove that seed"
-    case .blockedBySeed: "Read that member's log, which names the seed"
+    case .peerIsItselfBlocked: "Read that member's log, which names the seed"
     case .cluster: nil
     }
   }

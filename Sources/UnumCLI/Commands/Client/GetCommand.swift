@@ -29,7 +29,7 @@ struct GetCommand: AsyncParsableCommand {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
     }
-    let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.forVoters) }
+    let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.consensusTimeoutRange) }
     try await options.withClient(addresses) { client in
       let reading =
         if linearizable {

@@ -23,7 +23,7 @@ struct TraceCommand: AsyncParsableCommand {
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    let time = try OptionValue(last, of: "--last").time(in: WaitTime.ofTrace)
+    let time = try OptionValue(last, of: "--last").time(in: WaitTime.traceRange)
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lines = try await client.trace(last: time, about: about, as: json ? .json : .text)
       for try await line in lines {

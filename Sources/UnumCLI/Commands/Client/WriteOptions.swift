@@ -68,7 +68,7 @@ struct WriteOptions: ParsableArguments {
   /// Parses `--timeout`. The node checks it again, because only the node knows whether there are voters.
   private func time() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
-    let allowedTimes = wait == nil ? WaitTime.forVoters : WaitTime.withoutVoters
+    let allowedTimes = wait == nil ? WaitTime.consensusTimeoutRange : WaitTime.waitRange
     return try OptionValue(timeout, of: "--timeout").time(in: allowedTimes)
   }
 

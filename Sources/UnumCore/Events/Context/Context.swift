@@ -174,9 +174,9 @@ struct Context: Equatable, Sendable {
 
   /// The factor for timeouts, given a bound on round trips in microseconds.
   private func multiplier(for bound: Int64) -> Double {
-    // `directPings` lists when each ping of a probe is sent, counted from the first.
-    let hasSecondPing = settings.directPings.count > 1
-    let pingSpacing = hasSecondPing ? settings.directPings[1] : settings.probeTimeout
+    // `directPingOffsets` lists when each ping of a probe is sent, counted from the first.
+    let hasSecondPing = settings.directPingOffsets.count > 1
+    let pingSpacing = hasSecondPing ? settings.directPingOffsets[1] : settings.probeTimeout
     let ratio = Double(bound) / Double(pingSpacing.microseconds)
     return min(max(1, ratio), Context.maximumMultiplier)
   }

@@ -52,7 +52,7 @@ struct Incoming {
 
   /// The sender's index in the member list; nil unless we list the very incarnation that sent the message. Another
   /// incarnation may be another process.
-  func listedProcess(in context: Context) -> Int? {
+  func senderIndexIfSameIncarnation(in context: Context) -> Int? {
     guard let member, context.members[member].incarnation == message.sender.incarnation else { return nil }
     return member
   }

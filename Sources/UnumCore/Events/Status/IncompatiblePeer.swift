@@ -12,7 +12,7 @@ package struct IncompatiblePeer: Equatable, Sendable {
     /// A seed that does not encrypt its datagrams, although we require that.
     case noKey
     /// A member that cannot learn the value either, because one of its own seeds is incompatible.
-    case blockedBySeed
+    case peerIsItselfBlocked
   }
 
   package var reason: Reason

@@ -34,11 +34,11 @@ enum MergeResult: Equatable, Sendable {
   /// The member tells us its name and its HTTP port, which we had only from an earlier incarnation.
   case introduced
   /// The member becomes suspect, or suspect at a higher incarnation. See rule 1 for a reported death.
-  case suspect(isConfirmed: Bool)
+  case suspect(isReportedDead: Bool)
   /// One more member accuses a suspect.
   case confirmed(by: Address)
   /// Another member declared a suspect dead.
-  case confirmedFully
+  case deathReported
   /// We list the member as dead or left, and a later incarnation of it has died too.
   case stillDead
   /// The member left gracefully.
@@ -97,7 +97,7 @@ enum MergeResult: Equatable, Sendable {
     if claim.outranks(current) {
       // A suspect in a later incarnation than our tombstone may be running again.
       if current.state.isTombstone { return .hint }
-      return .suspect(isConfirmed: false)
+      return .suspect(isReportedDead: false)
     }
     if current.state == .suspect, let accuser = claim.accuser { return .confirmed(by: accuser) }
     return .known
@@ -107,7 +107,7 @@ enum MergeResult: Equatable, Sendable {
     guard claim.outranks(current) else { return .known }
     if current.state.isTombstone { return .stillDead }
     let isAlreadySuspect = current.state == .suspect && claim.incarnation == current.incarnation
-    if isAlreadySuspect { return .confirmedFully }
-    return .suspect(isConfirmed: true)
+    if isAlreadySuspect { return .deathReported }
+    return .suspect(isReportedDead: true)
   }
 }

@@ -101,10 +101,10 @@ package struct Settings: Equatable, Sendable {
   /// probes.
   ///
   /// A spacing of 40 or 100 ms detects crashes just as fast, but causes 20 or 27 % more false suspicions at that loss.
-  package var directPings: [Duration] = [.zero, .milliseconds(70), .milliseconds(140), .milliseconds(210)]
+  package var directPingOffsets: [Duration] = [.zero, .milliseconds(70), .milliseconds(140), .milliseconds(210)]
   /// When helpers are asked, counted from the probe's start. Asking earlier would bother them about members that are
   /// only a little late.
-  package var indirectPings: [Duration] = [.milliseconds(100), .milliseconds(200)]
+  package var indirectPingOffsets: [Duration] = [.milliseconds(100), .milliseconds(200)]
   /// How many helpers are asked at each try. Three rarely all fail; more cost packets when machines are slow.
   package var helpers = 3
   /// When a probe without an ack has failed. This leaves the last ping 140 ms, and must be below the period.

@@ -132,7 +132,7 @@ struct Consensus: Equatable, Sendable {
   ) {
     // An incarnation that we do not list may be a new process with another name, so we cannot tell its seat. Ignoring
     // the message is harmless: we are already verifying the sender, and the sender will resend.
-    guard let senderIndex = incoming.listedProcess(in: context) else { return }
+    guard let senderIndex = incoming.senderIndexIfSameIncarnation(in: context) else { return }
     updateActiveVoters(context)
     var output = ConsensusOutput()
     let senderSeat = activeVoters.voters.seat(of: context.members[senderIndex].name)

@@ -44,7 +44,7 @@ struct PendingOperations: Equatable, Sendable {
   /// Puts as many groups into flight as fit into a datagram, and returns their operations.
   mutating func beginBatch() -> [ConsensusOperation] {
     precondition(!isInFlight, "one batch at a time")
-    var room = Wire.maximumBatchSize
+    var room = Wire.maximumBatchBytes
     let fittingGroups = waiting.prefix { group in
       room -= Wire.size(of: group.operations)
       return room >= 0

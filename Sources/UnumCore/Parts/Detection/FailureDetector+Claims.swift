@@ -97,7 +97,7 @@ extension FailureDetector {
 
   /// Records when we heard from a member, and which stamp it holds.
   func updateMemberStamp(from incoming: inout Incoming, _ context: inout Context) {
-    guard let index = incoming.listedProcess(in: context) else { return }
+    guard let index = incoming.senderIndexIfSameIncarnation(in: context) else { return }
     let hasUsableStamp = incoming.isStampAccepted(context) && !incoming.message.withholdsStamp
     let now = context.time
     let sender = incoming.message.sender
@@ -179,8 +179,8 @@ extension FailureDetector {
     case .confirmed(let accuser):
       if context.isActive(accuser) { confirm(claim.address, by: accuser, context, into: &outbox) }
       suspicions.evidenceReported(in: claim, context)
-    case .confirmedFully:
-      suspicions.confirmFully(claim.address, at: context.time)
+    case .deathReported:
+      suspicions.deathReported(of: claim.address, at: context.time)
       suspicions.evidenceReported(in: claim, context)
     case .alive, .suspect, .stillDead, .left:
       adopt(claim, result, from: sender, &context, using: &generator, into: &outbox)

@@ -149,7 +149,8 @@ struct FailureDetector: Equatable, Sendable {
       outbox.send(ack)
     } else if case .pingRequest(let target, let timeout) = message.body {
       let dropReason = indirectPings.accept(
-        target, for: incoming.sender, deadline: timeout, nonce: message.nonce, isSilent: suspicions.isSilent(target),
+        target, for: incoming.sender, timeoutMilliseconds: timeout, nonce: message.nonce,
+        hasMissedPing: suspicions.hasMissedPing(target),
         context, into: &outbox)
       if let dropReason { outbox.counters.drop(dropReason) }
     }

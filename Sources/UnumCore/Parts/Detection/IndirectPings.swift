@@ -29,8 +29,8 @@ struct IndirectPings: Equatable, Sendable {
   /// nil, or the reason if we drop the request.
   /// - Parameter hasMissedPing: whether the target is a suspect that has missed our last ping.
   mutating func accept(
-    _ target: Address, for requester: Address, deadline timeoutMilliseconds: UInt16, nonce: UInt64,
-    isSilent hasMissedPing: Bool = false,
+    _ target: Address, for requester: Address, timeoutMilliseconds: UInt16, nonce: UInt64,
+    hasMissedPing: Bool = false,
     _ context: Context, into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.localAddress, target != requester else { return .notMember }

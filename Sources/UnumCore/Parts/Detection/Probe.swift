@@ -38,19 +38,19 @@ struct Probe: Equatable, Sendable {
     /// When the next direct ping is due; nil if all have been sent.
     fileprivate func nextDirectPing(_ settings: Settings) -> Instant? {
       guard pingsSent < maximumPings else { return nil }
-      return time(of: settings.directPings[pingsSent])
+      return time(of: settings.directPingOffsets[pingsSent])
     }
 
     /// When the helpers are asked next; nil if they have been asked for the last time.
     fileprivate func nextIndirectPing(_ settings: Settings) -> Instant? {
-      guard requestsSent < settings.indirectPings.count else { return nil }
-      return time(of: settings.indirectPings[requestsSent])
+      guard requestsSent < settings.indirectPingOffsets.count else { return nil }
+      return time(of: settings.indirectPingOffsets[requestsSent])
     }
 
     /// Whether a ping that we sent at this time was the first of this probe.
     fileprivate func isFirstPing(sentAt: Instant, _ settings: Settings) -> Bool {
       guard maximumPings > 1 else { return true }
-      let secondPingAt = time(of: settings.directPings[1])
+      let secondPingAt = time(of: settings.directPingOffsets[1])
       return sentAt < secondPingAt
     }
   }
@@ -147,7 +147,7 @@ struct Probe: Equatable, Sendable {
     let stretch = healthMultiplier * context.timeoutMultiplier(for: member)
     // Helpers could lie about reaching an address, to make us flood a third party. So a member that only helpers have
     // reached gets a single ping.
-    let maximumPings = member.isIndirectOnly ? 1 : context.settings.directPings.count
+    let maximumPings = member.isIndirectOnly ? 1 : context.settings.directPingOffsets.count
     let attempt = Attempt(
       target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, maximumPings: maximumPings)
     self.attempt = attempt

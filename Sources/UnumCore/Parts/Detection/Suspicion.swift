@@ -50,7 +50,7 @@ struct Suspicion: Equatable, Sendable {
   /// The first accuser, followed by those that confirmed the suspicion. We keep only as many as shorten the timeout.
   private(set) var accusers: [Address] = []
   /// Whether another member declared the suspect dead. That shrinks the timeout to its minimum.
-  private(set) var isConfirmed: Bool
+  private(set) var isReportedDead: Bool
   /// How many of our pings the suspect has missed since its last ack, not counting one that is still in flight.
   private(set) var missedPings: Int
   private var isAwaitingAck = false
@@ -63,7 +63,7 @@ struct Suspicion: Equatable, Sendable {
   var isDisputed = false
   /// When `Suspicions` next reviews this suspicion, to ping again or to declare the death. A death is declared only at
   /// a review, so that the last ping's ack has time to arrive.
-  private(set) var nextPing: Instant
+  private(set) var nextReviewAt: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
   private(set) var evidence: Evidence
@@ -73,8 +73,8 @@ struct Suspicion: Equatable, Sendable {
   private var bystander: BystanderSchedule?
 
   init(
-    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed isReportedDead: Bool, missedPings: Int,
-    timeoutMultiplier: Double, firstPing firstPingDelay: Duration, evidence: Evidence = .none,
+    of address: Address, incarnation: UInt64, accuser: Address?, isReportedDead: Bool, missedPings: Int,
+    timeoutMultiplier: Double, firstPingDelay: Duration, evidence: Evidence = .none,
     evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
@@ -82,12 +82,12 @@ struct Suspicion: Equatable, Sendable {
     self.incarnation = incarnation
     startedAt = now
     if let accuser { accusers = [accuser] }
-    self.isConfirmed = isReportedDead
+    self.isReportedDead = isReportedDead
     self.missedPings = missedPings
     self.timeoutMultiplier = timeoutMultiplier
     self.evidence = evidence
     self.evidenceTimeout = evidenceTimeout
-    nextPing = now + firstPingDelay
+    nextReviewAt = now + firstPingDelay
   }
 
   // MARK: Confirmations and the timeout
@@ -103,9 +103,9 @@ struct Suspicion: Equatable, Sendable {
   }
 
   /// Records that another member has declared the suspect dead.
-  mutating func confirmFully(at now: Instant) {
-    if !isConfirmed { wakeBystander(at: now) }
-    isConfirmed = true
+  mutating func deathReported(at now: Instant) {
+    if !isReportedDead { wakeBystander(at: now) }
+    isReportedDead = true
   }
 
   /// When the suspect's time to refute ends. The timeout shrinks from the maximum to the minimum with the logarithm of
@@ -119,7 +119,7 @@ struct Suspicion: Equatable, Sendable {
 
   /// How far the timeout has shrunk: 0 without confirmations, and 1 with all that are needed.
   private func progress(towards confirmationsNeeded: Int) -> Double {
-    if isConfirmed || confirmationsNeeded == 0 { return 1 }
+    if isReportedDead || confirmationsNeeded == 0 { return 1 }
     let confirmations = max(accusers.count - 1, 0)
     return min(1, Suspicion.log2(confirmations + 1) / Suspicion.log2(confirmationsNeeded + 1))
   }
@@ -139,9 +139,9 @@ struct Suspicion: Equatable, Sendable {
     isAwaitingAck = true
     let isCheckingEvidence = evidence == .dialling || evidence == .refused
     if isCheckingEvidence, missedPings < Settings.maximumPingsNeeded {
-      nextPing = now + intervalWithEvidence(pingsNeeded: pingsNeeded, settings, at: now)
+      nextReviewAt = now + intervalWithEvidence(pingsNeeded: pingsNeeded, settings, at: now)
     } else {
-      nextPing = now + interval.scaled(by: timeoutMultiplier)
+      nextReviewAt = now + interval.scaled(by: timeoutMultiplier)
     }
   }
 
@@ -193,7 +193,7 @@ struct Suspicion: Equatable, Sendable {
     } else {
       // The last ping's ack may still arrive, so that ping must not count as missed.
       isAwaitingAck = false
-      nextPing = now
+      nextReviewAt = now
     }
   }
 
@@ -206,7 +206,7 @@ struct Suspicion: Equatable, Sendable {
     } else {
       evidence = .refused
       // Act on the refusal soon, even if the next ping is a long way off.
-      nextPing = min(nextPing, now + evidenceTimeout)
+      nextReviewAt = min(nextReviewAt, now + evidenceTimeout)
     }
   }
 
@@ -216,9 +216,9 @@ struct Suspicion: Equatable, Sendable {
 
   /// Makes us a bystander. Until accusers or evidence support the suspicion, our turn comes after the maximum timeout.
   mutating func becomeBystander(delay: Duration, _ settings: Settings) {
-    nextPing = startedAt + settings.suspicionMaximum.scaled(by: timeoutMultiplier) + delay
-    bystander = BystanderSchedule(firstPingDelay: delay, nextTurn: nextPing)
-    if isConfirmed || hasEvidence { wakeBystander(at: startedAt) }
+    nextReviewAt = startedAt + settings.suspicionMaximum.scaled(by: timeoutMultiplier) + delay
+    bystander = BystanderSchedule(firstPingDelay: delay, nextTurn: nextReviewAt)
+    if isReportedDead || hasEvidence { wakeBystander(at: startedAt) }
   }
 
   /// Has a bystander review the suspicion now, and brings its first turn forward. Does nothing for a witness.
@@ -227,7 +227,7 @@ struct Suspicion: Equatable, Sendable {
     if let delay = schedule.firstPingDelay {
       bystander = BystanderSchedule(firstPingDelay: nil, nextTurn: min(schedule.nextTurn, now + delay))
     }
-    nextPing = now
+    nextReviewAt = now
   }
 
   /// Postpones a bystander's ping if it is not needed, or if our turn has not come. Returns whether it was postponed.
@@ -235,13 +235,13 @@ struct Suspicion: Equatable, Sendable {
   mutating func postponeBystanderPing(hasMissedEnough: Bool, expiry: Instant, at now: Instant) -> Bool {
     guard let bystander else { return false }
     if hasMissedEnough {
-      nextPing = expiry
+      nextReviewAt = expiry
       return true
     }
     guard now < bystander.nextTurn else { return false }
-    nextPing = bystander.nextTurn
+    nextReviewAt = bystander.nextTurn
     // Also review the suspicion when it expires.
-    if now < expiry { nextPing = min(nextPing, expiry) }
+    if now < expiry { nextReviewAt = min(nextReviewAt, expiry) }
     return true
   }
 
@@ -249,6 +249,6 @@ struct Suspicion: Equatable, Sendable {
   mutating func bystanderPingSent(window: Duration, _ context: Context) {
     isAwaitingAck = true
     bystander = BystanderSchedule(firstPingDelay: nil, nextTurn: context.time + window)
-    nextPing = context.time + context.settings.probeTimeout.scaled(by: timeoutMultiplier)
+    nextReviewAt = context.time + context.settings.probeTimeout.scaled(by: timeoutMultiplier)
   }
 }

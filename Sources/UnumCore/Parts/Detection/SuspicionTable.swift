@@ -27,7 +27,7 @@ struct SuspicionTable: Equatable, Sendable {
     set {
       let existingIndex = index(of: address)
       if let existingIndex {
-        let oldTimer = Timer(time: list[existingIndex].nextPing, address: address)
+        let oldTimer = Timer(time: list[existingIndex].nextReviewAt, address: address)
         timers.remove(at: position(of: oldTimer))
       }
       guard let newValue else {
@@ -39,7 +39,7 @@ struct SuspicionTable: Equatable, Sendable {
       } else {
         list.insert(newValue, at: position(of: address))
       }
-      let timer = Timer(time: newValue.nextPing, address: address)
+      let timer = Timer(time: newValue.nextReviewAt, address: address)
       timers.insert(timer, at: position(of: timer))
     }
   }

@@ -82,9 +82,10 @@ struct Suspicions: Equatable, Sendable {
   ) {
     let firstPingDelay = Suspicions.firstPingDelay(after: accusation, context, using: &generator)
     var suspicion = Suspicion(
-      of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isReportedDead,
+      of: member.address, incarnation: incarnation, accuser: accusation.accuser,
+      isReportedDead: accusation.isReportedDead,
       missedPings: accusation.missedPings, timeoutMultiplier: context.timeoutMultiplier(for: member),
-      firstPing: firstPingDelay, evidence: accusation.evidence(against: member),
+      firstPingDelay: firstPingDelay, evidence: accusation.evidence(against: member),
       evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
     if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
       suspicion.becomeBystander(delay: context.spreadDelay(using: &generator), context.settings)
@@ -133,13 +134,13 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// Records that another member declared a suspect dead.
-  mutating func confirmFully(_ address: Address, at now: Instant) { table[address]?.confirmFully(at: now) }
+  mutating func deathReported(of address: Address, at now: Instant) { table[address]?.deathReported(at: now) }
 
   /// Records a second-hand refutation for a corroborated suspect.
   mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
 
   /// Whether this member is suspect, and has missed our last ping.
-  func isSilent(_ address: Address) -> Bool {
+  func hasMissedPing(_ address: Address) -> Bool {
     guard let suspicion = table[address] else { return false }
     return suspicion.missedPings > 0
   }
@@ -192,7 +193,7 @@ struct Suspicions: Equatable, Sendable {
   private func pingsToExpire(for suspicion: Suspicion, pingsNeeded: Int, _ context: Context) -> Int {
     if suspicion.isDisputed, context.isCorroborated(suspicion.address) { return Suspicions.pingsIfDisputed }
     let usualPings = context.settings.pingsBeforeDeath
-    let isCheckingReportedDeath = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAcknowledged
+    let isCheckingReportedDeath = suspicion.isBystander && suspicion.isReportedDead && !suspicion.hasAcknowledged
     guard isCheckingReportedDeath else { return usualPings }
     // On a good network, `pingsNeeded` equals `usualPings`, and one ping is enough. Lost or late acks raise
     // `pingsNeeded`: if it has tripled, we require three pings. The division rounds up.

@@ -121,7 +121,9 @@ struct Gossip: Equatable, Sendable {
   }
 
   private mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
-    guard let index = incoming.listedProcess(in: context), context.members[index].state == .alive else { return }
+    guard let index = incoming.senderIndexIfSameIncarnation(in: context), context.members[index].state == .alive else {
+      return
+    }
     let isComparisonAck = incoming.request?.purpose == .comparison
     antiEntropy.compare(
       incoming.message.digest, with: incoming.sender, isOnRequest: isComparisonAck, context, into: &outbox)

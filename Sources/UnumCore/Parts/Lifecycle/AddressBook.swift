@@ -185,14 +185,14 @@ struct AddressBook: Equatable, Sendable {
 
   /// Applies the rate limit for `join`s in reply to datagrams that we cannot decrypt: one a second in all. The source
   /// of such a datagram may be forged, and our longer `join` would amplify the attack.
-  mutating func takeUnreadableContact(at now: Instant) -> Bool {
+  mutating func allowJoinAfterKeyMismatch(at now: Instant) -> Bool {
     guard nextKeyMismatchJoinAt <= now else { return false }
     nextKeyMismatchJoinAt = now + .seconds(1)
     return true
   }
 
   /// Whether we know of a node that is not an active member.
-  func knowsOthers(_ context: Context) -> Bool { !lostMembers.isEmpty || hasMissingSeeds(context) }
+  func hasMissingNodes(_ context: Context) -> Bool { !lostMembers.isEmpty || hasMissingSeeds(context) }
 
   /// Whether a seed is not resolved, or has an address that leads to no active member.
   private func hasMissingSeeds(_ context: Context) -> Bool {

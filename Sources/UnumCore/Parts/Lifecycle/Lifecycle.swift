@@ -30,7 +30,8 @@ struct Lifecycle: Equatable, Sendable {
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
     book.restore(lastSeen, except: context.localAddress, at: context.now, context.settings)
-    gate = ReadinessGate(restored: restored, knowsOthers: book.knowsOthers(context), at: context.time, context.settings)
+    gate = ReadinessGate(
+      restored: restored, knowsOthers: book.hasMissingNodes(context), at: context.time, context.settings)
     reachability = ReachabilityMonitor(at: context.time)
   }
 
@@ -52,7 +53,7 @@ struct Lifecycle: Equatable, Sendable {
     if let majority = context.majority { return context.members.activeCount < majority }
     // The cluster's size is unknown, so one other member is enough.
     if context.activePeerCount > 0 { return false }
-    return book.knowsOthers(context)
+    return book.hasMissingNodes(context)
   }
 
   /// A seed that is incompatible with this node, or else the peer that keeps this node from becoming ready.
@@ -161,7 +162,7 @@ struct Lifecycle: Equatable, Sendable {
   private mutating func recordCompatibility(of sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
     if sender.isBlockedBySeed {
-      gate.recordIncompatiblePeer(IncompatiblePeer(.blockedBySeed, address), context)
+      gate.recordIncompatiblePeer(IncompatiblePeer(.peerIsItselfBlocked, address), context)
     } else {
       gate.recordCompatiblePeer(address, at: context.time, context.settings)
     }
@@ -234,7 +235,7 @@ struct Lifecycle: Equatable, Sendable {
     }
     guard book.contains(source) else { return }
     // Send a `join` back, so that the source sees the mismatch too.
-    let isWithinRateLimit = book.takeUnreadableContact(at: context.time)
+    let isWithinRateLimit = book.allowJoinAfterKeyMismatch(at: context.time)
     if isWithinRateLimit { outbox.join(source) }
   }
 

@@ -77,7 +77,7 @@ struct ReadinessGate: Equatable, Sendable {
   func isBlockedBySeed(at now: Instant) -> Bool {
     guard !isAuthoritative else { return false }
     return sightings.contains { sighting in
-      let isSecondHand = sighting.peer.reason == .blockedBySeed
+      let isSecondHand = sighting.peer.reason == .peerIsItselfBlocked
       return !isSecondHand && now < sighting.expiresAt
     }
   }

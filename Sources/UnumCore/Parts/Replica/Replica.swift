@@ -239,7 +239,7 @@ package struct Replica: Equatable, Sendable {
   mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let message = incoming.message
     let now = context.time
-    let member = incoming.listedProcess(in: context)
+    let member = incoming.senderIndexIfSameIncarnation(in: context)
     let isFromMember = member != nil
     if incoming.isStampAccepted(context) {
       if let member, !message.withholdsStamp {

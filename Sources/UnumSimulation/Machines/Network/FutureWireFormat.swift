@@ -57,7 +57,7 @@ package enum FutureWireFormat {
     bytes.insert(contentsOf: filler(extraBodySize), at: bodyEnd)
     // The top bits of the size field are flags.
     let highByte = UInt16(bytes[sizeFieldOffset]) << 8
-    let existingFlags = highByte & ~Wire.bodySizeBits
+    let existingFlags = highByte & ~Wire.bodySizeMask
     let bodySize = UInt16(bodyEnd - bodyStart + extraBodySize)
     bytes.replaceSubrange(sizeFieldOffset..<bodyStart, with: bigEndian(bodySize | existingFlags | extendedBodyFlag))
   }

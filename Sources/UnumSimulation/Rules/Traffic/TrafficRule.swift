@@ -79,7 +79,7 @@ struct TrafficRule {
     // A node contacts a seed up to 11 times in a second, each time at up to 16 addresses (see `SeedAddresses`).
     let joinsPerSeed = 11 * 16
     let joins = settings.seeds.count * joinsPerSeed
-    let datagramsPerProbe = settings.directPings.count + settings.indirectPings.count * settings.helpers
+    let datagramsPerProbe = settings.directPingOffsets.count + settings.indirectPingOffsets.count * settings.helpers
     let probes = maximumPerSecond(every: settings.period) * datagramsPerProbe
     let pingsPerSuspect = maximumPerSecond(every: settings.suspectPingInterval) + TrafficRule.refusedPortAllowance
     // At worst, every member is suspect.

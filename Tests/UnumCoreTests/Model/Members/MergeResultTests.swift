@@ -35,7 +35,7 @@ struct MergeResultTests {
       let merge = Self.merge(claim, over: held)
       let isChange: Bool
       switch merge {
-      case .alive, .suspect, .stillDead, .left, .confirmedFully: isChange = true
+      case .alive, .suspect, .stillDead, .left, .deathReported: isChange = true
       case .known, .outdated, .outdatedButAlive, .implausible, .unreachable, .newcomer, .introduced, .hint, .confirmed:
         isChange = false
       }
@@ -47,7 +47,7 @@ struct MergeResultTests {
       #expect((merge == .hint) == isHint, "\(claim) over \(held): \(merge)")
       #expect(isChange == (claim.outranks(held) && !missedGoodbye && !isHint), "\(claim) over \(held): \(merge)")
       // A member that is alive here becomes suspect at most, whatever others say.
-      if held.state == .alive, claim.state == .dead, isChange { #expect(merge == .suspect(isConfirmed: true)) }
+      if held.state == .alive, claim.state == .dead, isChange { #expect(merge == .suspect(isReportedDead: true)) }
       if merge == .stillDead { #expect(held.state >= .dead) }
     }
   }
@@ -65,8 +65,8 @@ struct MergeResultTests {
     let held = Self.record(.suspect, 2, accuser: nil)
     #expect(Self.merge(Self.record(.suspect, 2), over: held) == .confirmed(by: Peer(9).address))
     #expect(Self.merge(Self.record(.suspect, 2, accuser: nil), over: held) == .known)
-    #expect(Self.merge(Self.record(.dead, 2), over: held) == .confirmedFully)
-    #expect(Self.merge(Self.record(.dead, 3), over: held) == .suspect(isConfirmed: true))
+    #expect(Self.merge(Self.record(.dead, 2), over: held) == .deathReported)
+    #expect(Self.merge(Self.record(.dead, 3), over: held) == .suspect(isReportedDead: true))
   }
 
   @Test func `a member that is dead or left here returns by a first-hand record, at a higher incarnation`() {
@@ -107,7 +107,7 @@ struct MergeResultTests {
     #expect(Self.merge(claim, over: Self.record(.alive, 2), ceiling: 2) == .implausible)
     #expect(Self.merge(claim, over: Self.record(.alive, 2), isFirstHand: true, ceiling: 2) == .alive)
     #expect(
-      Self.merge(Self.record(.suspect, 3), over: Self.record(.alive, 3), ceiling: 2) == .suspect(isConfirmed: false))
+      Self.merge(Self.record(.suspect, 3), over: Self.record(.alive, 3), ceiling: 2) == .suspect(isReportedDead: false))
     #expect(Self.merge(claim, over: nil, ceiling: 3) == .hint)
   }
 }

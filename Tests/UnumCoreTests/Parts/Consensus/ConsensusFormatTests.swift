@@ -108,7 +108,7 @@ struct ConsensusFormatTests {
     let full =
       Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 12)
       + Array(repeating: ConsensusOperation(.read), count: 6)
-    #expect(Wire.size(of: full) == Wire.maximumBatchSize)
+    #expect(Wire.size(of: full) == Wire.maximumBatchBytes)
     let longest: [ConsensusMessage] = [
       .vote(Self.fullest), .accept(Self.ballot, Self.fullest.state), .commit(Self.fullest.state),
       .submit(identity: .max, Batch(id: .max, after: .max, operations: full)),
@@ -181,7 +181,7 @@ struct ConsensusFormatTests {
       (5, [seat, seat]), (5, Array(repeating: seat, count: 7)), (5, []), (0, [seat]),
       (5, [Seat(holder: 100, round: 0)]), (5, [Seat(holder: 100, round: 6)]),
     ]
-    let tooMany = Array(repeating: ConsensusOperation(.read), count: Wire.maximumBatchSize + 1)
+    let tooMany = Array(repeating: ConsensusOperation(.read), count: Wire.maximumBatchBytes + 1)
     let wrong: [ConsensusMessage] = [
       .vote(VoterRecord(identity: Seat.vacant)), .vote(VoterFixture.record(100, accepted: Self.ballot)),
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),

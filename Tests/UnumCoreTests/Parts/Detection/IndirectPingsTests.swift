@@ -67,7 +67,7 @@ struct IndirectPingsTests {
       for (index, deadline) in deadlines.enumerated() {
         let asker = Peer(index + 1).address
         let dropReason = relays.accept(
-          Peer(3).address, for: asker, deadline: deadline, nonce: 1, context, into: &outbox)
+          Peer(3).address, for: asker, timeoutMilliseconds: deadline, nonce: 1, context, into: &outbox)
         #expect(dropReason == nil)
       }
       let share = Int64(100_000 * context.settings.nackShare)
@@ -81,7 +81,7 @@ struct IndirectPingsTests {
     var outbox = Outbox()
     func ask(_ asker: Int, for target: Int) -> DropReason? {
       relays.accept(
-        Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, context, into: &outbox)
+        Peer(target).address, for: Peer(asker).address, timeoutMilliseconds: 350, nonce: 1, context, into: &outbox)
     }
     #expect(ask(1, for: 1) == .notMember)
     let accepted = (1...100).count { _ in ask(1, for: 2) == nil }

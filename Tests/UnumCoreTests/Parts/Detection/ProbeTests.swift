@@ -138,7 +138,7 @@ struct ProbeTests {
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
-    var fixture = NodeFixture.settled(3) { $0.indirectPings = [.milliseconds(300)] }
+    var fixture = NodeFixture.settled(3) { $0.indirectPingOffsets = [.milliseconds(300)] }
     fixture.responding = []
     // At the third failure no helper would be left, which rightly worsens local health.
     #expect(fixture.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })

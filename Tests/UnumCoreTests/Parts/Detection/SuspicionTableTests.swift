@@ -15,14 +15,14 @@ struct SuspicionTableTests {
       // Few different times, so that many are equal.
       let now = Instant(microseconds: Int64(generator.below(8)))
       let suspicion = Suspicion(
-        of: address, incarnation: generator.next(), accuser: nil, isConfirmed: false, missedPings: 0,
-        timeoutMultiplier: 1, firstPing: .zero, at: now)
+        of: address, incarnation: generator.next(), accuser: nil, isReportedDead: false, missedPings: 0,
+        timeoutMultiplier: 1, firstPingDelay: .zero, at: now)
       model[address] = generator.chance(0.4) ? nil : suspicion
       table[address] = model[address]
-      let inOrder = model.values.sorted { ($0.nextPing, $0.address) < ($1.nextPing, $1.address) }
+      let inOrder = model.values.sorted { ($0.nextReviewAt, $0.address) < ($1.nextReviewAt, $1.address) }
       #expect((1...30).allSatisfy { table[Peer($0).address] == model[Peer($0).address] })
-      #expect(table.deadline == inOrder.first?.nextPing ?? .distantFuture)
-      #expect(table.due(at: now) == inOrder.filter { $0.nextPing <= now })
+      #expect(table.deadline == inOrder.first?.nextReviewAt ?? .distantFuture)
+      #expect(table.due(at: now) == inOrder.filter { $0.nextReviewAt <= now })
       #expect(table.isEmpty == model.isEmpty)
     }
   }

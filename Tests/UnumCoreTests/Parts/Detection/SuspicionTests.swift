@@ -5,8 +5,8 @@ import Testing
 struct SuspicionTests {
   private static func suspicion(accusers: Int, isConfirmed: Bool = false, multiplier: Double = 1) -> Suspicion {
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, missedPings: 0,
-      timeoutMultiplier: multiplier, firstPing: .zero, at: start)
+      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isReportedDead: isConfirmed, missedPings: 0,
+      timeoutMultiplier: multiplier, firstPingDelay: .zero, at: start)
     for number in 1..<max(accusers, 1) {
       _ = suspicion.confirm(by: Peer(2 + number).address, confirmationsNeeded: 8, at: Instant(microseconds: 0))
     }
@@ -270,19 +270,20 @@ struct SuspicionTests {
   @Test(arguments: [(3, 399, 10), (3, 400, 100), (2, 400, 10), (6, 0, 10), (7, 0, 100)])
   func `with evidence, only a ping that may decide gets the whole timeout`(missed: Int, elapsed: Int, wait: Int) {
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: nil, isConfirmed: false, missedPings: missed, timeoutMultiplier: 1,
-      firstPing: .zero, evidence: .refused, evidenceTimeout: .milliseconds(100), at: start)
+      of: Peer(1).address, incarnation: 1, accuser: nil, isReportedDead: false, missedPings: missed,
+      timeoutMultiplier: 1,
+      firstPingDelay: .zero, evidence: .refused, evidenceTimeout: .milliseconds(100), at: start)
     let now = start + .milliseconds(elapsed)
     suspicion.pingSent(interval: .seconds(1), pingsNeeded: 8, Settings(), at: now)
-    #expect(suspicion.nextPing == now + .milliseconds(wait))
+    #expect(suspicion.nextReviewAt == now + .milliseconds(wait))
   }
 
   @Test func `forty confirmations neither trap nor shorten a suspicion below the minimum`() {
     let settings = Settings()
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, missedPings: 0,
+      of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isReportedDead: false, missedPings: 0,
       timeoutMultiplier: 1,
-      firstPing: .zero, at: start)
+      firstPingDelay: .zero, at: start)
     for number in 2...40 {
       _ = suspicion.confirm(by: Peer(number).address, confirmationsNeeded: 100, at: Instant(microseconds: 0))
     }
@@ -294,8 +295,8 @@ struct SuspicionTests {
     settings.suspicionMaximum = .seconds(10)
     settings.suspicionMinimum = .seconds(1)
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: false, missedPings: 0,
-      timeoutMultiplier: 1, firstPing: .zero, at: start)
+      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isReportedDead: false, missedPings: 0,
+      timeoutMultiplier: 1, firstPingDelay: .zero, at: start)
     var ends: [Double] = []
     for confirmation in 0...8 {
       if confirmation > 0 {

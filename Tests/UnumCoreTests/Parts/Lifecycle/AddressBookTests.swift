@@ -166,7 +166,7 @@ struct AddressBookTests {
     for (listed, isMissing) in [([Peer(1), Peer(2)], true), ([Peer(2)], false)] {
       _ = fixture.handle(.resolved(seed: 0, listed.map(\.address), failure: nil))
       fixture.pass(.seconds(1))
-      #expect(fixture.node.lifecycle.book.knowsOthers(fixture.node.context) == isMissing)
+      #expect(fixture.node.lifecycle.book.hasMissingNodes(fixture.node.context) == isMissing)
     }
   }
 
@@ -284,6 +284,7 @@ struct AddressBookTests {
 
   @Test func `a seed that we cannot read is contacted once a second`() {
     var book = AddressBook(seeds: 1, at: start)
-    #expect([0, 999, 1000].map { book.takeUnreadableContact(at: start + .milliseconds($0)) } == [true, false, true])
+    #expect(
+      [0, 999, 1000].map { book.allowJoinAfterKeyMismatch(at: start + .milliseconds($0)) } == [true, false, true])
   }
 }

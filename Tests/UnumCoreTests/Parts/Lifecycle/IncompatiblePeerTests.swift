@@ -253,10 +253,10 @@ struct IncompatiblePeerTests {
     member.isAuthoritative = false
     member.isBlockedBySeed = true
     let effects = fixture.join([member])
-    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))))
+    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))))
     fixture.pass(.seconds(10))
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))
-    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.blockedBySeed, member.address))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.peerIsItselfBlocked, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
     member.isBlockedBySeed = false
     let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
