@@ -126,6 +126,14 @@ def test_the_page_of_the_tests_has_every_folder():
     assert {path.name for path in ROOT.glob("Tests/[A-Z]*") if path.is_dir()} <= linked
 
 
+def test_the_functions_of_the_tour_are_in_their_files():
+    stops = re.findall(r"^\| \d+ \| \[.+?\]\((.+?)\) \| (.+?) \|", (ROOT / "Sources/README.md").read_text(), re.M)
+    assert len(stops) == 10
+    for file, functions in stops:
+        for name in re.findall(r"`(\w+)`", functions):
+            assert f"func {name}(" in (ROOT / "Sources" / file).read_text(), file
+
+
 def test_pages_that_are_named_where_no_link_works_exist():
     """DocC's pages, comments and alerts give a page's path."""
     texts = [swift("Sources"), *(path.read_text() for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml"])]
