@@ -49,6 +49,7 @@ extension FileDescriptor {
           bytesRead = try unsafe read(fromAbsoluteOffset: offset, into: .init(buffer))
         }
         guard !chunk.isEmpty else { break }
+        // Assigning the first chunk saves a copy.
         if bytes.isEmpty { bytes = chunk } else { bytes += chunk }
       } catch Errno.ioError {
         bytes += try substitute(bytes.count)
@@ -91,7 +92,8 @@ package enum Directory {
   /// Creates the directories that lead to this path, like `mkdir -p`, and fsyncs their parents.
   package static func createParents(of path: FilePath) throws {
     let parent = path.removingLastComponent()
-    guard parent.lastComponent != nil, !parent.hasDirectoryEntry else { return }
+    let isRootOrEmpty = parent.lastComponent == nil
+    if isRootOrEmpty || parent.hasDirectoryEntry { return }
     try createParents(of: parent)
     let wasCreated = try create(parent.string, mode: 0o777)
     // Errors are ignored, because a directory that we may not read cannot be synced.

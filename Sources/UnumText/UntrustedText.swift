@@ -158,10 +158,10 @@ package enum UntrustedText {
     return result
   }
 
-  /// Whether a scalar is visible and changes nothing around it. Format characters can reverse the direction of text,
-  /// and unassigned code points may become format characters. ASCII skips the slow Unicode tables, which would take 5%
-  /// of an idle node's time.
+  /// Whether a scalar is visible and changes nothing around it. Format characters fail the test, because they can
+  /// reverse the direction of text. So do unassigned code points, which may become format characters.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
+    // Looking up ASCII in the Unicode tables would take 5% of an idle node's time.
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {
     case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
@@ -171,7 +171,7 @@ package enum UntrustedText {
 
   /// Whether a scalar needs no quotes: letters, digits, and address punctuation.
   private static func needsNoQuotes(_ scalar: Unicode.Scalar) -> Bool {
-    // Some Hangul letters look like spaces.
+    // The ignorable letters are Hangul fillers, which look like spaces.
     if scalar.properties.isAlphabetic { return !scalar.properties.isDefaultIgnorableCodePoint }
     return ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)
   }

@@ -1,5 +1,5 @@
-// The address where a member is reached. It is also the member's identity, because a name can move to another address,
-// and two members can share one.
+// The address where a member is reached. It also identifies the member. A name cannot do that: it can move to another
+// address, and two members can have the same name.
 //
 // Two 64-bit integers and a port compare quickly and allocate nothing. IPv4 is stored in its IPv6-mapped form, so that
 // a dual-stack socket's `::ffff:10.0.0.1` and `10.0.0.1` are one member.
@@ -89,7 +89,7 @@ extension Address: CustomStringConvertible {
       let bytes = host.split(separator: ".").compactMap { UInt8($0) }
       self.init(ipv4: bytes.reduce(0) { $0 << 8 | UInt32($1) }, port: port)
     }
-    // The parsing above is lenient. This comparison rejects all malformed text.
+    // The parsing above is lenient. To reject malformed text, check that the address prints as it was written.
     guard description == text else { return nil }
   }
 

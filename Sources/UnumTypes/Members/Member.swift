@@ -86,7 +86,7 @@ public struct Member: Equatable, Sendable {
 
 /// A change in the list of members.
 @nonexhaustive public enum MemberEvent: Equatable, Sendable {
-  /// A member is new, has another status, or has restarted.
+  /// A member is new, has changed its status, or has restarted.
   case changed(Member)
   /// A dead or departed member is no longer listed.
   case forgotten(Address)

@@ -43,7 +43,7 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// The name of ``kind``. An alarm from a later release, whose kind the reporting node does not know, gets a numbered
   /// name such as `alarm_17`.
   public var name: String
-  /// The facts, as a clause without a full stop. It is nil for an alarm of another member.
+  /// What exactly is wrong, as a clause without a full stop. It is nil for an alarm of another member.
   public var detail: String?
   /// What to do, as a sentence without its last full stop.
   public var remedy: String
@@ -69,7 +69,7 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// is unsafe. The Debian package installs the page here. In the repository it is `deploy/docs/Runbooks.md`.
   package static let runbooks = "/usr/share/doc/unum/deploy/docs/Runbooks.md"
 
-  /// The name and the facts, as in `Alarm cut_off: 2 of 5 members are active`.
+  /// The name and the detail, as in `Alarm cut_off: 2 of 5 members are active`.
   package var headline: String {
     guard let detail else { return "Alarm \(name)" }
     return "Alarm \(name): \(detail)"

@@ -1,4 +1,4 @@
-// The status report that nodes, clients, `/status`, `/members` and the web page share. Only this type decides whether a
+// The status report that nodes, clients, `/status`, `/members` and the web page share. No other code decides whether a
 // cluster is healthy.
 
 /// A cluster as one node sees it: whether the value is everywhere, and whether a write would work now.
@@ -19,7 +19,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
       case localHealth = "local_health"
     }
 
-    /// How the stamp came to the node, as in `brought by n2`. It names no client, because any reader may see it.
+    /// How the stamp came to the node, as in `brought by n2`. It names no client, because all readers see the text.
     package var origin: String?
     package var httpsPort: UInt16?
     /// How many writes the node has accepted, how many of those were overwritten, and how many more may have been.
@@ -36,7 +36,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   public let size: Int?
   /// The stamp that the node held when it was asked; nil if it did not know the value.
   public let stamp: Stamp?
-  /// Who holds that stamp or a later one; nil without a stamp.
+  /// How many nodes hold that stamp or a later one; nil without a stamp.
   public let count: ValueCount?
   /// The voters and their states, sorted by name; empty if the cluster has none.
   public let voters: [VoterStatus]
@@ -102,7 +102,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
           + "size on all nodes; see \(sizeSetting)")
     }
     // Report missing members only if no alarm or other problem has been found.
-    if let size, members.count(where: \.isActive) < size, !hasFaults {
+    let activeCount = members.count(where: \.isActive)
+    if let size, activeCount < size, !hasFaults {
       problems.append("Members are missing. Start them, or lower the size on all nodes; see \(sizeSetting)")
     }
     if let count, !count.unheard.isEmpty {

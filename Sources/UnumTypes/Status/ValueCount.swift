@@ -26,8 +26,10 @@ public struct ValueCount: Codable, Equatable, Sendable {
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
     func timeGone(of member: Member) -> Duration { member.timeGone ?? .zero }
-    // The dead members, and those that have left and were not replaced (see `Member.timeGone`).
-    var absent = members.filter { $0.status == .dead || $0.timeGone != nil }
+    var absent = members.filter { member in
+      let isGoneWithoutReplacement = member.timeGone != nil
+      return member.status == .dead || isGoneWithoutReplacement
+    }
     absent.sort { timeGone(of: $0) < timeGone(of: $1) }
     dead = absent.filter { $0.status == .dead }.map(\.name)
     let isBelowSize = active.count < all

@@ -29,7 +29,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case notReady = "not_ready"
     /// Too many writes are waiting already.
     case overloaded
-    /// The generation would be above the limit, which follows the clock and rises by a million each second.
+    /// The new generation would be too high. The limit depends on the node's clock, and rises by a million each second.
     case aboveCeiling = "above_ceiling"
     /// No quorum of the voters has responded recently with a working disk.
     case noMajority = "no_majority"

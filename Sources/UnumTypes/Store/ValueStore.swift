@@ -4,8 +4,9 @@
 ///
 /// Every store keeps this contract:
 ///
-/// - A read returns the stamp of each write that the same store has confirmed, or a greater one. If the cluster loses
-///   that write, as when it starts over without disks, reads and watches go back to its value within seconds.
+/// - After a store has confirmed a write, its reads return that write's stamp or a greater one. The exception is a
+///   write that the cluster loses, as when it starts over without disks. Within seconds, reads and watches then go back
+///   to the value that the cluster holds.
 /// - A read or a watch never changes the value.
 /// - The code of a write's error says whether the value was written; see ``StoreError/Code/wasWritten``.
 /// - A read or a write in a task that is already cancelled does nothing, and throws `cancelled`.
@@ -85,17 +86,17 @@ extension ValueStore {
 
 /// The stamps of ``ValueStore/watch()``. It is one concrete type, so that it also works with `any ValueStore`.
 public struct StampSequence: AsyncSequence, Sendable {
-  private let begin: @Sendable () -> Iterator
+  private let makeIterator: @Sendable () -> Iterator
 
   /// Wraps any sequence of stamps. A `CancellationError` from it ends the sequence, and an error of another type
   /// becomes a ``StoreError`` with the code `unavailable`.
   public init<Base: AsyncSequence & Sendable>(_ base: Base)
   where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
-    begin = { Iterator(base: base.makeAsyncIterator()) }
+    makeIterator = { Iterator(base: base.makeAsyncIterator()) }
   }
 
   /// Makes an iterator that begins with the present stamp.
-  public func makeAsyncIterator() -> Iterator { begin() }
+  public func makeAsyncIterator() -> Iterator { makeIterator() }
 
   /// One reader's position in the sequence.
   public struct Iterator: AsyncIteratorProtocol {

@@ -6,9 +6,9 @@ public struct Write: Equatable, Sendable {
   @nonexhaustive public enum Change: Equatable, Sendable {
     /// Replaces the value.
     case set(Int64)
-    /// Replaces the value for a time within ``Stamp/Timer/durations``, and writes `then` when that time is up. If
-    /// `then` is nil, the previous value is restored. But if the previous value has a timer too, nil stands for that
-    /// timer's `then`. Any later write cancels the timer.
+    /// Replaces the value for a time within ``Stamp/Timer/durations``, and writes `then` when that time is up. Any
+    /// later write cancels the timer. If `then` is nil, the previous value is restored. If that value was itself timed,
+    /// the value that would have followed it is written instead.
     case setTimed(Int64, for: Duration, then: Int64?)
     /// Turns one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without voters, the node
     /// writes the whole value, so a concurrent write to another bit can overwrite this one.

@@ -1,7 +1,7 @@
-// A switch as people write it. All HTTP parameters and all options share this parser.
+// A Boolean as people write it. All HTTP parameters and all options share this parser.
 
 extension Bool {
-  /// Parses the words that systemd and git take for a switch, in upper or lower case; nil for anything else.
+  /// Parses the words that systemd and git accept as Booleans, in upper or lower case; nil for anything else.
   package init?(switchText text: String) {
     switch text.lowercased() {
     case "true", "yes", "on", "1": self = true

@@ -10,18 +10,19 @@ extension Duration {
     var sum = Duration.zero
     while !rest.isEmpty, sum <= range.upperBound {
       let number = rest.prefix { !$0.isLetter }
-      let name = rest[number.endIndex...].prefix(while: \.isLetter)
-      guard let unit = Self.units.first(where: { $0.name == name }),
+      let unitName = rest[number.endIndex...].prefix(while: \.isLetter)
+      guard let unit = Self.units.first(where: { $0.name == unitName }),
         let milliseconds = Self.product(of: number, and: unit.milliseconds)
       else { return nil }
       sum += .milliseconds(milliseconds)
-      rest = rest[name.endIndex...]
+      rest = rest[unitName.endIndex...]
     }
     guard range.contains(sum) else { return nil }
     self = sum
   }
 
-  /// Multiplies a decimal number, and rounds up. Integers keep 1.1 s at exactly 1,100 ms, which a `Double` would not.
+  /// Multiplies a decimal number such as `1.1`, and rounds up; nil if the number is malformed or too large. It uses
+  /// integer arithmetic, because the rounding error of a `Double` could add a millisecond.
   private static func product(of number: Substring, and factor: UInt32) -> Int64? {
     let parts = number.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
     guard !parts.contains(""), let digits = Int(countText: parts.joined()) else { return nil }

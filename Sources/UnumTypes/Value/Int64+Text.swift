@@ -10,7 +10,7 @@ extension Int64 {
       return
     }
     let digits = String(decoding: text.utf8.dropFirst(2), as: UTF8.self)
-    // `UInt64` would also accept a sign.
+    // Reject a sign, which the parser of `UInt64` would accept.
     guard digits.first?.isHexDigit == true else { return nil }
     guard let bits = UInt64(digits, radix: radix) else { return nil }
     self.init(bitPattern: bits)
