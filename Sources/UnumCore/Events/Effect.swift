@@ -1,5 +1,5 @@
 // A node's output: everything that it wants done, named in the imperative. Datagrams come last in each event's effects,
-// except that a voter may send a round before it responds to its clients (`Outbox.orderAgreedResults`).
+// except that a voter may send a proposal before it responds to its clients (`Outbox.orderAgreedResults`).
 
 /// The receiver of a `/notify/<value>/<generation>`.
 package enum NotifyTarget: Equatable, Sendable {
@@ -27,7 +27,7 @@ package enum Effect: Equatable, Sendable {
   case retract(Stamp)
   /// Tell the watchers of the member list that it has changed.
   case publishMembers
-  /// Tell the clients that wait for the round with this number to read `Node.polledStatus`.
+  /// This round of status polling has ended: wake its clients, so that they read `Node.polledStatus`.
   case publishStatus(round: UInt64)
   /// Mark the datagram that was just received as fresh: it responds to a request of ours, so it is not a replay.
   case confirmFresh

@@ -10,7 +10,7 @@ package enum RequestResult: Equatable, Sendable {
   case copied(Receipt)
   /// The write's condition differs from this stamp, which is the present one.
   case conditionFailed(Stamp)
-  /// The sum with this stamp's value does not fit into 64 bits.
+  /// The sum with this stamp's value does not fit into 64 bits, or the generation is at its maximum.
   case overflow(Stamp)
   /// This stamp's timer is running, and the change is an addition or a single bit.
   case timerRunning(Stamp)
@@ -34,6 +34,7 @@ extension ConsensusOperation {
   /// Applies the operation to the stamp. Each write raises the generation by one.
   package func apply(to stamp: inout Stamp) -> RequestResult {
     if let condition, condition != stamp { return .conditionFailed(stamp) }
+    // An operation without a change is a read.
     guard let change else { return .done(stamp) }
     guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }
     do {

@@ -1,8 +1,8 @@
 // Records a node's recent events, so that an operator can ask later why the node did what it did.
 //
 // A node is a value, and the same events give the same effects. So an earlier copy of it and the events since then are
-// enough to replay each datagram and each decision. The copy costs nothing until the node changes, and an event only
-// keeps its bytes in memory. A detailed log would instead spend time on formatting all day.
+// enough to replay each datagram and each decision. The copy shares its storage until the node changes, and recording
+// an event only retains its bytes. A detailed log would instead spend time on formatting all day.
 
 package struct EventRecorder: Sendable {
   package struct Entry: Sendable {
@@ -102,8 +102,8 @@ package struct EventRecorder: Sendable {
     segments[last].entries.append(Entry(now: now, stored: stored, moreFollow: moreFollow))
   }
 
-  /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. A copy
-  /// of this recorder shares the old segments, so appending to the new segment causes no copy-on-write of them.
+  /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room.
+  /// Finished segments never change, so a copy of this recorder can share their storage.
   package mutating func begin(_ node: Node, at now: Instant) {
     // Free the finished segment's spare capacity, which may be half of its array: `map` makes an exact copy.
     if let last = segments.indices.last { segments[last].entries = segments[last].entries.map { $0 } }

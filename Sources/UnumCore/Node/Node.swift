@@ -12,8 +12,8 @@
 // For example, a `/notify` arrives as the event `.notified`. `Replica` merges its stamp (`Register.merge`), and the
 // news `.stampChanged` makes `Gossip` push the stamp to other members.
 //
-// A node takes several kilobytes, and the compiler may copy all of it to call a getter. That is why some properties
-// here are stored or exposed, and some methods are inlined.
+// A node takes several kilobytes, and the compiler may copy all of it to call a getter. To avoid such copies, some
+// properties here are stored rather than computed, and some methods are inlined.
 
 package struct Node: Equatable, Sendable {
   /// Screens each datagram, and verifies a peer's address before the peer becomes a member.
@@ -89,7 +89,7 @@ package struct Node: Equatable, Sendable {
     if didRetractStamp { detector.clockWasWrong(&context) }
     replica.advanceTimedWrite(context, into: &outbox)
     dispatch(event)
-    updateParts()
+    passOnNewsAndUpdateReadiness()
     if !moreFollow {
       let deadline = runTimers()
       // The parts' clock leaves out stalls (see `setTime`), but the caller's clock includes them.
@@ -106,8 +106,8 @@ package struct Node: Equatable, Sendable {
   /// suspected because of our own pause. Every event begins here, because the first event after a stall may be a
   /// datagram rather than a timer.
   private mutating func setTime(to realTime: Now) {
-    // A stall counts from the deadline or from the last event, whichever is later. The context still has the time of
-    // the last event; `uptime` gives that time on the caller's clock.
+    // A stall counts from the deadline or from the last event, whichever is later. `context` is not updated yet, so its
+    // `uptime` is the time of the last event on the caller's clock.
     let lastEventAt = context.uptime
     let stall = realTime.monotonic - max(nextDeadline, lastEventAt)
     if stall > context.settings.stallThreshold {
@@ -149,7 +149,7 @@ package struct Node: Equatable, Sendable {
     case .resolved(let seed, let addresses, let failure):
       lifecycle.seedResolved(seed, to: addresses, failure: failure, context, using: &generator, into: &outbox)
     case .notifyDelivered(let member, let wasAccepted):
-      let didMemberRespond = gossip.notifyDelivered(to: member, isTaken: wasAccepted, context)
+      let didMemberRespond = gossip.notifyDelivered(to: member, wasAccepted: wasAccepted, context)
       if didMemberRespond { detector.notifyDelivered(to: member, &context) }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .dialCompleted(let member, let isOpen): detector.dialCompleted(to: member, isOpen: isOpen, context)
@@ -182,7 +182,7 @@ package struct Node: Equatable, Sendable {
     case .member(var incoming): receive(&incoming)
     case .unverifiedPeer(let peer):
       // Even an unverified peer may pull a page of the member list, and is told if we list it as suspect or dead.
-      let page = gossip.page(
+      let page = gossip.makePage(
         inResponseTo: peer.message, at: peer.replyAddress, limit: peer.budget.maximumResponseSize,
         addingAccuser: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
@@ -241,18 +241,18 @@ package struct Node: Equatable, Sendable {
   // MARK: News
 
   /// Delivers pending news, updates the node's readiness, and releases the writes that waited for readiness.
-  private mutating func updateParts() {
+  private mutating func passOnNewsAndUpdateReadiness() {
     passOnNews()
     lifecycle.hasVoterQuorum = consensus?.listsMajority(context)
     // A seat is a place in the voter set. A voter with a new disk has to be given one.
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
     lifecycle.updateReadiness(
       diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
-    replica.releaseWrites(
+    replica.releaseEarlyWrites(
       readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
     // Releasing a forced write ends the wait for a majority, so update the readiness again.
-    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { updateParts() }
+    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { passOnNewsAndUpdateReadiness() }
   }
 
   @inline(__always)
@@ -329,11 +329,11 @@ package struct Node: Equatable, Sendable {
     guard earliest <= now else { return earliest }
     if replica.timedWriteDeadline(context) <= now {
       replica.advanceTimedWrite(context, into: &outbox)
-      updateParts()
+      passOnNewsAndUpdateReadiness()
     }
     if lifecycle.deadline(context) <= now {
       lifecycle.advance(context, using: &generator, into: &outbox)
-      updateParts()
+      passOnNewsAndUpdateReadiness()
     }
     if admission.deadline <= now {
       admission.advance(context, using: &generator, into: &outbox)
@@ -341,21 +341,21 @@ package struct Node: Equatable, Sendable {
     }
     if detector.deadline(context.settings) <= now {
       detector.advance(&context, using: &generator, into: &outbox)
-      updateParts()
+      passOnNewsAndUpdateReadiness()
     }
     let consensusDeadline = consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context)
     if let consensusDeadline, consensusDeadline <= now {
       consensus?.advance(
         shown: replica.register.stamp, timeLeft: replica.timeLeft(at: context.uptime),
         isAuthoritative: lifecycle.gate.isAuthoritative, context, using: &generator, into: &outbox)
-      updateParts()
+      passOnNewsAndUpdateReadiness()
     }
     if gossip.deadline(context.settings) <= now {
       gossip.advance(replica.register.current, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
       replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)
-      updateParts()
+      passOnNewsAndUpdateReadiness()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
     return earliestDeadline()
@@ -382,8 +382,9 @@ package struct Node: Equatable, Sendable {
     }
     outbox.datagrams.removeAll(keepingCapacity: true)
     if context.settings.voters != nil { outbox.orderAgreedResults() }
-    defer { outbox.effects = [] }
-    return outbox.effects
+    let effects = outbox.effects
+    outbox.effects = []
+    return effects
   }
 
   /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
@@ -428,7 +429,7 @@ package struct Node: Equatable, Sendable {
     let isBrief = datagram.limit != nil || datagram.isBrief
     replica.addStamp(to: &message, isBrief: isBrief, at: context.uptime)
     if !alarms.isEmpty, datagram.body == .ack {
-      // Nil tells the receiver that we have left our alarms out.
+      // Nil means "left out", whereas the default, an empty set, means "no alarms".
       message.alarms = isBrief ? nil : alarms
     }
     message.challenge = datagram.challenge

@@ -17,8 +17,10 @@ struct SummaryReporter: Equatable, Sendable {
     lastReportAt = now - minimumSpacing
   }
 
+  private var isEnabled: Bool { interval > .zero }
+
   var deadline: Instant {
-    guard interval > .zero else { return .distantFuture }
+    guard isEnabled else { return .distantFuture }
     let delay = hasChanges ? min(minimumSpacing, interval) : interval
     return lastReportAt + delay
   }
@@ -28,10 +30,10 @@ struct SummaryReporter: Equatable, Sendable {
     if !stamp.repeats(reportedStamp) { hasChanges = true }
   }
 
-  /// Records that a member changed; nil for all of them.
+  /// Records that a member changed. Without an argument, records that the whole list was reset.
   mutating func membershipChanged(_ member: Address? = nil) {
     hasChanges = true
-    guard interval > .zero, let member, !changedMembers.contains(member) else { return }
+    guard isEnabled, let member, !changedMembers.contains(member) else { return }
     if changedMembers.count < SummaryReporter.maximumChanges { changedMembers.append(member) }
   }
 

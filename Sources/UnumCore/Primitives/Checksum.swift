@@ -13,7 +13,7 @@ package enum Checksum {
     while rest.count >= 8 {
       let first = crc ^ fourBytes(of: rest, at: 0)
       let second = fourBytes(of: rest, at: 4)
-      crc = remainders(of: first, row: 4, table) ^ remainders(of: second, row: 0, table)
+      crc = remainder(of: first, followedBy: 4, table) ^ remainder(of: second, followedBy: 0, table)
       rest = rest.extracting(droppingFirst: 8)
     }
     for index in rest.indices {
@@ -32,8 +32,8 @@ package enum Checksum {
     return word
   }
 
-  /// The CRC remainder of four bytes that are followed by `row` more bytes.
-  @inline(__always) private static func remainders(of word: UInt32, row: Int, _ table: [UInt32]) -> UInt32 {
+  /// The CRC remainder of four bytes that are followed by more bytes. Their number selects the row of `table`.
+  @inline(__always) private static func remainder(of word: UInt32, followedBy row: Int, _ table: [UInt32]) -> UInt32 {
     var remainder = table[tableIndex(row: row + 3, lowByteOf: word)]
     remainder ^= table[tableIndex(row: row + 2, lowByteOf: word >> 8)]
     remainder ^= table[tableIndex(row: row + 1, lowByteOf: word >> 16)]

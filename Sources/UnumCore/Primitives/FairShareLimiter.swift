@@ -9,9 +9,9 @@
 /// A token bucket with a share for each source.
 struct FairShareLimiter: Equatable, Sendable {
   private var totalBucket: TokenBucket
-  /// Limits the tokens that are first come, first served. Without this bucket, any source may empty `totalBucket` down
-  /// to `reserve`.
-  private var openBucket: TokenBucket?
+  /// Limits the tokens that are first come, first served. If it is nil, any source may drain `totalBucket` down to
+  /// `reserve`.
+  private var firstComeBucket: TokenBucket?
   /// How many tokens are kept for sources that have not used up their share.
   private let reserve: Int
   private let key: SecretKey
@@ -20,12 +20,12 @@ struct FairShareLimiter: Equatable, Sendable {
   private var fullAt: [Int64] = []
 
   /// - Parameters:
-  ///   - openRate: the most tokens a second that go to the sources that come first, even if no other source wants one.
+  ///   - openRate: how many tokens a second are first come, first served. By default, all above the reserve are.
   ///   - burst: how many tokens there are after a quiet time; one second's worth by default.
   init(perSecond: Int, burst: Int? = nil, openRate: Int? = nil, key: SecretKey, at now: Instant) {
     let burst = burst ?? perSecond
     totalBucket = TokenBucket(perSecond: perSecond, burst: burst, at: now)
-    openBucket = openRate.map { TokenBucket(perSecond: $0, burst: $0, at: now) }
+    firstComeBucket = openRate.map { TokenBucket(perSecond: $0, burst: $0, at: now) }
     reserve = burst / 2
     self.key = key
   }
@@ -37,14 +37,15 @@ struct FairShareLimiter: Equatable, Sendable {
   }
 
   private mutating func takeUnreserved(at now: Instant) -> Bool {
-    if openBucket == nil { return totalBucket.take(leaving: reserve, at: now) }
-    guard openBucket?.take(at: now) == true else { return false }
+    if firstComeBucket == nil { return totalBucket.take(leaving: reserve, at: now) }
+    guard firstComeBucket?.take(at: now) == true else { return false }
     return totalBucket.take(at: now)
   }
 
   private mutating func takeFromShare(of source: Source, at now: Instant) -> Bool {
     if fullAt.isEmpty { fullAt = Array(repeating: 0, count: FairShareLimiter.slotCount) }
     let slot = slot(of: source, at: now)
+    // Each token taken adds one `refillInterval` to this time, so it shows how many tokens the slot lacks.
     let timeUntilFull = max(fullAt[slot] - now.microseconds, 0)
     let hasShareLeft = timeUntilFull < FairShareLimiter.tokensPerSource * FairShareLimiter.refillInterval
     guard hasShareLeft else { return false }
@@ -61,7 +62,7 @@ struct FairShareLimiter: Equatable, Sendable {
     fullAt[slot] = max(fullAt[slot] - FairShareLimiter.refillInterval, 0)
   }
 
-  /// The slot of a source in the table. A source that shares a slot with a flood shares its limit too. Without the key
+  /// The slot of a source in the table. A source in the same slot as a flooder shares its limit. Without the key
   /// nobody can pick a victim's slot, and slots change every minute.
   private func slot(of source: Source, at now: Instant) -> Int {
     let minute = UInt64(bitPattern: now.microseconds / 60_000_000)

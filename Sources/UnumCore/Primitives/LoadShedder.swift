@@ -2,7 +2,7 @@
 //
 // A socket hands out its oldest datagram first, so a node that is seconds behind would respond only to requests that
 // have timed out, and be suspected. So the node drops old datagrams unread, which is many times quicker. As in CoDel
-// (RFC 8289), only a standing queue counts, which is a queue that stays long. A node that catches up at once drops
+// (RFC 8289), the age limit is strict only for a *standing queue*, one that stays long. So a short burst loses
 // nothing. The read that empties the queue is never dropped either.
 
 /// Decides when an overloaded node drops datagrams unread (`DropReason.stale`).
@@ -11,8 +11,8 @@ package struct LoadShedder: Sendable {
   /// would let one busy node of `unum local` hold up the other nodes on its event loop.
   package static let batchSize = 16
 
-  /// When the standing queue began; nil if the last read did not fill its batch.
-  private var backloggedSince: Instant?
+  /// When the queue was last short, or began to fill; nil if the last read emptied it.
+  private var lastShortAt: Instant?
 
   package init() {}
 
@@ -24,18 +24,18 @@ package struct LoadShedder: Sendable {
     let isBatchFull = count == LoadShedder.batchSize
     guard isBatchFull else {
       // This read has emptied the queue.
-      backloggedSince = nil
+      lastShortAt = nil
       return false
     }
     let age = age()
     let now = now()
     let isQueueShort = age < LoadShedder.targetDelay / 2
-    if backloggedSince == nil || isQueueShort { backloggedSince = now }
-    if let backloggedSince, now - backloggedSince > LoadShedder.targetDelay {
-      // The queue is a standing one, so the stricter limit applies.
-      return age > LoadShedder.targetDelay
-    }
-    return age > LoadShedder.maximumDelay
+    let hasJustFilled = lastShortAt == nil
+    if isQueueShort || hasJustFilled { lastShortAt = now }
+    let backlogDuration = now - (lastShortAt ?? now)
+    let isStandingQueue = backlogDuration > LoadShedder.targetDelay
+    let maximumAge = isStandingQueue ? LoadShedder.targetDelay : LoadShedder.maximumDelay
+    return age > maximumAge
   }
 
   /// The longest queueing delay while the node is overloaded: short enough to ack a ping before the probe fails.

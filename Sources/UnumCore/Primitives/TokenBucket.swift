@@ -34,6 +34,7 @@ package struct TokenBucket: Equatable, Sendable {
 
   /// When there will be enough tokens.
   func whenAvailable(_ count: Int, at now: Instant) -> Instant {
+    // Tokens per second equal units per microsecond.
     let refill = (now - lastRefill).microseconds * Int64(perSecond)
     let missing = units(for: count) - level - refill
     guard missing > 0 else { return now }

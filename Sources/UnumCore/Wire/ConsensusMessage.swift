@@ -10,7 +10,7 @@ package enum ConsensusMessage: Equatable, Sendable {
   case vote(VoterRecord)
   /// "A quorum has stored this state."
   case commit(ConsensusState)
-  /// "Put this into a round", from the voter with this disk to the proposer. The response is `commit`.
+  /// "Put this into a round", to the proposer. `identity` names the sender's disk. The response is `commit`.
   case submit(identity: UInt64, Batch)
   /// "What has your disk synced, and what is your status?" The response is `pollResponse`, which needs no sync. It
   /// echoes `sentAt`, as TCP's timestamps do, so that every copy of a poll measures its own round trip.
@@ -65,7 +65,7 @@ package struct PollResponse: Equatable, Sendable {
   /// The highest ballot that the voter has seen.
   package var highestBallot: Ballot
   package var disk: DiskHealth
-  /// Whether the voter's disk holds its seat in the latest state that it knows, and has synced some state.
+  /// True if the disk has synced a state, and holds the seat in the voter's latest known state.
   package var holdsSeat: Bool
   /// Whether the voter proposes in the highest ballot, and reaches enough voters to finish a round.
   package var isProposing: Bool
@@ -75,7 +75,7 @@ package struct PollResponse: Equatable, Sendable {
   package var impasse: ConsensusProblem?
   /// When the poll was sent, by the poller's clock.
   package var pollSentAt = Instant.distantFuture
-  /// The round trip in which the voter reaches a quorum; nil if it knows of no quorum.
+  /// The round-trip time to the voter's nearest quorum; nil if the voter knows of no quorum.
   package var quorumDistance: Duration?
 
   package init(

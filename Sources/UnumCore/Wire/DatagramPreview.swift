@@ -19,13 +19,13 @@ package struct DatagramPreview: Sendable {
     incarnation = bytes.integer(at: Wire.incarnationOffset)
     cookie = bytes.integer(at: Wire.cookieOffset)
     sender = DatagramPreview.address(bytes, at: Wire.addressOffset)
-    let generation = bytes.integer(at: Wire.stampOffset)
+    let generationWord = bytes.integer(at: Wire.stampOffset)
     let value = Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8))
     var timerOffset = Wire.addressOffset
     if let sender { timerOffset += Wire.size(of: sender) }
     var decoder = WireDecoder(bytes, from: timerOffset, to: bytes.count)
-    let timer = try? decoder.timer(announcedBy: generation)
-    stamp = Stamp(generation: generation & ~Wire.timedBit, value: value, timer: timer)
+    let timer = try? decoder.timer(announcedBy: generationWord)
+    stamp = Stamp(generation: generationWord & ~Wire.timedBit, value: value, timer: timer)
   }
 
   private static func address(_ bytes: [UInt8], at offset: Int) -> Address? {

@@ -20,7 +20,8 @@ package enum DropReason: String, CaseIterable, Sendable {
   case address = "address"
   /// The datagram has an impossible incarnation.
   case incarnation = "incarnation"
-  /// A stamp, ballot or round is above the ceiling for members (see `GenerationCeiling`).
+  /// A stamp, ballot or round is above the ceiling for members (see `GenerationCeiling`). This also counts
+  /// invalid timers, and consensus messages that do not fit our list of voters.
   case stamp = "stamp"
   /// A notify is above the ceiling for unverified peers.
   case notify = "notify"

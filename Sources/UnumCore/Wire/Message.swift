@@ -23,7 +23,7 @@ package struct Message: Equatable, Sendable {
   /// In an `ack`: the sender's alarms. Empty means that there are none. Nil means that there are some, which the sender
   /// withholds because it has not verified the receiver.
   package var alarms: AlarmSet? = []
-  /// News of members, most urgent first.
+  /// Claims about members, most urgent first.
   package var rumours: [Record]
   /// The datagram's size with padding; 0 without. To prevent amplification, a response may be no larger than its
   /// request, so we pad requests with zeros.
@@ -39,7 +39,7 @@ package struct Message: Equatable, Sendable {
   }
 
   /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, and a timed stamp
-  /// that was sent without its timer would never expire. So they carry `Stamp.minimum` instead.
+  /// that was sent without its timer would never expire. So such datagrams carry `Stamp.minimum` instead.
   package var withholdsStamp: Bool { stamp == .minimum && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
@@ -123,7 +123,7 @@ package struct Message: Equatable, Sendable {
     case indirectAck(target: Address, incarnation: UInt64)
     /// A helper's report that the target of a `pingRequest` has sent no ack so far (Lifeguard, section IV.A).
     case nack
-    /// News, without a request.
+    /// Only the stamp and rumours, without a request.
     case gossip
     /// A request for the member records in which our lists differ. A list is divided into buckets, and `buckets` has
     /// the requester's digest of each (see `Wire.foldings`). The response begins after the address `after`, or at the

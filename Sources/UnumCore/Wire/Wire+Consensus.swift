@@ -19,11 +19,11 @@
 //
 //   time        an instant on the requester's clock (8)
 //   problem     a `ConsensusProblem`, or 0 (1)
-//   ballot      counter (8); seat (1); random (7)
+//   ballot      counter (8); proposer (8), which is the seat and 7 random bytes
 //   state       number of seats (1); round (8); stamp; for each seat: holder (8), round (8), batch (8), stamp
 //   stamp       generation (8); value (8); if the generation has bit 63, a timer: milliseconds (4), next value (8)
 //   token       a `ForwardingToken`: process (8); expiry (8); problem
-//   operations  their number (2); for each: tag (1), arguments, and the condition's stamp if the tag has bit 2
+//   operations  their number (2); for each: tag (1), arguments, and any condition's stamp. A condition adds 4 to the tag.
 //                  0 read
 //                  3 set a bit        the bit's number, plus 128 for on (1)
 //                 16 set              varint
@@ -100,7 +100,7 @@ extension Wire {
   static func size(of operation: ConsensusOperation) -> Int {
     let argumentsSize =
       switch operation.change {
-      case nil: 0  // a read
+      case nil: 0  // A read has no change, and so no arguments.
       case .setBit: 1
       case .set(let number), .add(let number): size(ofVarint: number)
       case .setTimed(let value, _, nil): size(ofVarint: value) + durationSize
@@ -158,14 +158,17 @@ extension Wire {
 extension WireEncoder {
   mutating func put(_ message: ConsensusMessage) {
     switch message {
-    case .prepare(let ballot): begin(.prepare, ballot.counter, ballot.proposer)
+    case .prepare(let ballot):
+      begin(.prepare)
+      put(ballot)
     case .accept(let ballot, let state):
-      begin(.accept, ballot.counter, ballot.proposer)
+      begin(.accept)
+      put(ballot)
       put(state)
     case .vote(let record):
-      let promised = record.promised
-      let accepted = record.accepted
-      begin(.vote, record.identity, promised.counter, promised.proposer, accepted.counter, accepted.proposer)
+      begin(.vote, record.identity)
+      put(record.promised)
+      put(record.accepted)
       put(record.state)
     case .commit(let state):
       begin(.commit)
@@ -198,10 +201,9 @@ extension WireEncoder {
   }
 
   private mutating func put(_ response: PollResponse) {
-    begin(
-      .pollResponse, response.nonce, response.identity, response.round, response.accepted.counter,
-      response.accepted.proposer,
-      response.highestBallot.counter, response.highestBallot.proposer)
+    begin(.pollResponse, response.nonce, response.identity, response.round)
+    put(response.accepted)
+    put(response.highestBallot)
     put(response.disk.rawValue)
     var flags: UInt8 = 0
     if response.holdsSeat { flags |= PollFlag.holdsSeat }
@@ -231,6 +233,11 @@ extension WireEncoder {
   private mutating func begin(_ tag: MessageTag, _ words: UInt64...) {
     put(tag.rawValue)
     for word in words { put(word) }
+  }
+
+  private mutating func put(_ ballot: Ballot) {
+    put(ballot.counter)
+    put(ballot.proposer)
   }
 
   private mutating func put(_ state: ConsensusState) {
@@ -284,9 +291,10 @@ extension WireEncoder {
     }
   }
 
-  private mutating func put(_ change: ConsensusOperation.Change, flags: UInt8) {
+  private mutating func put(_ change: Write.Change?, flags: UInt8) {
+    // An operation without a change is a read.
+    guard let change else { return put(OperationTag.read.rawValue | flags) }
     switch change {
-    case nil: put(OperationTag.read.rawValue | flags)
     case .set(let value):
       put(OperationTag.set.rawValue | flags)
       put(varint: value)
@@ -349,9 +357,9 @@ extension WireDecoder {
   }
 
   private mutating func stamp() throws(DecodeError) -> Stamp {
-    let generation = try integer(UInt64.self)
+    let generationWord = try integer(UInt64.self)
     return Stamp(
-      generation: generation & ~Wire.timedBit, value: try integer(), timer: try timer(announcedBy: generation))
+      generation: generationWord & ~Wire.timedBit, value: try integer(), timer: try timer(announcedBy: generationWord))
   }
 
   private mutating func forwardID() throws(DecodeError) -> ForwardID {

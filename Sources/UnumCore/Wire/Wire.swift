@@ -12,7 +12,7 @@
 //                   bit 0     it is authoritative
 //                   bit 1     it wants an introduction
 //                   bit 2     it lacks the value, because a seed is incompatible
-//                   bits 3-4  its stamp is: 0 in memory, 1 being stored, 2 stored, 3 being stored, and D follows
+//                   bits 3-4  its stamp is: 0 in memory, 1 being stored, 2 stored, 3 like 1 but field D follows
 //                   bit 5     it is lossy
 //       13     8  sender's incarnation, 1 … 2^62
 //       21     8  stamp: generation, at most 2^53; bit 63: T follows
@@ -38,7 +38,7 @@
 //              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
 //              C  8 bytes if bit 11 says so: a challenge
 //              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. A response to an unverified peer may set
-//                 bit 12 but leave out L. No version may add bytes there, because they would be read as L.
+//                 bit 12 but leave out L. Nothing may then be added in L's place, because it would be read as L.
 //                 D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
@@ -80,7 +80,7 @@ package enum Wire {
   /// The size that every path lets through, unencrypted: a packet of 576 bytes, which every host must accept (RFC 1122,
   /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathMTU`.
   package static let safePlainSize = 576 - ipv4AndUDPHeaderSize - encryptionOverhead
-  /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
+  /// The longest name of a member, in bytes of UTF-8. It is enough for any DNS label, which has at most 63.
   package static let maximumNameLength = 64
   /// How many digests an unfolded pull has.
   package static let buckets = Membership.bucketCount
@@ -165,7 +165,7 @@ package enum Wire {
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let maximumRecordSize = 99
 
-  /// The name cut to at most `maximumNameLength` bytes, between characters.
+  /// The name cut to at most `maximumNameLength` bytes, without splitting a character.
   package static func truncated(_ name: String) -> String {
     var name = name
     while name.utf8.count > maximumNameLength { name.removeLast() }

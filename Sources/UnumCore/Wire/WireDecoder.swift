@@ -53,8 +53,8 @@ struct WireDecoder {
     let flags = try integer(UInt8.self)
     try Wire.rejectCriticalBits(flags)
     let incarnation = try self.incarnation()
-    let generation = try integer(UInt64.self)
-    var stamp = Stamp(generation: generation & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
+    let generationWord = try integer(UInt64.self)
+    var stamp = Stamp(generation: generationWord & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
     guard stamp.generation <= Stamp.maximumGeneration else { throw DecodeError(.stamp) }
     let lineage = Lineage(recent: try integer(), older: try integer())
     let digest = try integer(UInt64.self)
@@ -68,11 +68,12 @@ struct WireDecoder {
       isBlockedBySeed: flags & Wire.blockedBySeedFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = (flags >> Wire.durabilityShift) & Wire.durabilityMask
-    // The only value without a case is `Wire.storingWithGeneration`.
+    // `Wire.storingWithGeneration` has no case of its own, and means `storing` too.
     sender.durability = DurabilityState(rawValue: durability) ?? .storing
     sender.highestVersion = highestVersion
     sender.cookie = cookie
-    stamp.timer = try timer(announcedBy: generation)
+    stamp.timer = try timer(announcedBy: generationWord)
+    // `readFields` replaces the body.
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: .gossip)
     message.lineage = lineage
     if stamp.timer != nil { message.timeLeft = .milliseconds(try integer(UInt32.self)) }
@@ -90,7 +91,7 @@ struct WireDecoder {
     let sizeAndFlags = try integer(UInt16.self)
     let highByte = UInt8(sizeAndFlags >> 8)
     try Wire.rejectCriticalBits(highByte)
-    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeMask))
+    var fields = try takeSection(ofSize: Int(sizeAndFlags & Wire.bodySizeMask))
     // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
     message.body = try fields.body(of: kind)
@@ -105,8 +106,8 @@ struct WireDecoder {
   }
 
   /// Reads the timer that follows, if the generation has `Wire.timedBit` set.
-  mutating func timer(announcedBy generation: UInt64) throws(DecodeError) -> Stamp.Timer? {
-    guard generation & Wire.timedBit != 0 else { return nil }
+  mutating func timer(announcedBy generationWord: UInt64) throws(DecodeError) -> Stamp.Timer? {
+    guard generationWord & Wire.timedBit != 0 else { return nil }
     return Stamp.Timer(duration: try timerDuration(), then: try integer())
   }
 
@@ -121,7 +122,7 @@ struct WireDecoder {
     let count = try integer(UInt8.self)
     for _ in 0..<count {
       let size = Int(try integer(UInt8.self))
-      var recordDecoder = try part(ofSize: size)
+      var recordDecoder = try takeSection(ofSize: size)
       if let record = try recordDecoder.record() { records.append(record) }
     }
     return records
@@ -129,7 +130,7 @@ struct WireDecoder {
 
   /// Skips the next `size` bytes, and returns a decoder for just those. The caller may leave some unread, such as
   /// fields that a later version has added.
-  private mutating func part(ofSize size: Int) throws(DecodeError) -> WireDecoder {
+  private mutating func takeSection(ofSize size: Int) throws(DecodeError) -> WireDecoder {
     guard end - position >= size else { throw DecodeError(.malformed) }
     defer { position += size }
     return WireDecoder(bytes, from: position, to: position + size)

@@ -69,9 +69,10 @@ struct Context: Equatable, Sendable {
 
   /// Our record of another member, if it is not listed as alive.
   func accusation(of address: Address) -> Record? {
-    guard address != localAddress, let member = members[address] else { return nil }
-    if member.state == .alive { return nil }
-    return member.record
+    // This runs for every datagram that we send, so use the index, which avoids a copy of the member.
+    guard address != localAddress, let index = members.index(of: address) else { return nil }
+    if members[index].state == .alive { return nil }
+    return members[index].record
   }
 
   func isActive(_ address: Address) -> Bool { members[address]?.isActive == true }
@@ -181,7 +182,7 @@ struct Context: Equatable, Sendable {
     return min(max(1, ratio), Context.maximumMultiplier)
   }
 
-  /// How long we wait for the last ack of a member whose port refuses connections: a little more than a round trip.
+  /// How long we wait after our last ping to a member whose port refuses connections: just over a round trip.
   ///
   /// Many members were measured only while they were busy joining. With so few samples, we use the cluster's round trip
   /// if that is shorter. This is safe even for a distant newcomer: its refusal of our connection takes as long to

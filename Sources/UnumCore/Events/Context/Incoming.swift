@@ -10,11 +10,12 @@ struct Incoming {
   let request: PendingRequests.Request?
   /// Whether the message carries the cookie of the member that it claims to come from.
   let hasCookie: Bool
-  /// Whether this is the first response to that request. Networks duplicate datagrams.
+  /// Whether this is the first response to `request`. Networks duplicate datagrams.
   var isFirstResponse = false
-  /// Whether this is the first notice about that request, which may follow its ack.
+  /// Whether this is the first notice about `request`. A request may get both an ack and a notice.
   var isFirstNotice = false
-  /// The sender's index in the member list, if `isFirstHand`. After the list changes, call `locate` again.
+  /// The sender's index in the member list; nil if the sender is unlisted, or the message is not first-hand. After the
+  /// list changes, call `locate` again.
   private(set) var member: Int?
   /// The stamp that we knew the sender to hold before this datagram.
   var previousStamp: Stamp?
@@ -22,7 +23,7 @@ struct Incoming {
   /// The sender's advertised address.
   var sender: Address { message.sender.address }
 
-  /// Whether the message is known to come from that address. A response to a `join` may come from any node.
+  /// Whether the message is known to come from `sender`. A response to a `join` may come from any node.
   var isFirstHand: Bool { hasCookie || request?.target == sender }
 
   /// The request, if this is the first response to it.
@@ -53,7 +54,8 @@ struct Incoming {
   /// The sender's index in the member list; nil unless we list the very incarnation that sent the message. Another
   /// incarnation may be another process.
   func senderIndexIfSameIncarnation(in context: Context) -> Int? {
-    guard let member, context.members[member].incarnation == message.sender.incarnation else { return nil }
-    return member
+    guard let index = member else { return nil }
+    guard context.members[index].incarnation == message.sender.incarnation else { return nil }
+    return index
   }
 }

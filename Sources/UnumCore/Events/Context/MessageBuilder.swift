@@ -8,15 +8,16 @@ struct MessageBuilder {
   private(set) var room: Int
 
   /// Starts from `envelope`, the message without records; nil if even that exceeds the datagram's limit.
-  /// - Parameter newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathMTU`).
+  /// - Parameter gossipSizeLimit: the largest datagram that paths are believed to carry, in bytes (see `PathMTU`).
   @inline(__always)
-  init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
+  init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit gossipSizeLimit: @autoclosure () -> Int) {
     let envelopeSize = Wire.size(of: envelope)
     let defaultLimit =
       switch datagram.body {
-      // Only news may use a size that some paths drop. Its loss does little harm, because other members get it too.
-      case .gossip, .directMail: newsLimit()
-      // An unverified peer can cause these two with a short datagram. To prevent amplification, they get no records.
+      // Only gossip may use a size that some paths drop. Losing it does little harm, because other members get it too.
+      case .gossip, .directMail: gossipSizeLimit()
+      // An unverified peer can cause a notice or a minimal ping with a short datagram. To prevent amplification, these
+      // carry no records.
       case .notice: envelopeSize
       case .ping where datagram.expectedRecordSize == 0: envelopeSize
       case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .consensus:
@@ -46,7 +47,7 @@ struct MessageBuilder {
 
   /// Adds rumours that were chosen to fit into `room`. Nothing can be added after them.
   mutating func addNews(_ records: [Record]) {
-    // Most datagrams have no news, and appending nothing is not free.
+    // Most datagrams have no rumours, and appending nothing is not free.
     if !records.isEmpty { message.rumours += records }
     room = 0
   }

@@ -17,7 +17,7 @@ enum News: Equatable, Sendable {
   case hints([Record], by: Address, isPulled: Bool)
   /// A random sample of a member's hints has acknowledged our pings, so we may list this hint without verifying it.
   case presumed(Record, by: Address)
-  /// A second member has reported this newcomer, so we may list it until our own ping decides.
+  /// A second member has reported this newcomer, so we may list it while our own pings verify it.
   case corroborated(Record, by: Address)
   /// A corroborated member has missed the pings that were to verify it.
   case verificationFailed(Address)
@@ -30,7 +30,7 @@ enum News: Equatable, Sendable {
   case notifyDue(Address)
   /// The stamp that we hold has changed.
   case stampChanged(PushCause)
-  /// A member has sent us, for the first time, the stamp that we hold already.
+  /// A member that we did not know to hold our stamp has sent us that stamp.
   case stampRepeated
   /// We have accepted a forced write, so we know the value.
   case writeForced

@@ -47,7 +47,8 @@ extension Outgoing {
     if message.sender.wantsIntroduction { priorityRecords += [context.ownRecord] }
   }
 
-  /// Limits this response to `room` bytes, leaving out the records and the challenge that do not fit.
+  /// Sets this response's `limit` to at most `room` bytes, and drops its challenge if that does not fit.
+  /// `MessageBuilder` later leaves out the records that exceed the limit.
   /// - Returns: the response's size, which is now its `limit`; nil if not even an empty response fits.
   mutating func fit(into room: Int, from localAddress: Address, accusation: Record?) -> Int? {
     var size = Wire.emptyMessageSize(from: localAddress) + Wire.size(of: body)
@@ -100,9 +101,9 @@ struct Outbox: Equatable, Sendable {
     for helper in helpers { ask(request, helper, for: .indirect(target)) }
   }
 
-  /// Returns whether this member may be pinged now, and if so counts the ping. Parts that ping many times a second ask
-  /// first. A presumed member is known only from reports, so it may be a third party that an attacker wants us to
-  /// flood. All parts together may send it only one ping in each interval.
+  /// Returns whether this member may be pinged now, and if so counts the ping. Only presumed members are limited: to
+  /// one ping in each interval, from all callers together. Such a member is known only from reports, so it may be a
+  /// third party that an attacker wants us to flood. Parts that ping many times a second must call this first.
   mutating func allowPing(to address: Address, _ context: Context) -> Bool {
     guard context.isPresumed(address) else { return true }
     if pingIntervalEnd <= context.time {
@@ -126,7 +127,7 @@ struct Outbox: Equatable, Sendable {
   }
 
   mutating func emit(_ effect: Effect) {
-    // A write has three effects and a round of fan-out four, so one allocation is usually enough.
+    // A write has three effects, and a push usually has four, so one allocation is usually enough.
     if effects.isEmpty { effects.reserveCapacity(4) }
     effects.append(effect)
   }

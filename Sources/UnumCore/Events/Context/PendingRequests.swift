@@ -92,7 +92,7 @@ struct PendingRequests: Equatable, Sendable {
     // Any node may respond to a `join`, whatever address it advertises.
     case (.ack, .join): isExpected = true
     case (.ack, .indirect), (.ack, .pull): isExpected = false
-    // Any other purpose belongs to a ping.
+    // All other requests expect an ack from their target.
     case (.ack, _): isExpected = isFromTarget
     case (.misdirected, .indirect), (.misdirected, .pull), (.misdirected, .join), (.misdirected, .reach):
       isExpected = false
@@ -145,7 +145,7 @@ struct PendingRequests: Equatable, Sendable {
   private static let retention: Duration = .seconds(5)
   /// How long an acknowledged `copy` request is kept under load, so that a duplicated ack is not counted as dropped.
   private static let duplicateWindow: Duration = .milliseconds(100)
-  /// The most requests that we remember; the oldest go first. A node sends a few dozen a second, and ten to each
-  /// suspect, so this holds 80 suspects for all of `retention`, or pings to hundreds of members until they respond.
+  /// The most requests that we remember; the oldest go first. Each second, a node sends a few dozen, plus ten for each
+  /// suspect. So there is room for the pings to 80 suspects during `retention`, or for a burst to hundreds of members.
   private static let capacity = 4096
 }

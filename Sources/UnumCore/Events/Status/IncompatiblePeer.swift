@@ -18,16 +18,16 @@ package struct IncompatiblePeer: Equatable, Sendable {
   package var reason: Reason
   package var node: Address
 
-  package init(_ why: Reason, _ node: Address) {
-    self.reason = why
+  package init(_ reason: Reason, _ node: Address) {
+    self.reason = reason
     self.node = node
   }
 
-  /// Says why the sender of a header is incompatible; nil if it has our version and our hash, `cluster`.
-  init?(_ header: Header, from node: Address, to cluster: UInt64) {
+  /// Says why the sender of a header is incompatible; nil if it has our version and our cluster hash.
+  init?(_ header: Header, from node: Address, to localCluster: UInt64) {
     if header.version != Wire.version {
       self.init(.version(header.version), node)
-    } else if header.cluster != cluster {
+    } else if header.cluster != localCluster {
       self.init(.cluster, node)
     } else {
       return nil

@@ -1,6 +1,6 @@
-// Builds the `Member` values that users see. Beyond its entry in the list, each value says whether the member holds our
-// stamp, and whether a dead member's name is active at another address. We compute both on demand, so that a new stamp
-// need not update all entries.
+// Builds the `Member` values that users see. Two of their facts are not stored in the member list: whether the member
+// holds our stamp, and whether a dead member's name is active at another address. We compute both on demand, so that a
+// new stamp need not update all entries.
 
 extension Member {
   /// All members in address order, compared with `stamp`, which this node has held since `changedAt`.

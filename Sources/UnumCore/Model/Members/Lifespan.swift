@@ -24,6 +24,7 @@ struct Lifespan: Equatable, Sendable {
     let lastStart = lifespans.lazy.map(\.start).max() ?? .distantFuture
     let allOverlap = lifespans.allSatisfy { $0.end > lastStart }
     if allOverlap { return lastStart }
+    // The overlap peaks at a start, so count the running members at each start.
     let ends = lifespans.map(\.end).filter { $0 <= lastStart }.sorted()
     var best = (instant: lastStart, count: 0)
     for (index, start) in lifespans.map(\.start).sorted().enumerated() {

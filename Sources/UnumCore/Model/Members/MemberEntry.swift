@@ -23,7 +23,7 @@ struct MemberEntry: Equatable, Sendable {
   let address: Address
   private(set) var httpPort: UInt16
   private(set) var state: Record.State
-  /// How many of our pings the member has acknowledged, up to 255. Acks that were delayed together count once.
+  /// How many of our pings the member has acknowledged, up to 255. Acks held up by one stall count as one.
   private(set) var ackCount: UInt8 = 0
   /// Whether the member says that datagrams to and from it often get lost.
   private(set) var isLossy = false
@@ -46,8 +46,8 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var hasUsedOtherSource = false
   /// Whether the member's previous state was dead.
   private(set) var hasReturned = false
-  /// Whether the member was last suspected soon after it joined or refuted.
-  private var wasSuspectedSoon = false
+  /// Whether the last suspicion came within `minimumStableTime` of the member joining or refuting.
+  private var wasLastSuspicionEarly = false
   /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
   private(set) var isFlapping = false
 
@@ -75,7 +75,7 @@ struct MemberEntry: Equatable, Sendable {
   /// The greatest stamp that the member is known to have held in this incarnation; nil if none is known.
   var stamp: Stamp? { storedStamp == MemberEntry.noStamp ? nil : storedStamp }
 
-  /// Whether the member is not known to hold this stamp or a greater one.
+  /// False only if we know that the member holds this stamp or a greater one.
   func mayLack(_ stamp: Stamp) -> Bool {
     guard let knownStamp = self.stamp else { return true }
     return knownStamp < stamp
@@ -184,9 +184,9 @@ struct MemberEntry: Equatable, Sendable {
   }
 
   private mutating func updateFlapping(at now: Instant) {
-    let isSuspectedSoon = now - since < MemberEntry.minimumStableTime
-    isFlapping = wasSuspectedSoon && isSuspectedSoon
-    wasSuspectedSoon = isSuspectedSoon
+    let isSuspicionEarly = now - since < MemberEntry.minimumStableTime
+    isFlapping = wasLastSuspicionEarly && isSuspicionEarly
+    wasLastSuspicionEarly = isSuspicionEarly
   }
 
   /// How long a member must stay alive to count as healthy again: two dozen probes.
@@ -213,7 +213,7 @@ extension Instant {
 /// measure each one only every 40 s. By TCP's rules, a few slow acks would inflate `bound` for a quarter of an hour.
 struct RoundTrip: Equatable, Sendable {
   /// The round trip expected of an unknown member, in microseconds: the time between two pings of a probe.
-  private static let expected: Int64 = 70_000
+  private static let defaultBound: Int64 = 70_000
   /// The cap on a measurement, in microseconds. No real ack takes a minute, and a minute fits into 32 bits.
   private static let maximumMeasurement: Int64 = 60_000_000
   /// The smoothed round trip in microseconds; 0 means "not measured".
@@ -221,7 +221,7 @@ struct RoundTrip: Equatable, Sendable {
   private var deviation: Int32 = 0
   /// When the last unexpectedly slow ack arrived, or the member returned. Pings sent before then may all have been held
   /// up by the same stall.
-  private var delayedUntil = Instant.never
+  private var lastStallEnd = Instant.never
 
   /// The smoothed round trip; nil until it has been measured.
   var estimate: Duration? { smoothed == 0 ? nil : .microseconds(smoothed) }
@@ -239,25 +239,26 @@ struct RoundTrip: Equatable, Sendable {
   ///
   /// Acks that waited in the socket of a stopped process say nothing about the network, and would make us wait for
   /// minutes. So we cap a measurement at twice the expected time. We also count each stall only once: we ignore a slow
-  /// ack if its ping was sent before `delayedUntil`. If the network really is slow, the estimate reflects that after a
+  /// ack if its ping was sent before `lastStallEnd`. If the network really is slow, the estimate reflects that after a
   /// few requests.
   @discardableResult
   mutating func addMeasurement(_ duration: Duration, at now: Instant) -> Bool {
     let measured = min(duration.microseconds, RoundTrip.maximumMeasurement)
-    let expectedBound = max(bound, RoundTrip.expected)
+    let expectedBound = max(bound, RoundTrip.defaultBound)
     let isFirstMeasurement = smoothed == 0
-    if !isFirstMeasurement, measured > RoundTrip.expected {
-      let wasSentDuringDelay = now < delayedUntil + duration
-      if wasSentDuringDelay { return false }
+    if !isFirstMeasurement, measured > RoundTrip.defaultBound {
+      let sentAt = now - duration
+      if sentAt < lastStallEnd { return false }
     }
-    if measured > expectedBound { delayedUntil = now }
-    // The measurement and both averages are at most a minute, so neither conversion can fail.
+    if measured > expectedBound { lastStallEnd = now }
+    // The sample is at least 1, because 0 means "not measured", and at most a minute, which fits into `Int32`.
     let sample = Int32(min(max(1, measured), 2 * expectedBound))
     if isFirstMeasurement {
       smoothed = sample
       deviation = sample / 2
     } else if sample < smoothed {
       deviation -= deviation / 4
+      // Move halfway to the sample, rounding towards it.
       smoothed -= (smoothed - sample + 1) / 2
     } else {
       let lateness = sample - smoothed
@@ -268,6 +269,6 @@ struct RoundTrip: Equatable, Sendable {
   }
 
   /// Ignores the acks of earlier pings when a machine comes back. Our kernel has queued those pings, so their acks take
-  /// as long as the machine was gone, and counting them would delay the next death by seconds.
-  mutating func recordInterruption(at now: Instant) { delayedUntil = now }
+  /// as long as the machine was gone, and counting them would slow the detection of its next crash by seconds.
+  mutating func recordInterruption(at now: Instant) { lastStallEnd = now }
 }

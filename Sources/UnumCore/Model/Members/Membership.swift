@@ -184,13 +184,13 @@ extension Membership {
     return receivers
   }
 
-  /// Whether we may list one more indirect-only member: at most a quarter of the others, or a single one in
-  /// a small cluster. So an attacker cannot fill the list with fake members.
+  /// Whether we may list one more indirect-only member: the limit is a quarter of the other active members, but at
+  /// least one. So an attacker cannot fill the list with fake members.
   var mayListIndirectOnly: Bool {
-    // Our own entry is never verified, so it counts as indirect-only. That extra one stands in for the new member.
-    let indirectOnlyCount = list.indices.count { list[$0].isIndirectOnly }
+    // Subtract our own entry, which is never verified and so looks indirect-only.
+    let indirectOnlyCount = list.indices.count { list[$0].isIndirectOnly } - 1
     let limit = max(1, (activeCount - 1) / 4)
-    return indirectOnlyCount <= limit
+    return indirectOnlyCount < limit
   }
 
   /// Whether we may list one more corroborated member: at most an eighth of the active ones. A write may need a
@@ -204,8 +204,8 @@ extension Membership {
   ///
   /// We first draw members at random, and reject those that do not qualify. If at least a third qualify, a few draws
   /// are enough for a list of any size. If the draws find too few, one pass over the active members chooses the rest.
-  /// With ten thousand members, that pass takes a few tenths of a millisecond. The pass must not end once enough are
-  /// found, or a member that follows many unqualified ones would be chosen more often.
+  /// With ten thousand members, that pass takes a few tenths of a millisecond. The pass covers all members, because
+  /// stopping early would favour some of them.
   func random(_ count: Int, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool) -> [Address] {
     var chosen: [Address] = []
     let draws = count * Membership.drawsPerChoice
@@ -243,12 +243,13 @@ extension Membership {
 }
 
 extension Membership {
-  /// A list of these active members.
+  /// A list of these active members; nil if there are none.
   package init?(of records: [Record]) {
     let sorted = records.sorted { $0.address < $1.address }
     guard let first = sorted.first else { return nil }
     // The records do not say when the members became active, so use the start of time.
     let start = Instant(microseconds: 0)
+    // The list does not treat the local member specially, so any record can come first.
     self.init(localMember: MemberEntry(record: first, since: start))
     for record in sorted.dropFirst() { _ = insert(MemberEntry(record: record, since: start)) }
   }

@@ -15,7 +15,7 @@
 
 /// The result of merging a claim.
 enum MergeResult: Equatable, Sendable {
-  /// The claim says nothing new.
+  /// The claim says nothing new, or we ignore it.
   case known
   /// The sender lacks our current record, and should be told.
   case outdated
@@ -62,6 +62,7 @@ enum MergeResult: Equatable, Sendable {
   }
 
   private static func mergeUnlisted(_ claim: Record, isFirstHand: Bool, isReachable: Bool) -> MergeResult {
+    // See rule 5.
     if claim.state.isTombstone { return .known }
     if isFirstHand { return .newcomer }
     // Ignore an address that our socket cannot send to, such as an IPv6 address if we have only IPv4.

@@ -2,13 +2,14 @@
 
 /// The active members that have the names of dead or departed ones.
 struct Namesakes {
+  /// A summary of the active members with one name. The initial values mean that there are none.
   private struct Entry {
     let name: String
     var highestIncarnation: UInt64 = 0
-    var firstListed = Instant.distantFuture
+    var earliestActiveSince = Instant.distantFuture
   }
 
-  /// Sorted by name. Only the first entry of each name is used.
+  /// One entry for each tombstone, sorted by name. If a name occurs twice, only its first entry is filled in and read.
   private var entries: [Entry] = []
 
   init(in members: Membership) {
@@ -20,7 +21,7 @@ struct Namesakes {
       let member = members[memberIndex]
       guard let index = index(of: member.name) else { continue }
       entries[index].highestIncarnation = max(entries[index].highestIncarnation, member.incarnation)
-      entries[index].firstListed = min(entries[index].firstListed, member.activeSince)
+      entries[index].earliestActiveSince = min(entries[index].earliestActiveSince, member.activeSince)
     }
   }
 
@@ -28,7 +29,7 @@ struct Namesakes {
   /// was listed, the two ran at the same time, and are different nodes.
   func haveReplaced(_ member: MemberEntry) -> Bool {
     guard let index = index(of: member.name) else { return false }
-    let bothListedAt = max(member.lifespan.start, entries[index].firstListed)
+    let bothListedAt = max(member.lifespan.start, entries[index].earliestActiveSince)
     let ranAlongside = member.lifespan.end > bothListedAt
     return entries[index].highestIncarnation > member.incarnation && !ranAlongside
   }

@@ -143,12 +143,11 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Evidence (see `ConnectionMonitor`)
 
-  /// How many members this node keeps a connection to; 0 for none. Each member has as many monitors. Detection falls
-  /// back to probes only if all of a member's monitors crash with it, or have just lost their connections to it.
+  /// How many members this node keeps a connection to; 0 for none. So each member has this many monitors. Detection
+  /// falls back to probes only if all of a member's monitors crash with it, or have just lost their connections.
   package var monitoredMembers = 3
   /// The time between two pings to a member whose port refuses. Four missed pings prove a death, or more if datagrams
-  /// get lost. So a machine whose port refuses connections may be busy for four times this long without being declared
-  /// dead.
+  /// get lost. So a running member whose port refuses connections survives a pause of four such intervals.
   package var evidenceInterval: Duration = .milliseconds(10)
 
   // MARK: Dissemination (SWIM, section 4.1)
@@ -175,7 +174,7 @@ package struct Settings: Equatable, Sendable {
   /// only the newest is sent. It is about a datagram's latency. With a spacing of 10 ms and 200 writes a second, half
   /// of all writes would have to wait.
   package var pushSpacing: Duration = .milliseconds(1)
-  /// The minimum time between a round and a repeat.
+  /// The minimum time from one round of pushes to a repeat of the same stamp.
   package var pushInterval: Duration = .milliseconds(10)
   /// Pushes a second in the long run: enough for the first rounds of 200 writes a second in the whole cluster. The rate
   /// limits a storm of writes to 130 KB/s per node.
@@ -183,12 +182,14 @@ package struct Settings: Equatable, Sendable {
   /// A rate of 100 would cover only eight writes a second. At 50 writes a second, a cluster of 5 would then lose 19 %
   /// of them, and a cluster of 20 would lose 32 %.
   package var pushRate = 800
-  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes to a
-  /// hundred members, if none is lossy. With half this burst, 50 nodes at 200 writes a second would send every fifth
-  /// write by fan-out instead of direct mail. That costs 50 % more datagrams.
+  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes sent
+  /// directly to a hundred members without lossy links.
+  ///
+  /// With half this burst, 50 nodes at 200 writes a second would send every fifth write by fan-out instead of direct
+  /// mail. That costs 50 % more datagrams.
   package var pushBurst = 260
   /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
-  /// repeat helps only one time in fifty, but a delayed first round loses a write.
+  /// repeat helps only one time in fifty, but a write whose first round is late may be overwritten unseen.
   package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
   /// for one death with all its rounds. If more members change, each datagram carries more of them (see `RumourPush`).
@@ -233,8 +234,8 @@ package struct Settings: Equatable, Sendable {
   /// After how long a lost member is contacted only a tenth as often.
   package var longGoneAfter: Duration = .seconds(3600)
   /// How long dead and left members stay listed. This must outlast any rumour, and any stall of another member.
-  /// Otherwise an old record could briefly bring a forgotten member back as alive. Its address stays in the address
-  /// book all the same.
+  /// Otherwise an old record could briefly bring a forgotten member back as alive. Forgetting a member does not
+  /// remove it from the address book.
   package var tombstoneLifetime: Duration = .seconds(3600)
   /// The maximum number of members that are listed, dead ones included. 10,000 take 2 MB: 152 bytes each, 24 for their
   /// place in the probe order, and spare room for an eighth more.
@@ -242,7 +243,7 @@ package struct Settings: Equatable, Sendable {
   /// The base rate per second of `SourceRateLimiter`. It limits datagrams from known addresses, from unknown ones and
   /// from incompatible nodes. The limits for proven addresses and for hints are also derived from it.
   package var unverifiedPeerRate = 100
-  /// How many newcomers above that limit are challenged each second to prove their address. A challenge has 190 bytes,
+  /// How many rate-limited newcomers are challenged each second to prove their address. A challenge has 190 bytes,
   /// and a join 500. A flood of forged joins at this rate (2 MB/s) keeps no real node out; at ten times the rate, a
   /// real node needs ten tries. A higher rate would send over 750 KB/s to forged addresses, and cost over 4 % of a
   /// core.
@@ -267,7 +268,8 @@ package struct Settings: Equatable, Sendable {
   /// restarted node learns the generation before it writes. A longer wait would delay the first writes of a node that
   /// really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
-  /// Whether to become ready after those waits even without a majority (`--alone`), at the risk of losing the value.
+  /// Whether to become ready without a majority once the timeouts above have passed (`--alone`). This risks losing the
+  /// value.
   package var startsAlone = false
   /// Whether this node has a disk. Then its own writes are visible and confirmed only once they are on the disk.
   package var hasDisk = false

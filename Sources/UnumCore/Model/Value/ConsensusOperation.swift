@@ -6,7 +6,7 @@ package struct ConsensusOperation: Equatable, Sendable {
   package typealias Change = Write.Change?
 
   package var change: Change
-  /// The stamp that must be the present one; nil if any will do.
+  /// The operation is applied only if this is the present stamp; nil if it is unconditional.
   package var condition: Stamp?
 
   package init(_ change: Change, if condition: Stamp? = nil) {

@@ -24,7 +24,7 @@
 //      448    56  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
-// Rejected: a log (cutting it can be interrupted too), and renaming a new file (two more syncs for each write).
+// Rejected: a log (truncating it can be interrupted too), and renaming a new file (two more syncs for each write).
 
 /// Makes the next record of a store, and reads records.
 package struct DiskFormat: Sendable {
@@ -98,7 +98,8 @@ package struct DiskFormat: Sendable {
       lineage: .unknown, votes: VoterRecord(identity: DiskFormat.voterIdentity(from: identityLow)))
   }
 
-  /// Continues after a file's newest record. `isDamaged` reports a record torn by a crash, which loses nothing.
+  /// Reads a file, and returns a store whose `last` is the newest intact record. `isDamaged` is true if any record is
+  /// unreadable. A crash can cause that, and no acknowledged write is lost by it.
   package static func reading(
     _ bytes: [UInt8], cluster: UInt64
   ) throws(ReadError) -> (store: DiskFormat, isDamaged: Bool) {
@@ -119,7 +120,10 @@ package struct DiskFormat: Sendable {
   package var image: [UInt8] { DiskFormat.file(of: copies) }
 
   /// The two copies of the slots in `image`.
-  package var copies: [[UInt8]] { Array(repeating: block + block + block, count: 2) }
+  package var copies: [[UInt8]] {
+    let threeSlots = block + block + block
+    return [threeSlots, threeSlots]
+  }
 
   /// The file that has these two copies of the slots.
   package static func file(of copies: [[UInt8]]) -> [UInt8] {
@@ -144,7 +148,7 @@ package struct DiskFormat: Sendable {
     return (offset: slot * DiskFormat.blockSize, block: block)
   }
 
-  /// Repeats the last record. A new process writes and syncs it first, because the record may not be on the disk yet.
+  /// Repeats the last record. A new process stores it first, because the previous process may not have synced it.
   ///
   /// A store that has neither promised nor accepted anything takes the given identity, which the caller draws at
   /// random. Such a store may be one of many copies of a machine image, and must not be mistaken for another copy that

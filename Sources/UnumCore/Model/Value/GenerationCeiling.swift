@@ -1,9 +1,9 @@
 // What depends on wall clocks, and how wrong they may be.
 //
-// Two limits follow the wall clock. We limit generations, because no write could ever exceed an absurdly high one. We
+// Two limits follow the wall clock. We limit generations, because an absurdly high one would block all writes. We
 // limit the incarnations that others report, because a member could not refute an absurdly high one. Wall clocks have
-// only two other uses: they order half of the probes, and they order forced writes. Forced writes win in their true
-// order only if the clocks are right. Apart from that, this is what happens if each clock is wrong by up to:
+// only two other uses: they choose the targets of half of the probes, and they order forced writes. Forced writes win
+// in their true order only if the clocks are right. Apart from that, this happens if each clock is wrong by up to:
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to verify second-hand news themselves

@@ -36,7 +36,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
 
   package static let unknown = Lineage(recent: 0, older: 0)
 
-  /// Whether this is the lineage of a forced write.
+  /// Whether this is the lineage of a forced write: it begins with the zero marker and a hash.
   package var isForced: Bool { entry(1) == 0 && entry(2) != 0 }
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
@@ -89,8 +89,8 @@ package struct Lineage: Equatable, Hashable, Sendable {
         let wasForced = entry(position + 1) != 0
         guard wasForced else { break }
         forced.append(childGeneration)
-        guard let decoded = parentOfForcedWrite(at: position), decoded.generation < childGeneration else { break }
-        parent = decoded
+        guard let candidate = parentOfForcedWrite(at: position), candidate.generation < childGeneration else { break }
+        parent = candidate
         position += Lineage.entriesPerForcedWrite
       }
       ancestors.append(parent)

@@ -93,7 +93,7 @@ package struct ConsensusState: Equatable, Sendable {
   /// The seat that the disk with this identity holds, if any.
   func seat(heldBy identity: UInt64) -> Int? { seats.firstIndex { $0.holder == identity } }
 
-  /// The stamp, and then the one in each seat's receipt.
+  /// The state's stamp, followed by each seat's `before`.
   var stamps: [Stamp] { [stamp] + seats.map(\.before) }
 
   var holderCount: Int { seats.count { $0.holder != Seat.vacant } }
@@ -136,7 +136,7 @@ extension VoterRecord {
   /// All fields but the identity: seven words, and five for each seat.
   var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
 
-  /// Reads at least seven words.
+  /// The inverse of `words`. The array must have at least seven.
   init(identity: UInt64, words: [UInt64]) {
     self.identity = identity
     promised = Ballot(counter: words[0], proposer: words[1])
@@ -158,7 +158,8 @@ extension ConsensusState {
     return words
   }
 
-  /// Reads at least three words. A real seat never has round 0, so such a seat marks the start of the padding.
+  /// The inverse of `words`, for an array of at least three that may be padded with zeros. A real seat never has
+  /// round 0, so such a seat marks the start of the padding.
   init(words: [UInt64]) {
     func stamp(at index: Int) -> Stamp { Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
 

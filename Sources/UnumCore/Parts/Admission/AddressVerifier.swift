@@ -74,6 +74,7 @@ struct AddressVerifier: Equatable, Sendable {
 
     /// Returns `.taken` if the ack from the claimed address was sent by a process other than the claimant.
     fileprivate func problem(afterAckFrom sender: Message.Sender) -> AdvertisedAddressProblem? {
+      // A claimant that sent from the claimed address is its owner.
       if source == sender.address { return nil }
       guard sender.incarnation >= incarnation else { return .taken }
       let refutations = sender.incarnation - incarnation
@@ -97,8 +98,8 @@ struct AddressVerifier: Equatable, Sendable {
     var attempts = 0
     /// When we ping next, or give up.
     var deadline: Instant
-    /// Whether all members are verifying this address now, so that each ping waits for our turn.
-    var takesTurns = false
+    /// Whether all members are verifying this address now, so that we space our pings out (`Context.spreadWindow`).
+    var spreadsPings = false
     var sampled: SampledHint?
 
     /// The length of a ping that asks for the record.
@@ -109,6 +110,9 @@ struct AddressVerifier: Equatable, Sendable {
 
     /// Whether this is a hint that has missed its pings, so that the next step is to ask helpers.
     var needsHelpers: Bool { isHint && attempts == AddressVerifier.pingsPerHint }
+
+    /// Whether a hint is past both its pings and the request to helpers.
+    var hasAskedHelpers: Bool { attempts > AddressVerifier.pingsPerHint }
 
     /// Whether to ping once more.
     var mayPing: Bool {
@@ -132,7 +136,7 @@ struct AddressVerifier: Equatable, Sendable {
 
   /// Whether a member mentioned this address, and it has missed our pings.
   func hasMissedPings(_ address: Address) -> Bool {
-    entries.contains { $0.isHint && $0.address == address && $0.attempts > AddressVerifier.pingsPerHint }
+    entries.contains { $0.isHint && $0.address == address && $0.hasAskedHelpers }
   }
 
   /// Verifies an address, unless that is under way already. Returns whether this began a verification.
@@ -146,7 +150,7 @@ struct AddressVerifier: Equatable, Sendable {
   ) -> Bool {
     guard address != context.localAddress else { return false }
     if let index = entries.firstIndex(where: { $0.address == address }) {
-      renew(index, because: reason, claim, recordSize, at: context.time)
+      updateEntry(at: index, because: reason, claim, recordSize, at: context.time)
       return false
     }
     let entriesInPool = entries.count { $0.reason.pool == reason.pool }
@@ -154,7 +158,7 @@ struct AddressVerifier: Equatable, Sendable {
     entries.append(
       Entry(
         address: address, reason: reason, claim: claim, recordSize: recordSize, deadline: context.time + delay,
-        takesTurns: delay > .zero))
+        spreadsPings: delay > .zero))
     deadline = min(deadline, context.time + delay)
     return true
   }
@@ -164,7 +168,7 @@ struct AddressVerifier: Equatable, Sendable {
   func isCorroborated(_ hint: Record, by reporter: Address, _ context: Context) -> Bool {
     guard let entry = entries.first(where: { $0.address == hint.address }) else { return false }
     guard let firstReporter = entry.reason.reporter, firstReporter != reporter else { return false }
-    let isWaitingForTurn = entry.takesTurns && entry.attempts == 0
+    let isWaitingForTurn = entry.spreadsPings && entry.attempts == 0
     return isWaitingForTurn && AddressVerifier.mayPresume(hint, context)
   }
 
@@ -208,15 +212,16 @@ struct AddressVerifier: Equatable, Sendable {
       entries[index].sampled = SampledHint(hint: hint, sample: sample)
       // Leave the sample time for both of its pings.
       entries[index].deadline =
-        max(entries[index].deadline, samplePingAt) + AddressVerifier.interval(context) * AddressVerifier.pingsPerHint
+        max(entries[index].deadline, samplePingAt) + AddressVerifier.pingInterval(context)
+        * AddressVerifier.pingsPerHint
     }
     updateDeadline()
   }
 
-  /// Updates a verification whose address comes up again. Only the first claimant learns the result, and a stronger
-  /// reason replaces a weaker one.
-  private mutating func renew(
-    _ index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
+  /// Updates a verification whose address comes up again. A claim from a second source is ignored. A stronger
+  /// reason replaces a weaker one, and restarts the pings.
+  private mutating func updateEntry(
+    at index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
   ) {
     if let claim {
       if let existing = entries[index].claim {
@@ -250,9 +255,9 @@ struct AddressVerifier: Equatable, Sendable {
     for index in entries.indices where entries[index].deadline <= now && datagramsLeft > 0 {
       datagramsLeft -= 1
       if entries[index].mayPing {
-        ping(index, into: &outbox)
-        var interval = AddressVerifier.interval(context)
-        if entries[index].takesTurns { interval = max(interval, context.spreadWindow) }
+        pingEntry(at: index, into: &outbox)
+        var interval = AddressVerifier.pingInterval(context)
+        if entries[index].spreadsPings { interval = max(interval, context.spreadWindow) }
         entries[index].deadline = now + interval
       } else if entries[index].needsHelpers {
         // Keep the entry during a pause, so that repeated hints cannot make us ping the address all the time.
@@ -266,17 +271,17 @@ struct AddressVerifier: Equatable, Sendable {
         let factor = max(entries[index].attempts - AddressVerifier.attemptsBeforeBackoff, 1)
         let pause = AddressVerifier.pause * min(factor, AddressVerifier.maximumPauseFactor)
         entries[index].deadline = now + max(pause, context.spreadWindow)
-        ping(index, into: &outbox)
+        pingEntry(at: index, into: &outbox)
       } else {
         failed.append(entries[index])
       }
     }
-    for entry in failed { conclude(entry, with: .unreachable, context, into: &outbox) }
+    for entry in failed { conclude(entry, problem: .unreachable, context, into: &outbox) }
     updateDeadline()
     return silent
   }
 
-  private mutating func ping(_ index: Int, into outbox: inout Outbox) {
+  private mutating func pingEntry(at index: Int, into outbox: inout Outbox) {
     let entry = entries[index]
     entries[index].attempts += 1
     entries[index].claim?.credit -= entry.pingSize
@@ -284,12 +289,13 @@ struct AddressVerifier: Equatable, Sendable {
     request.isBrief = true
     switch entry.reason {
     case .known: request.introducesUs = true
-    // The datagram that caused this ping leaves no budget for a record.
-    case .unrecognised: request.expectedRecordSize = 0
-    // The claim's credit covers only `pingSize`. So the ping has no room for a tombstone that we may hold of the
-    // address; our ack to the claimant carries that tombstone.
+    case .unrecognised:
+      // The datagram that caused this ping leaves no budget for a record.
+      request.expectedRecordSize = 0
     case .claimed:
       request.expectedRecordSize = entry.recordSize
+      // The claim's credit covers only `pingSize`, so nothing may be added. If we list the address as dead, the
+      // claimant learns that from our ack instead.
       request.limit = entry.pingSize
     case .reported: request.expectedRecordSize = entry.recordSize
     }
@@ -305,10 +311,12 @@ struct AddressVerifier: Equatable, Sendable {
     let entry = entries[index]
     // Merging this ack has just started a new verification, whose ping has yet to be sent.
     if entry.reason == .known, entry.attempts == 0 { return nil }
-    if context.isActive(sender.address) || entry.reason == .known {
+    let hasSentLargePing = entry.reason == .known
+    if context.isActive(sender.address) || hasSentLargePing {
       let problem = entry.claim?.problem(afterAckFrom: sender)
-      conclude(entry, with: problem, context, into: &outbox)
+      conclude(entry, problem: problem, context, into: &outbox)
     } else {
+      // The record was missing, so ask for it again now.
       entries[index].reason = .known
       entries[index].attempts = 0
       entries[index].deadline = context.time
@@ -340,15 +348,16 @@ struct AddressVerifier: Equatable, Sendable {
   /// Ends a verification because another process responded at the address.
   mutating func pingMisdirected(to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let entry = entries.first(where: { $0.address == address }) else { return }
-    conclude(entry, with: .taken, context, into: &outbox)
+    conclude(entry, problem: .taken, context, into: &outbox)
     updateDeadline()
   }
 
   /// Removes the entry. If there is a problem with the address, the newcomer that claimed it gets a notice.
   private mutating func conclude(
-    _ entry: Entry, with problem: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
+    _ entry: Entry, problem: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
   ) {
     entries.removeAll { $0.address == entry.address }
+    // A member stops being corroborated when it responds, so this one has not responded.
     if context.isCorroborated(entry.address) { outbox.tell(.verificationFailed(entry.address)) }
     guard let problem, let claim = entry.claim, let nonce = claim.join else { return }
     outbox.notice(problem, to: claim.source, nonce: nonce)
@@ -383,8 +392,8 @@ struct AddressVerifier: Equatable, Sendable {
   private static let minimumInterval: Duration = .milliseconds(200)
 
   /// The time between two pings, which grows with the round trips. While many nodes start on one machine, acks are
-  /// late, and early retries and requests to helpers would make up two thirds of all verification traffic.
-  private static func interval(_ context: Context) -> Duration {
+  /// late. With a fixed interval, needless retries and requests to helpers would be two thirds of verification traffic.
+  private static func pingInterval(_ context: Context) -> Duration {
     let roundTrip = Duration.microseconds(context.members.roundTrip.bound)
     return max(minimumInterval, min(roundTrip, pause))
   }

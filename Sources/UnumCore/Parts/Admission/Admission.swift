@@ -46,6 +46,7 @@ struct Admission: Equatable, Sendable {
 
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     cluster = Hash.of(settings.clusterIdentity)
+    // The numbers only have to differ, so that each use gets its own key.
     cookies = Cookies(key: key.derived(for: 1))
     requests = PendingRequests(key: key)
     rateLimiter = SourceRateLimiter(key: key.derived(for: 0), at: now, settings)
@@ -71,7 +72,7 @@ struct Admission: Equatable, Sendable {
     let sender = message.sender.address
     if sender == context.localAddress { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request =
-      requests.find(forResponse: message, from: source) ?? challengeRequest(acknowledgedBy: message, context, &outbox)
+      requests.find(forResponse: message, from: source) ?? redeemChallenge(acknowledgedBy: message, context, &outbox)
     if request == nil, message.body.isResponse {
       // An ack to one of our challenges is not unsolicited, even if it was redundant or rate-limited.
       let matchesChallenge = rateLimiter.isChallenge(message.nonce, to: sender, at: context.time)
@@ -115,8 +116,8 @@ struct Admission: Equatable, Sendable {
       outbox.counters.countHeader()
       outbox.emit(.send(Header(cluster: cluster).response(to: bytes), to: source))
     }
-    guard let node = requests.joinTarget(forResponse: bytes, from: source),
-      let peer = IncompatiblePeer(header, from: node, to: cluster)
+    guard let joinTarget = requests.joinTarget(forResponse: bytes, from: source),
+      let peer = IncompatiblePeer(header, from: joinTarget, to: cluster)
     else { return .nothing }
     return .incompatibleResponse(peer)
   }
@@ -131,13 +132,14 @@ struct Admission: Equatable, Sendable {
       guard isFirstNotice else { return .nothing }
       return .notice(problem, by: source)
     }
-    if message.sender.incarnation == context.ownIncarnation {
+    let isFromThisProcess = message.sender.incarnation == context.ownIncarnation
+    if isFromThisProcess {
       guard message.body == .join, let request else { return .nothing }
       return .ownJoin(to: request.target)
     }
     // Another process advertises our address. If it is trying to join, tell it that the address is taken.
-    let isFullJoin = message.body == .join && size >= Wire.introductionSize
-    guard isFullJoin, source != context.localAddress else { return drop(.address, into: &outbox) }
+    let isPaddedJoin = message.body == .join && size >= Wire.introductionSize
+    guard isPaddedJoin, source != context.localAddress else { return drop(.address, into: &outbox) }
     guard rateLimiter.admits(source, isKnown: false, at: context.time) else { return drop(.address, into: &outbox) }
     outbox.notice(.taken, to: source, nonce: message.nonce)
     return .nothing
@@ -188,6 +190,7 @@ struct Admission: Equatable, Sendable {
       return
     }
     if let recordSize = budget.expectedRecordSize {
+      // The datagram was padded, so it pays for a ping that asks for the peer's record.
       let claim = AddressVerifier.Claim(
         incarnation: sender.incarnation, source: peer.source, join: budget.joinNonce,
         credit: budget.credit(after: responseSize))
@@ -219,24 +222,26 @@ struct Admission: Equatable, Sendable {
     return size
   }
 
-  /// Sent in place of a challenge. It asks the peer for a long ping, which gives us the budget to verify its address.
+  /// Sent in place of a challenge. It asks the peer for a padded ping, which gives us the budget to verify its address.
   private static let challengeUnavailable: UInt64 = 0
 
-  /// Two more members for a newcomer to a large cluster to contact, in case its seed is too busy to respond again.
+  /// In a large cluster, two more members that a newcomer can contact if its seed is too busy to respond again.
   private static func contacts(for newcomer: Address, _ context: Context) -> [Record] {
     guard context.isLarge, !context.isActive(newcomer) else { return [] }
     return (0..<2).compactMap { number in
+      // The hash spreads newcomers over the members.
       let offset = Hash.mix(Membership.hash(of: newcomer) &+ UInt64(number))
       guard let contact = context.members.active(offset, after: context.localAddress) else { return nil }
       return context.record(of: contact)
     }
   }
 
-  /// Whether to put a challenge into our ack. We do so if the peer is verifying us, and its ping is so short that
-  /// `AmplificationLimit` allows no separate ping in return.
+  /// Whether to put a challenge (a nonce for the peer to echo) into our ack. We do so if the peer is verifying us, and
+  /// its ping is so short that `AmplificationLimit` allows no separate ping in return.
   private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
     let sender = peer.message.sender
-    guard sender.wantsIntroduction, peer.budget.expectedRecordSize == nil else { return false }
+    let paysForSeparatePing = peer.budget.expectedRecordSize != nil
+    guard sender.wantsIntroduction, !paysForSeparatePing else { return false }
     return Admission.isUnverified(sender.address, context) && context.canVerify(sender.address, seenAt: peer.source)
   }
 
@@ -251,8 +256,8 @@ struct Admission: Equatable, Sendable {
     after message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
     let address = message.sender.address
-    let isFullJoin = message.body == .join && size >= Wire.introductionSize
-    let isNewcomer = isFullJoin && !context.isActive(address)
+    let isPaddedJoin = message.body == .join && size >= Wire.introductionSize
+    let isNewcomer = isPaddedJoin && !context.isActive(address)
     guard isNewcomer, context.canVerify(address, seenAt: source) else { return drop(.flood, into: &outbox) }
     let nonce = rateLimiter.challenge(address, from: source, at: context.time)
     guard let nonce else { return drop(.flood, into: &outbox) }
@@ -265,8 +270,9 @@ struct Admission: Equatable, Sendable {
     return .nothing
   }
 
-  /// Rebuilds the challenge that this message acknowledges; nil if there is none, or if the rate limit is reached.
-  private mutating func challengeRequest(
+  /// If this message acknowledges one of our challenges, returns a request that stands in for it, because challenges
+  /// are not stored. Takes a token from the rate limiter, and returns nil if there is none.
+  private mutating func redeemChallenge(
     acknowledgedBy message: Message, _ context: Context, _ outbox: inout Outbox
   ) -> PendingRequests.Request? {
     let address = message.sender.address
@@ -287,7 +293,8 @@ struct Admission: Equatable, Sendable {
     let sender = incoming.message.sender
     if let request = incoming.completedRequest { responseReceived(to: request, incoming, context, into: &outbox) }
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
-    for reporter in verifications.settleHints(by: sender.address, context, into: &outbox) {
+    let reporters = verifications.settleHints(by: sender.address, context, into: &outbox)
+    for reporter in reporters {
       rateLimiter.refundHint(to: reporter, at: context.time)
     }
   }
@@ -303,9 +310,9 @@ struct Admission: Equatable, Sendable {
       let reporter = verifications.ackReceived(from: incoming.message.sender, context, into: &outbox)
       if let reporter { rateLimiter.refundHint(to: reporter, at: context.time) }
     case (.misdirected, .verification): verifications.pingMisdirected(to: request.target, context, into: &outbox)
-    // The ack names a sender that is not an active member. Either the node advertises another address than the one we
-    // contacted, or we list it as dead and it is about to refute.
     case (.ack, .join) where !context.isActive(incoming.sender):
+      // Either the node advertises another address than the one we contacted, or we list it as dead and it is about to
+      // refute.
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
       let isListed = context.members.contains(incoming.sender)
       let reason: AddressVerifier.Reason = isListed ? .known : .reported(by: request.target)
@@ -319,7 +326,7 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Acknowledges the challenge in a member's ack, so that the member can list us. If the member could not make a
-  /// challenge, we send a long ping, which gives it the budget to verify us.
+  /// challenge, we send a padded ping, which gives it the budget to verify us.
   private func acknowledge(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
     guard challenge != Admission.challengeUnavailable else {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
@@ -361,6 +368,7 @@ struct Admission: Equatable, Sendable {
       hint.address, because: .reported(by: reporter), expecting: Admission.bytesNeeded(for: hint), after: delay, context
     )
     if isNew { return true }
+    // This hint causes no ping, so it costs the reporter nothing.
     rateLimiter.refundHint(to: reporter, at: context.time)
     if verifications.isCorroborated(hint, by: reporter, context) { outbox.tell(.corroborated(hint, by: reporter)) }
     return false
@@ -398,7 +406,8 @@ struct Admission: Equatable, Sendable {
 
   /// Pings the addresses that are due, and asks members whether they reach those that do not respond to us.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    for address in verifications.advance(context, into: &outbox) {
+    let silentAddresses = verifications.advance(context, into: &outbox)
+    for address in silentAddresses {
       // One helper is enough in a large cluster: all members may be asking, and each helper pings the address.
       let helperCount = context.isLarge ? 1 : context.settings.helpers
       let helpers = context.randomPeers(helperCount, using: &generator)

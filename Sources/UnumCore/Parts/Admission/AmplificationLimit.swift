@@ -19,9 +19,10 @@ struct AmplificationLimit: Equatable {
   /// The size of a ping without records to a listed member; nil if the claimed address is not listed.
   private let barePingSize: Int?
 
-  /// Divides a datagram of `size` bytes. `isListed` tells whether the address that it claims is in the member list.
+  /// The budget for a datagram of `size` bytes. `isListed` tells whether its claimed address is in the member list.
   init(_ message: Message, size: Int, isListed: Bool, localAddress: Address) {
     let address = message.sender.address
+    // A node that wants to be listed pads its datagram to this size.
     let isIntroduction = size >= Wire.introductionSize
     barePingSize = isListed ? Wire.pingSize(of: address, from: localAddress) : nil
 

@@ -15,7 +15,7 @@
 // send many challenges. A newcomer that responds with its record becomes a member. SYN cookies do the same for TCP
 // (Bernstein 1996).
 //
-// A member that mentions others uses up its share only for those that do not respond. So an honest member can introduce
+// A member's hints use up its share only if their addresses do not respond. So an honest member can introduce
 // a thousand others in a moment, and a malicious one is cut off after about a hundred.
 //
 // Rejected: a single limit for all senders. A flood of 3,000 small datagrams a second would then keep newcomers out for
@@ -32,10 +32,11 @@ struct SourceRateLimiter: Equatable, Sendable {
   private var challengeCounts = ChallengeCounts()
   private let key: SecretKey
 
-  /// Takes the key that makes the challenges and decides which sources share a limit.
+  /// - Parameter key: the secret for the nonces of challenges, and for hashing sources to their shares.
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     let rate = settings.unverifiedPeerRate
     self.key = key
+    // The numbers 1 to 7 only give each limiter its own key.
     known = FairShareLimiter(perSecond: rate, key: key.derived(for: 1), at: now)
     unknown = FairShareLimiter(perSecond: rate, key: key.derived(for: 2), at: now)
     challenges = FairShareLimiter(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
@@ -55,6 +56,7 @@ struct SourceRateLimiter: Equatable, Sendable {
     if isKnown, known.take(for: FairShareLimiter.Source(exactly: source), at: now) { return true }
     let machine = FairShareLimiter.Source(machineAt: source)
     if isPing { return pings.take(for: machine, at: now) }
+    // A known address that has used up its own share may not take the newcomers' tokens.
     if isKnown { return false }
     return unknown.take(for: machine, at: now)
   }
@@ -81,10 +83,10 @@ struct SourceRateLimiter: Equatable, Sendable {
 
   /// The nonce of a challenge to the address that a datagram from this source claims; nil when the limit is used up.
   mutating func challenge(_ address: Address, from source: Address, at now: Instant) -> UInt64? {
-    let slot = SourceRateLimiter.slot(of: now)
+    let slot = SourceRateLimiter.timeSlot(of: now)
     let nonce = nonce(for: address, in: slot)
-    // Only challenges that are sent count.
-    guard challengeCounts.hasRoom(for: nonce, in: slot) else { return nil }
+    challengeCounts.resetIfNeeded(for: slot)
+    guard challengeCounts.hasRoom(for: nonce) else { return nil }
     guard challenges.take(for: FairShareLimiter.Source(machineAt: source), at: now) else { return nil }
     challengeCounts.increment(for: nonce)
     return nonce
@@ -92,12 +94,12 @@ struct SourceRateLimiter: Equatable, Sendable {
 
   /// The nonce of a challenge that is piggybacked on a response to this address, and so costs no datagram.
   func challenge(inResponseTo address: Address, at now: Instant) -> UInt64 {
-    nonce(for: address, in: SourceRateLimiter.slot(of: now))
+    nonce(for: address, in: SourceRateLimiter.timeSlot(of: now))
   }
 
   /// Whether we challenged this address with this nonce in the last few seconds.
   func isChallenge(_ nonce: UInt64, to address: Address, at now: Instant) -> Bool {
-    let slot = SourceRateLimiter.slot(of: now)
+    let slot = SourceRateLimiter.timeSlot(of: now)
     return nonce == self.nonce(for: address, in: slot) || nonce == self.nonce(for: address, in: slot &- 1)
   }
 
@@ -108,11 +110,11 @@ struct SourceRateLimiter: Equatable, Sendable {
   }
 
   /// The number of the current four-second slot. A challenge is valid in its own slot and the next.
-  private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / microsecondsPerSlot) }
+  private static func timeSlot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / microsecondsPerSlot) }
 
   private static let microsecondsPerSlot: Int64 = 4_000_000
 
-  /// How many times more slowly the share for hints refills than the others. The rate is low because a false hint may
+  /// The share for hints refills at the base rate divided by this number. The rate is low because a false hint may
   /// name an unused address in our subnet. The kernel holds a ping to such an address for three seconds, and so uses up
   /// buffer space that our datagrams to members need.
   private static let hintRateDivisor = 8
@@ -137,13 +139,14 @@ private struct ChallengeCounts: Equatable, Sendable {
   /// The size of the table, a power of two: about the number of challenges in a slot (`Settings.challengeRate`).
   private static let tableSize = 16_384
 
-  mutating func hasRoom(for nonce: UInt64, in slot: UInt64) -> Bool {
-    if slot != self.slot || counts.isEmpty {
-      self.slot = slot
-      counts = Array(repeating: 0, count: ChallengeCounts.tableSize)
-    }
-    return counts[index(of: nonce)] < ChallengeCounts.maximumPerSlot
+  /// Sets all counts to zero on first use, and whenever a new time slot has begun.
+  mutating func resetIfNeeded(for slot: UInt64) {
+    guard slot != self.slot || counts.isEmpty else { return }
+    self.slot = slot
+    counts = Array(repeating: 0, count: ChallengeCounts.tableSize)
   }
+
+  func hasRoom(for nonce: UInt64) -> Bool { counts[index(of: nonce)] < ChallengeCounts.maximumPerSlot }
 
   mutating func increment(for nonce: UInt64) { counts[index(of: nonce)] += 1 }
 

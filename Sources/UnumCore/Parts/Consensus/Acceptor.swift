@@ -18,8 +18,8 @@ struct Acceptor: Equatable, Sendable {
   private var storeAt = Instant.distantFuture
   /// When the record in flight went to the disk.
   private var storingSince = Instant.distantFuture
-  private var lastSyncTime = Duration.zero
-  /// When a disk that has not responded counts as hung.
+  private var lastSyncDuration = Duration.zero
+  /// When to tell the other parts that the disk hangs. `health` reports that sooner, after `maximumSyncTime`.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
   private let maximumSyncTime: Duration
@@ -63,12 +63,12 @@ struct Acceptor: Equatable, Sendable {
   /// When a round that began at `start` should have ended, given our own disk's speed.
   func expectedRoundEnd(startedAt start: Instant) -> Instant {
     if inFlight != nil { return storingSince + maximumSyncTime }
-    return start + lastSyncTime * Acceptor.syncsPerRound
+    return start + lastSyncDuration * Acceptor.syncsPerRound
   }
 
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
 
-  /// Hands the record to the disk, if the disk lacks it and is idle.
+  /// Begins a store if the disk is idle, and either the record has changed or the shown stamp is due.
   mutating func advance(shown: Stamp, timeLeft: Duration? = nil, at now: Instant, into outbox: inout Outbox) {
     if diskDeadline <= now {
       diskDeadline = .distantFuture
@@ -90,7 +90,7 @@ struct Acceptor: Equatable, Sendable {
     outbox.emit(.storeVotes(record, shown, timeLeft: timeLeft))
   }
 
-  /// Stores the shown stamp again, to update its time left.
+  /// Makes the next `advance` store the shown stamp again, to update the time left on its timer.
   mutating func storeAgain(at now: Instant) {
     if !hasFailed { storeAt = now }
   }
@@ -98,7 +98,7 @@ struct Acceptor: Equatable, Sendable {
   mutating func storeCompleted(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
-    lastSyncTime = min(now - storingSince, maximumSyncTime)
+    lastSyncDuration = min(now - storingSince, maximumSyncTime)
     inFlight = nil
     diskDeadline = .distantFuture
     for seat in seatsAwaitingVote { output.send(.vote(synced), to: seat) }

@@ -6,7 +6,7 @@ struct ActiveVoters: Equatable, Sendable {
   /// The addresses for each seat. Our own is among them if we vote, even while we leave.
   private(set) var addresses: [[Address]]
   /// The member list's count of changes when we last read the list.
-  private var seenChanges: Int?
+  private var seenChangeCount: Int?
   private(set) var nextNameCheck = Instant.distantFuture
   /// Our position in the round robin of `verifyNames`: how many members have had their turn.
   private var checkedCount: UInt64 = 0
@@ -17,7 +17,7 @@ struct ActiveVoters: Equatable, Sendable {
   }
 
   var hasMajority: Bool { addresses.count { !$0.isEmpty } >= voters.majority }
-  var duplicated: [Int] { addresses.indices.filter(isDuplicated) }
+  var duplicatedSeats: [Int] { addresses.indices.filter(isDuplicated) }
   /// The addresses that share the first duplicated name.
   var firstDuplicates: [Address] { addresses.first { $0.count > 1 } ?? [] }
 
@@ -26,13 +26,13 @@ struct ActiveVoters: Equatable, Sendable {
   /// Whether no active member has this seat's name.
   func isAway(_ seat: Int) -> Bool { addresses[seat].isEmpty }
 
-  func isStale(_ context: Context) -> Bool { seenChanges != context.members.changes }
+  func isStale(_ context: Context) -> Bool { seenChangeCount != context.members.changes }
 
   /// Rereads the member list if it has changed, and returns whether any voter's address has changed.
   mutating func update(_ context: Context) -> Bool {
     guard isStale(context) else { return false }
     let previousAddresses = addresses
-    seenChanges = context.members.changes
+    seenChangeCount = context.members.changes
     addresses = voters.names.map { _ in [] }
     if let ownSeat = voters.seat(of: context.identity.name) { addresses[ownSeat] = [context.localAddress] }
     for index in 0..<context.members.count {
@@ -48,7 +48,7 @@ struct ActiveVoters: Equatable, Sendable {
   /// were lost, we may list it under an earlier process's name, or without a name.
   ///
   /// A false duplicate would keep a voter from getting its seat, so we verify members that share a voter's name. A
-  /// wrong name could also hide a voter, so while we list no majority, we verify all members in turn.
+  /// wrong name could also hide a voter, so until we find a majority of the voters, we verify all members in turn.
   mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
     let hasDuplicates = addresses.contains { $0.count > 1 }
     if hasMajority, !hasDuplicates {
@@ -58,7 +58,7 @@ struct ActiveVoters: Equatable, Sendable {
     nextNameCheck = min(nextNameCheck, context.time + ActiveVoters.nameCheckInterval)
     guard nextNameCheck <= context.time else { return }
     nextNameCheck = context.time + ActiveVoters.nameCheckInterval
-    var candidates = duplicated.flatMap { addresses[$0] }
+    var candidates = duplicatedSeats.flatMap { addresses[$0] }
     if !hasMajority {
       let count = UInt64(min(ActiveVoters.membersPerCheck, context.members.activeCount))
       let turns = checkedCount..<checkedCount + count
@@ -72,13 +72,13 @@ struct ActiveVoters: Equatable, Sendable {
   }
 
   /// Sends a message to a member. An address that has never responded gets a ping instead, and the message is resent
-  /// later. Otherwise a malicious member could give a third party a voter's name, and have every round sent there.
+  /// later. Otherwise a malicious member could give a third party a voter's name, and flood it with our messages.
   func send(_ message: ConsensusMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let member = context.members[address] else { return }
     if member.isReached {
       return outbox.send(Outgoing(body: .consensus(message), destination: address))
     }
-    // Suspects are pinged anyway.
+    // Ping only a presumed member that is alive. The failure detector already pings suspects.
     guard member.isPresumed, member.state == .alive else { return }
     guard outbox.allowPing(to: address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)

@@ -7,7 +7,7 @@
 // waits longer in two cases:
 //
 //   - Its own disk is slow. Otherwise voters whose disks all turn slow would keep taking over from each other.
-// - It is far from the proposer. Otherwise it would take the proposer's role from the site that has the quorum.
+//   - It is far from the proposer. Otherwise it would take the proposer's role from the site that has the quorum.
 //
 // Rejected: letting the failure detector choose the proposer. It takes a second to declare a vanished machine dead, and
 // never notices a hung disk.
@@ -73,7 +73,7 @@ struct BatchSubmitter: Equatable, Sendable {
     sendAt = now
   }
 
-  /// When to begin a ballot.
+  /// When to take over as the proposer; `distantFuture` if we are not waiting for a round.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
   /// - Parameter networkTime: a batch's network latency. We wait at least twice as long.
   /// - Parameter expectedRoundEnd: given the start of a wait, the time by which even slow disks should have finished.
@@ -86,6 +86,7 @@ struct BatchSubmitter: Equatable, Sendable {
     let timeoutUnderLoad = max(timeout, peakLatency * Self.latencyMultiplier)
     let deadlineWithProposer = max(waitingSince + timeoutUnderLoad * jitter, expectedRoundEnd(waitingSince))
     let deadlineWithoutProposer = waitingSince + min(timeout, Self.timeoutWithoutProposer) * jitter
+    // The comparison comes first only because `mayHaveProposer` costs more.
     if deadlineWithoutProposer < deadlineWithProposer, !mayHaveProposer() { return deadlineWithoutProposer }
     return deadlineWithProposer
   }
@@ -99,14 +100,14 @@ struct BatchSubmitter: Equatable, Sendable {
     output.send(.submit(identity: identity, batch), to: proposer)
   }
 
-  /// Applies a newer commit. If our seat has a new receipt in it, the batch is decided.
+  /// Applies a newer commit. If our seat has changed since the batch began, the batch is over, applied or not.
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
     precondition(state.round > committed.round, "the committed round never falls")
     let previousRound = batch?.after ?? committed.round
     let ownSeat = state.seats[seat]
     committed = state
     guard isSeated, ownSeat.round > previousRound else { return }
-    if let batch { decide(batch, by: ownSeat, into: &output) }
+    if let batch { completeOrRetry(batch, judgingBy: ownSeat, into: &output) }
     if let waitingSince {
       // If we waited for a seat, or for an impasse to end (see `Voter.impasse`), the wait says nothing about how long a
       // round takes.
@@ -130,7 +131,7 @@ struct BatchSubmitter: Equatable, Sendable {
     peakLatencyAt = now
   }
 
-  private mutating func decide(_ batch: Batch, by ownSeat: Seat, into output: inout ConsensusOutput) {
+  private mutating func completeOrRetry(_ batch: Batch, judgingBy ownSeat: Seat, into output: inout ConsensusOutput) {
     if ownSeat.batch == batch.id {
       pending.endBatch(.applied(before: ownSeat.before), into: &output)
     } else if ownSeat.hasReceipt || batch.onlyClaimsSeat {

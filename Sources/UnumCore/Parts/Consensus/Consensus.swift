@@ -1,5 +1,6 @@
 // Consensus: with voters, every operation takes effect at most once, in one order, and completes once a majority of
-// them has it on disk. This file validates messages, routes them between the roles, and gives clients their results.
+// the voters has it on disk. This file validates messages, routes them between the roles, and gives clients their
+// results.
 //
 //   1. A client's operation is queued.                                PendingOperations
 //   2. A node that does not vote forwards its queue to a voter.       Forwarder, ForwardDeduplicator
@@ -70,15 +71,15 @@ struct Consensus: Equatable, Sendable {
     return VoterView(states: [], proposer: nil)
   }
 
-  private var voters: [VoterStatus] {
+  private var voterStatuses: [VoterStatus] {
     zip(activeVoters.voters.names, view.states).map { VoterStatus(name: $0, state: $1) }
   }
 
   func status(shown: Stamp) -> ConsensusStatus {
     let names = activeVoters.voters.names
     return ConsensusStatus(
-      voters: voters,
-      duplicated: activeVoters.duplicated.map { names[$0] },
+      voters: voterStatuses,
+      duplicated: activeVoters.duplicatedSeats.map { names[$0] },
       proposer: view.proposer.map { names[$0] },
       problem: problem(shown: shown),
       ballot: voter?.highestBallot.counter ?? 0,
@@ -138,17 +139,20 @@ struct Consensus: Equatable, Sendable {
     let senderSeat = activeVoters.voters.seat(of: context.members[senderIndex].name)
     switch message {
     case .forwardingTokenWanted(let sentAt):
-      voter?.measure(activeVoters, at: context.time)
+      voter?.refreshMonitor(activeVoters, at: context.time)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
       output.send(.forwardingToken(token, view, requestSentAt: sentAt), toNode: incoming.sender)
     case .forward(let forward):
       receiveForwarded(forward, from: incoming.sender, context, into: &output)
     default:
-      guard let seat = senderSeat else { return refuse(incoming, as: .notMember, into: &outbox) }
-      // A batch from a new disk claims its sender's seat. The proposer refuses claims while a name is duplicated, but
-      // counts only active members for that. So an inactive member could take the seat from a running voter.
+      guard let seat = senderSeat else { return dropAndReverify(incoming, as: .notMember, into: &outbox) }
+      // Ignore an inactive member's batch. It could claim a running voter's seat, because the proposer's check for
+      // duplicated names sees only active members.
       if case .submit = message, !context.members[senderIndex].isActive { return }
-      guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
+      guard isPlausible(message, from: seat, context) else {
+        // The drop counter for impossible stamps covers all implausible consensus messages.
+        return dropAndReverify(incoming, as: .stamp, into: &outbox)
+      }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
@@ -157,7 +161,7 @@ struct Consensus: Equatable, Sendable {
   }
 
   /// Drops a message, and verifies its sender again: we may list it under the name of an earlier process.
-  private func refuse(_ incoming: Incoming, as reason: DropReason, into outbox: inout Outbox) {
+  private func dropAndReverify(_ incoming: Incoming, as reason: DropReason, into outbox: inout Outbox) {
     outbox.counters.drop(reason)
     outbox.tell(.verificationNeeded(incoming.sender, by: incoming.sender))
   }
@@ -170,6 +174,7 @@ struct Consensus: Equatable, Sendable {
       deadline: context.time + forward.timeout)
     switch voter?.deduplicator.admit(forward, context) {
     case .new? where hasRoom(context): add(group, context)
+    // The queue is full. `ConsensusProblem` has no case for that, so the forwarder is told of a timeout.
     case .new?: output.decide(group, .notApplied(.timeout))
     case .decided(let verdict)?: output.decide(group, verdict)
     case .ignored?, nil: break
@@ -270,7 +275,7 @@ struct Consensus: Equatable, Sendable {
     _ outbox: inout Outbox
   ) {
     let now = context.time
-    voter?.measure(activeVoters, at: now)
+    voter?.refreshMonitor(activeVoters, at: now)
     if gracePeriodEnd <= now, let problem = problem(shown: shown) {
       voter?.refuseWaitingIfLasting(problem, into: &output)
     }
@@ -341,11 +346,16 @@ struct Consensus: Equatable, Sendable {
 extension ConsensusOperation {
   fileprivate func outcome(of verdict: BatchVerdict) -> RequestResult {
     switch verdict {
-    case .applied(var stamp): apply(to: &stamp)
+    case .applied(let before): result(whenAppliedTo: before)
     case .notApplied(let problem): .notApplied(problem)
     // A read has no effect, so its outcome is never in doubt.
     case .unknown(let problem) where change == .read: .notApplied(problem)
     case .unknown(let problem): .unknown(problem)
     }
+  }
+
+  private func result(whenAppliedTo before: Stamp) -> RequestResult {
+    var stamp = before
+    return apply(to: &stamp)
   }
 }

@@ -3,7 +3,7 @@
 // A datagram may arrive twice, or arbitrarily late, and a voter cannot remember every batch for ever. So each batch
 // must carry a forwarding token. A token is valid only at the voter process that issued it, and expires by that voter's
 // clock. The voter remembers the batch until the token expires, and refuses it afterwards. A batch keeps its first
-// token, so it never reaches a second voter.
+// token, so no second voter can admit it.
 //
 // Asking for a token has no side effects, so we ask all voters and take the first response, which is the nearest
 // voter's. Each verdict (a batch's result) brings the next token. Every few seconds we ask all voters again, because a
@@ -31,8 +31,8 @@ struct Forwarder: Equatable, Sendable {
   private var resendBackoff = Forwarder.initialBackoff
   /// When to resend the batch or the request for a token; `distantFuture` before the first attempt.
   private var sendAt = Instant.distantFuture
-  /// When we began to ask for a token; `distantFuture` while we need none. Tokens from earlier requests are ignored:
-  /// with that head start, a distant voter could respond first.
+  /// When we began to ask for a token; `distantFuture` while we need none. Responses to earlier requests bring no
+  /// offer: a distant voter's late response could arrive before the nearest voter's response to the new request.
   private var tokenWantedSince = Instant.distantFuture
   /// Until when we stay with the voter that responded first.
   private var keepVoterUntil = Instant.distantFuture
@@ -91,8 +91,10 @@ struct Forwarder: Equatable, Sendable {
       pending.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
     abandonBatchIfUseless(into: &output)
+    beginBatchIfPossible(context)
     var wantsToken = false
-    if beginAttemptIfDue(context) {
+    if isAttemptDue(at: context.time) {
+      scheduleResend(at: context.time)
       if let batch, let voter {
         output.send(.forward(batch), toNode: voter)
       } else {
@@ -132,23 +134,24 @@ struct Forwarder: Equatable, Sendable {
     pending.refuseWaiting(because: problem, into: &output)
   }
 
-  /// Begins a batch if there is a token for it. Returns whether it is time to send the batch, or to ask for a token if
-  /// there is no batch. If so, it also schedules the next attempt.
-  private mutating func beginAttemptIfDue(_ context: Context) -> Bool {
-    let now = context.time
+  /// Begins a batch if operations are waiting, none is in flight, and we have a usable token.
+  private mutating func beginBatchIfPossible(_ context: Context) {
+    guard batch == nil, pending.isWaiting, let offer else { return }
+    let isUsable = context.time <= offer.expiresAt && context.isActive(offer.voter)
+    if isUsable { beginBatch(with: offer, at: context.time) }
+  }
+
+  private var isFirstAttempt: Bool { sendAt == .distantFuture }
+
+  /// Whether it is time to send the batch, or to ask for a token if there is no batch.
+  private func isAttemptDue(at now: Instant) -> Bool {
     if isIdle { return false }
-    if batch == nil, let offer {
-      let isUsable = now <= offer.expiresAt && context.isActive(offer.voter)
-      if isUsable { beginBatch(with: offer, at: now) }
-    }
-    let isFirstAttempt = sendAt == .distantFuture
-    if isFirstAttempt {
-      sendAt = now
-      resendBackoff = Forwarder.initialBackoff
-    }
-    guard sendAt <= now else { return false }
+    return isFirstAttempt || sendAt <= now
+  }
+
+  private mutating func scheduleResend(at now: Instant) {
+    if isFirstAttempt { resendBackoff = Forwarder.initialBackoff }
     sendAt = now + resendBackoff.nextDelay()
-    return true
   }
 
   private mutating func beginBatch(with offer: Offer, at now: Instant) {
@@ -191,21 +194,21 @@ struct ForwardDeduplicator: Equatable, Sendable {
 
   enum Decision {
     case new
-    /// The batch is in progress, or nobody waits for it.
+    /// The batch is in progress, nobody waits for it, or we have no room for another forwarder.
     case ignored
     case decided(BatchVerdict)
   }
 
   private let process: UInt64
   private var entries: [LastBatch] = []
-  /// Whether the voter is about to leave. It honours the forwarding tokens that it has given, and gives no more.
+  /// Whether the voter is about to leave. It honours its earlier tokens, but its new ones name a problem.
   var isClosing = false
 
   init(process: UInt64) { self.process = process }
 
   func forwardingToken(_ problem: ConsensusProblem?, _ context: Context) -> ForwardingToken {
     var problem = problem
-    // Forwarders do not use a token that names a problem.
+    // Any problem makes forwarders avoid this voter. We name `timeout`, because it does not count as lasting.
     if isClosing, problem == nil { problem = .timeout }
     let expires = context.time + ForwardDeduplicator.tokenLifetime(context.settings)
     return ForwardingToken(process: process, expires: expires, problem: problem)

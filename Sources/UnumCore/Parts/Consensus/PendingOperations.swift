@@ -75,8 +75,8 @@ struct PendingOperations: Equatable, Sendable {
 
   /// Puts the batch's groups back into the queue. Call this only for a batch that can never take effect.
   mutating func retryBatch() {
-    let pending = takeBatch()
-    waiting.insert(contentsOf: pending, at: 0)
+    let unexpiredGroups = takeBatch()
+    waiting.insert(contentsOf: unexpiredGroups, at: 0)
   }
 
   /// Gives up on the groups whose deadline has passed. `mayBeApplied` tells whether the batch can still take effect.

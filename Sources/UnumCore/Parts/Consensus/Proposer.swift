@@ -37,8 +37,9 @@ struct Proposer: Equatable, Sendable {
   /// The stamp that the node showed when this ballot began.
   private let shownAtStart: Stamp
   private var promises: [Promise] = []
-  /// The state that is being voted on, and the seats that have stored it.
+  /// The state that is being voted on.
   private var proposal: ConsensusState?
+  /// The seats that have stored `proposal`.
   private var votes = SeatSet()
   /// The seats that another disk had claimed when we made `proposal` (see `processClaims`).
   private var claimedSeats = SeatSet()
@@ -98,7 +99,7 @@ struct Proposer: Equatable, Sendable {
 
   // MARK: Rounds
 
-  /// Begins a round if there is a reason, and resends if a response is late. `shown` is the stamp that the node shows.
+  /// Begins a round if one is needed, and resends if a response is late. Returns what blocks the ballot, if anything.
   /// - Parameter hasQuorum: whether a quorum responds now. If not, no seat may be vacated: voters that voted early in a
   ///   slow round may have gone since.
   mutating func advance(
@@ -136,13 +137,14 @@ struct Proposer: Equatable, Sendable {
     votes = SeatSet()
     promises = []
     sentAt = now
-    // `advance` sends the proposal, because it is due at once.
+    // Make the proposal due at once, so that `advance` sends it.
     deadline = now
     resendBackoff.reset()
   }
 
   private func findBlocker(_ activeVoters: ActiveVoters, shown: Stamp) -> Blocker? {
     if let committed {
+      // Being overtaken matters only once we have something to propose.
       if committed.stamp < shown, !inbox.isEmpty { return .overtaken }
       return nil
     }
@@ -168,7 +170,7 @@ struct Proposer: Equatable, Sendable {
 
   /// The newest state that any of the promises has accepted.
   private var newestAcceptedState: ConsensusState {
-    let newestPromise = promises.max { $1.record.isNewer(than: $0.record) }
+    let newestPromise = promises.max { older, newer in newer.record.isNewer(than: older.record) }
     return newestPromise?.record.state ?? .blank
   }
 
@@ -227,12 +229,13 @@ struct Proposer: Equatable, Sendable {
     let state = makeState(after: committed, activeVoters, mayChangeHolder: committed.isPastBootstrap)
     let makesProgress = state.seats != committed.seats || claimedSeats.count > 0
     if needsSecondRound || makesProgress { return state }
-    // The submissions change nothing, so their senders have missed a commit.
+    // The submissions change nothing. Their senders may have missed the last commit, so we repeat it.
     for submission in submissions { output.send(.commit(committed), to: submission.seat) }
     return nil
   }
 
-  /// The state after this one: at most one batch for each seat, and at most one seat vacated or filled.
+  /// Consumes the inbox to make the next state: at most one batch for each seat, and at most one seat vacated or
+  /// filled.
   private mutating func makeState(after old: ConsensusState, _ activeVoters: ActiveVoters, mayChangeHolder: Bool)
     -> ConsensusState
   {
@@ -245,6 +248,7 @@ struct Proposer: Equatable, Sendable {
     for submission in inbox {
       let seat = new.seats[submission.seat]
       let isFromHolder = seat.holder == submission.identity
+      // This is false for a repeated batch, because applying the first copy raised the seat's round.
       let knowsLastReceipt = seat.round <= submission.batch.after
       if isFromHolder, knowsLastReceipt {
         new.seats[submission.seat] = Seat(
@@ -266,7 +270,8 @@ struct Proposer: Equatable, Sendable {
   }
 
   /// Fills or vacates one seat that a new disk claims. Replacing a disk takes three rounds: the first shows that a
-  /// quorum can commit without the seat, the second vacates the seat, and the third fills it.
+  /// quorum can commit without the seat, the second vacates the seat, and the third fills it. Between these
+  /// rounds, the claim goes back into the inbox.
   private mutating func processClaims(_ claims: [Submission], in state: inout ConsensusState, mayChangeHolder: Bool) {
     var mayChangeHolder = mayChangeHolder
     let previouslyClaimed = claimedSeats

@@ -13,14 +13,13 @@ struct QuorumMonitor: Equatable, Sendable {
 
   private let ownSeat: Int
   private let majority: Int
-  /// How long a response stays valid.
-  private let window: Duration
+  private let responseLifetime: Duration
   /// The last response of each seat; nil if the seat has not responded lately.
   private var entries: [Entry?]
 
   init(ownSeat: Int, _ voters: VoterSet, window: Duration) {
     self.ownSeat = ownSeat
-    self.window = window
+    responseLifetime = window
     majority = voters.majority
     entries = voters.names.map { _ in nil }
   }
@@ -34,12 +33,12 @@ struct QuorumMonitor: Equatable, Sendable {
     }
     var distance = entries[seat]?.distance ?? Distance()
     distance.addRoundTrip(sentAt: response.pollSentAt, receivedAt: now)
-    entries[seat] = Entry(response: response, expiresAt: now + window, distance: distance)
+    entries[seat] = Entry(response: response, expiresAt: now + responseLifetime, distance: distance)
   }
 
   /// Keeps the seat's last response from expiring, if the vote is from the same disk.
   mutating func renewResponse(after vote: VoterRecord, from seat: Int, at now: Instant) {
-    if entries[seat]?.response.identity == vote.identity { entries[seat]?.expiresAt = now + window }
+    if entries[seat]?.response.identity == vote.identity { entries[seat]?.expiresAt = now + responseLifetime }
   }
 
   /// Forgets old responses, and those of voters that are no longer members.
@@ -112,9 +111,9 @@ struct QuorumMonitor: Equatable, Sendable {
       let votersWithThisDisk = entries.count { $0?.response.identity == response.identity }
       return votersWithThisDisk > 1 ? .diskCopied : .noSeat
     }
-    // If most voters are not running, this voter's network is not to blame. Otherwise the voter is cut off, unless it
-    // reaches a majority or we do.
+    // If most voters are not running, nobody can reach a majority, so we do not call this voter cut off.
     guard activeVoters.hasMajority else { return .voting }
+    // The voter's vote is useful if we reach a majority, or if the voter itself does.
     let eitherReachesMajority = responsiveSeats.count >= majority || response.responsiveSeats.count >= majority
     return eitherReachesMajority ? .voting : .cutOff
   }
@@ -145,7 +144,7 @@ struct QuorumMonitor: Equatable, Sendable {
     for seat in entries.indices { entries[seat]?.response.impasse = nil }
   }
 
-  /// The round trip in which we reach a quorum: with five voters, the third shortest distance, counting our own. A
+  /// The round-trip time to our nearest quorum: with five voters, the third shortest distance, counting our own. A
   /// round that we propose would take this long, plus a sync. Nil if we know of no quorum.
   func quorumDistance(of latestState: ConsensusState, _ activeVoters: ActiveVoters) -> Duration? {
     let distances = entries.indices.compactMap { seat -> Duration? in

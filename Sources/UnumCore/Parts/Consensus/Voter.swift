@@ -7,6 +7,7 @@ struct Voter: Equatable, Sendable {
   var acceptor: Acceptor
   var deduplicator: ForwardDeduplicator
   private(set) var submitter: BatchSubmitter
+  /// Nil unless this voter is the proposer.
   private(set) var proposer: Proposer?
   private var poller: VoterPoller
   private var monitor: QuorumMonitor
@@ -77,7 +78,7 @@ struct Voter: Equatable, Sendable {
   func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
     var problem = problem(activeVoters, shown: shown)
     // While our disk does not work, it falls behind, so polls cannot confirm its state and each read would need a
-    // round. A token that names a problem makes forwarders choose another voter.
+    // round. So we name a problem, which makes forwarders choose another voter. `timeout` is the closest case.
     if problem == nil, acceptor.health(at: context.time) != .working { problem = .timeout }
     return deduplicator.forwardingToken(problem, context)
   }
@@ -126,7 +127,7 @@ struct Voter: Equatable, Sendable {
     let isBootstrapStalled = problem == .notBootstrapped && !monitor.canBeginRound
     guard problem.isLasting || isBootstrapStalled else { return }
     submitter.pending.refuseWaiting(because: problem, into: &output)
-    // A poll has no side effects, so we may refuse its reads too. Move them back to the queue first.
+    // Reads have no side effects, so we may refuse even those in flight. `retryBatch` moves them back to the queue.
     poller.reads.retryBatch()
     poller.reads.refuseWaiting(because: problem, into: &output)
   }
@@ -176,6 +177,7 @@ struct Voter: Equatable, Sendable {
     }
   }
 
+  /// Handles a committed state. `isOurs` tells whether we have just committed it as the proposer.
   private mutating func learn(
     _ state: ConsensusState, isOurs: Bool, at now: Instant, into output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
@@ -204,6 +206,7 @@ struct Voter: Equatable, Sendable {
   /// Whether we need a round although no client waits.
   private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
     let isSeatEstablished = submitter.isSeated && wasSeated && !acceptor.record.state.isBlank
+    // Only a round can give us our seat, or confirm it after a restart.
     guard isSeatEstablished else { return true }
     // A round shows whether an impasse has ended.
     if impasse != nil { return true }
@@ -265,8 +268,8 @@ struct Voter: Equatable, Sendable {
       takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative))
   }
 
-  /// Brings what we know of the voters, ourselves included, up to date.
-  mutating func measure(_ activeVoters: ActiveVoters, at now: Instant) {
+  /// Expires the other voters' old poll responses, and records a new one for ourselves.
+  mutating func refreshMonitor(_ activeVoters: ActiveVoters, at now: Instant) {
     monitor.expire(activeVoters, at: now)
     let ownResponse = pollResponse(nonce: 0, sentAt: now, at: now)
     monitor.recordResponse(ownResponse, from: seat, activeVoters, at: now)

@@ -61,7 +61,8 @@ struct VoterPoller: Equatable, Sendable {
 
   /// Begins a poll if one is due, or asks the silent seats again. `mayRead` tells whether reads may begin a poll.
   mutating func advance(
-    _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats: Int, at now: Instant, into output: inout ConsensusOutput
+    _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats seatCount: Int, at now: Instant,
+    into output: inout ConsensusOutput
   ) {
     let hasReads = mayRead && reads.isWaiting
     let wantsPoll = hasReads || nextPollAt <= now
@@ -74,12 +75,13 @@ struct VoterPoller: Equatable, Sendable {
     }
     resendAt = now + resendBackoff.nextDelay()
     let respondedSeats = poll?.respondedSeats ?? SeatSet()
-    for seat in 0..<seats where !respondedSeats.contains(seat) {
+    for seat in 0..<seatCount where !respondedSeats.contains(seat) {
       output.send(.poll(nonce: nonce, sentAt: now), to: seat)
     }
   }
 
   private mutating func beginPoll(_ record: VoterRecord, shown: Stamp, hasReads: Bool, at now: Instant) {
+    // Tie the waiting reads to this poll. The poll itself carries no operations.
     if hasReads { _ = reads.beginBatch() }
     nonce &+= 1
     poll = Poll(nonce: nonce, record: record, shown: shown, start: now)
@@ -93,8 +95,9 @@ struct VoterPoller: Equatable, Sendable {
   }
 
   /// Counts a response. Once a quorum has confirmed our state, the reads get their result.
+  /// - Returns: what the poll has shown, if this response completes the quorum; otherwise nil.
   mutating func receive(
-    _ response: PollResponse, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
+    _ response: PollResponse, from seat: Int, of seatCount: Int, at now: Instant, into output: inout ConsensusOutput
   ) -> Finding? {
     guard var poll, response.nonce == poll.nonce else { return nil }
     let wasConfirmed = poll.isConfirmed
@@ -105,7 +108,7 @@ struct VoterPoller: Equatable, Sendable {
       poll.matchingSeats.insert(heldSeat)
     }
     self.poll = poll
-    if poll.respondedSeats.count == seats { resendAt = .distantFuture }
+    if poll.respondedSeats.count == seatCount { resendAt = .distantFuture }
     let isNewlyConfirmed = poll.isConfirmed && !wasConfirmed
     guard isNewlyConfirmed else { return nil }
     guard state.stamp >= poll.shown else { return .belowKnown }

@@ -22,7 +22,7 @@ struct VoterSurvey: Equatable, Sendable {
   /// The latest report of each voter that we reach, in order of arrival.
   private var reports: [Report] = []
   private var nextSurvey: Instant
-  /// When the voters count as silent, unless another response comes. Unlike a report, this outlives its voter.
+  /// When the voters count as silent, unless another response comes. Removing a report does not change this.
   private var silentAt: Instant
 
   init(at now: Instant) {
@@ -64,7 +64,7 @@ struct VoterSurvey: Equatable, Sendable {
   func isWorthWaiting(for voter: Address) -> Bool {
     guard let report = reports.first(where: { $0.voter == voter }) else { return false }
     guard let reportedProblem = report.problem, reportedProblem.isLasting else { return true }
-    let hasHealthyAlternative = problem == nil
+    let hasHealthyAlternative = bestReport?.problem == nil
     return !hasHealthyAlternative
   }
 
@@ -109,6 +109,6 @@ struct VoterSurvey: Equatable, Sendable {
     context.time + max(interval(context) * 5 / 2, context.settings.quorumWindow)
   }
 
-  /// The most reports that we keep: five voters, and some that have their names by mistake.
+  /// The most reports that we keep: five voters, and some members that have a voter's name by mistake.
   private static let capacity = 16
 }

@@ -154,7 +154,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     }
   }
 
-  /// Records a response to a notify, whether the ticker posted it or we did.
+  /// Records a delivered notify, whether the ticker posted it or we did.
   mutating func notifyDelivered(to address: Address, at now: Instant) {
     guard let index = connections.firstIndex(where: { $0.address == address }) else { return }
     connections[index].notifyDelivered(at: now)

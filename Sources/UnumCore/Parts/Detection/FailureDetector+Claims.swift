@@ -2,8 +2,8 @@
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
-  /// - Returns: `corrections` are the records that the sender lacks: our own if it accused us, and those for which its
-  ///   claims are outdated. `listChanged` is whether the member list has changed, other than by our own refutation.
+  /// - Returns: `corrections` are our newer records for the sender's outdated claims, including claims about us.
+  ///   `listChanged` is whether another member's record has changed.
   mutating func merge(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (corrections: [Record], listChanged: Bool) {
@@ -15,10 +15,11 @@ extension FailureDetector {
     var corrections: [Record] = []
     var hints: [Record] = []
     var listChanged = false
-    // The sender's own record comes first, because the others may name it as their accuser.
+    // The sender's own record comes first, because other records may name the sender as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isFirstHand, record.incarnation == sender.incarnation else { continue }
-      _ = merge(
+      // Any correction for the sender itself is added at the end.
+      _ = mergeClaim(
         record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
         into: &outbox)
       learnVersion(from: record, &context)
@@ -26,7 +27,7 @@ extension FailureDetector {
     let ignoresAccusations = !records.isEmpty && FailureDetector.hasOutdatedView(sender.address, context)
     for record in records where record.address != sender.address {
       if ignoresAccusations, FailureDetector.wouldStartSuspicion(record, context) { continue }
-      let correction = merge(
+      let correction = mergeClaim(
         record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
         into: &outbox)
       if let correction { corrections.append(correction) }
@@ -58,8 +59,8 @@ extension FailureDetector {
   /// each accused member refutes as soon as it gets that ping.
   private static func hasOutdatedView(_ member: Address, _ context: Context) -> Bool {
     guard context.isLarge, let entry = context.members[member] else { return false }
-    // The member needs `mismatchGrace` and one window to pull our list, and two windows for its pings. The fourth
-    // window is a margin.
+    // After `mismatchGrace`, the member needs one `spreadWindow` to pull our list, and two more to ping everybody. The
+    // fourth is a margin.
     let healingTime = context.settings.mismatchGrace + context.spreadWindow * 4
     return entry.wasDead(after: context.time - healingTime)
   }
@@ -77,14 +78,15 @@ extension FailureDetector {
     guard let index = incoming.member else { return }
     let sender = incoming.message.sender
     let listedIncarnation = context.members[index].incarnation
-    // A response from an earlier incarnation means that the member restarted with its clock turned back. The new
-    // process has not verified us, so it sends its record only in return for a padded ping (see `AmplificationLimit`).
+    // A response from an earlier incarnation means that the member restarted with its clock turned back. We need the
+    // new process's record, and only a verifying ping is long enough to get it (see `AmplificationLimit`).
     let respondsWithOlderIncarnation = sender.incarnation < listedIncarnation && incoming.request != nil
     var needsVerification = sender.incarnation > listedIncarnation || respondsWithOlderIncarnation
-    if incoming.request?.target == sender.address {
+    let respondsFromOwnAddress = incoming.request?.target == sender.address
+    if respondsFromOwnAddress {
       let port = context.members[index].httpPort
       let confirmsPort = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
-      // Anybody could send the cookie zero, so it identifies nobody.
+      // Zero means "no cookie". We could not recognise such a member's datagrams, so it does not count as reached.
       let verification: MemberEntry.Verification = sender.cookie == 0 ? .indirect : .direct(cookie: sender.cookie)
       // A new cookie means a process that has not responded to us before. The name and port that we list may then be
       // wrong, unless this datagram confirms the port.
@@ -138,7 +140,7 @@ extension FailureDetector {
   ///   - claim: the record. If it is about the sender itself, it must be known to come from that member.
   ///   - hints: gets the record, if its address has to be verified.
   ///   - listChanged: is set if a record of another member changes the list.
-  private mutating func merge(
+  private mutating func mergeClaim(
     _ claim: Record, from sender: Address, hints: inout [Record], listChanged: inout Bool, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
@@ -167,7 +169,7 @@ extension FailureDetector {
     case .outdated: return current.map(suspicions.withAccuser)
     case .implausible:
       outbox.counters.drop(.incarnation)
-      // Ask the member itself for its incarnation.
+      // Ask the member itself for its incarnation. Both a hint and `verificationNeeded` lead to a ping.
       if current == nil {
         hints.append(claim)
       } else if isReachable {
@@ -189,7 +191,7 @@ extension FailureDetector {
   }
 
   /// How many nodes, on average, ping a member that is reported to have left.
-  private static let leaveVerifiers = 16.0
+  private static let pingersPerReportedLeave = 16.0
 
   /// Applies a claim that outranks our record of a member.
   private mutating func adopt(
@@ -198,7 +200,7 @@ extension FailureDetector {
     into outbox: inout Outbox
   ) {
     let isFirstHand = claim.address == sender
-    var record = isFirstHand ? claim : keepingKnownName(claim, from: sender, context, into: &outbox)
+    var record = isFirstHand ? claim : vetNameAndPort(claim, from: sender, context, into: &outbox)
     record.accuser = nil
     switch result {
     case .suspect(let isReportedDead):
@@ -216,7 +218,7 @@ extension FailureDetector {
       change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
       // A second-hand leave may be forged, so a few random nodes ping the member, which lets it refute.
-      let pingProbability = FailureDetector.leaveVerifiers / Double(context.members.activeCount)
+      let pingProbability = FailureDetector.pingersPerReportedLeave / Double(context.members.activeCount)
       if !isFirstHand, generator.chance(pingProbability) {
         outbox.tell(.verificationNeeded(record.address, by: nil))
       }
@@ -230,7 +232,7 @@ extension FailureDetector {
   ///
   /// If the claim's name or port differs, the member may have restarted, so we ask it for its record. We also ask if
   /// the claim has a new incarnation but no software version.
-  private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
+  private func vetNameAndPort(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
     guard let member = context.members[claim.address] else { return claim }
@@ -239,7 +241,8 @@ extension FailureDetector {
     record.httpPort = member.httpPort
     let isNewIncarnation = claim.incarnation > member.incarnation
     let losesVersion = isNewIncarnation && claim.version == .unknown && member.version != .unknown
-    let mayHaveChanged = record != claim || losesVersion
+    let claimsOtherNameOrPort = record != claim
+    let mayHaveChanged = claimsOtherNameOrPort || losesVersion
     let canBeAsked = claim.state != .left && member.isActive && member.isReached
     if mayHaveChanged, canBeAsked {
       outbox.tell(.verificationNeeded(claim.address, by: sender))
@@ -253,7 +256,7 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard context.members.mayListIndirectOnly, incarnation <= context.ceiling.forSecondHandIncarnations else { return }
-    // It has not told us its name or its port yet.
+    // The node has not told us its name or its HTTP port, so its address serves as the name, and 0 means no port.
     let record = Record(
       address: address, incarnation: incarnation, state: .alive, name: Wire.truncated(address.description), httpPort: 0)
     guard let index = context.members.index(of: address) else {
@@ -273,7 +276,8 @@ extension FailureDetector {
   ) {
     guard !context.members.contains(hint.address), context.members.mayListCorroborated else { return }
     admit(hint, as: .corroborated, because: .presumed(reportedBy: reporter), &context, using: &generator, into: &outbox)
-    guard context.isActive(hint.address) else { return }
+    let wasAdmitted = context.isActive(hint.address)
+    guard wasAdmitted else { return }
     outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
   }
 
@@ -315,7 +319,7 @@ extension FailureDetector {
     let previous = context.members[index].record
     context.members.update(at: index, to: record, since: context.time)
     if record.state != .suspect { suspicions.remove(record.address) }
-    // The member may be returning from a partition that swallowed our pings. That probe must not make it suspect again.
+    // Cancel any probe of the member: its pings may have been lost in a partition that has just healed.
     if record.state == .alive { probe.cancel(record.address) }
     if record.state.isTombstone {
       monitor.listChanged(context)
@@ -365,17 +369,17 @@ extension FailureDetector {
     }
   }
 
-  /// Refutes a disputed record of ourselves, if there is one and its wait is over.
+  /// Refutes a disputed record of ourselves, if one is due. Returns whether we refuted.
   @discardableResult
   mutating func refute(_ context: inout Context, into outbox: inout Outbox) -> Bool {
     guard refutation.deadline <= context.time else { return false }
     var ownRecord = context.ownRecord
-    guard let record = refutation.take(own: ownRecord, at: context.time, context.settings) else { return false }
-    ownRecord.incarnation = record.incarnation + 1
+    guard let claim = refutation.take(own: ownRecord, at: context.time, context.settings) else { return false }
+    ownRecord.incarnation = claim.incarnation + 1
     context.members.update(at: context.ownIndex, to: ownRecord, since: context.time)
     outbox.counters.refutations += 1
-    if record.state.isAccusation { probe.worsenHealth(by: 1, context.settings) }
-    outbox.report(.refuted(record.state.status, incarnation: ownRecord.incarnation))
+    if claim.state.isAccusation { probe.worsenHealth(by: 1, context.settings) }
+    outbox.report(.refuted(claim.state.status, incarnation: ownRecord.incarnation))
     spread(Rumour(ownRecord, accuser: nil), context, into: &outbox)
     return true
   }

@@ -15,7 +15,7 @@ struct FailureDetector: Equatable, Sendable {
   var monitor = ConnectionMonitor()
   var refutation: Refutation
   private var indirectPings = IndirectPings()
-  private var forgetAt: Instant
+  private var nextTombstoneSweep: Instant
 
   /// How often we look for expired tombstones (the entries of dead and departed members). A tombstone lasts an hour, so
   /// a few seconds more do not matter.
@@ -27,7 +27,7 @@ struct FailureDetector: Equatable, Sendable {
     probe = Probe(at: now + phase)
     suspicions = Suspicions(at: now)
     refutation = Refutation(at: now)
-    forgetAt = now + FailureDetector.forgetInterval
+    nextTombstoneSweep = now + FailureDetector.forgetInterval
   }
 
   // MARK: Time
@@ -38,10 +38,10 @@ struct FailureDetector: Equatable, Sendable {
     deadline = min(deadline, monitor.deadline)
     deadline = min(deadline, suspicions.deadline)
     deadline = min(deadline, probe.deadline(settings))
-    return min(deadline, forgetAt)
+    return min(deadline, nextTombstoneSweep)
   }
 
-  /// Does what is due. Refuting comes first, because it changes how others see us.
+  /// Runs the timers that are due. Refuting comes first, because it changes how others see us.
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
     let silentTargets = indirectPings.advance(at: context.time, into: &outbox)
@@ -55,11 +55,11 @@ struct FailureDetector: Equatable, Sendable {
     if let failure = probe.advance(context, using: &generator, into: &outbox) {
       accuse(after: failure, &context, using: &generator, into: &outbox)
     }
-    if forgetAt <= context.time { forgetExpiredTombstones(&context, into: &outbox) }
+    if nextTombstoneSweep <= context.time { forgetExpiredTombstones(&context, into: &outbox) }
   }
 
   private mutating func forgetExpiredTombstones(_ context: inout Context, into outbox: inout Outbox) {
-    forgetAt = context.time + FailureDetector.forgetInterval
+    nextTombstoneSweep = context.time + FailureDetector.forgetInterval
     for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
       outbox.report(.memberForgotten(name: member.name, member.address))
     }
@@ -73,7 +73,8 @@ struct FailureDetector: Equatable, Sendable {
   ) {
     guard let record = context.record(of: failure.target) else { return }
     outbox.counters.failedProbes += 1
-    guard record.state == .alive else {
+    let isAlreadySuspect = record.state != .alive
+    if isAlreadySuspect {
       confirm(record.address, by: context.localAddress, context, into: &outbox)
       return
     }
@@ -213,6 +214,7 @@ struct FailureDetector: Equatable, Sendable {
     if incarnation > record.incarnation, incarnation <= context.ceiling.forSecondHandIncarnations {
       record.incarnation = incarnation
       record.state = .alive
+      // The member may have restarted with another release.
       record.version = .unknown
       change(to: record, because: .refuted, &context, using: &generator, into: &outbox)
     } else if let suspicion = suspicions[address] {

@@ -20,14 +20,14 @@ struct IndirectPings: Equatable, Sendable {
   }
 
   private var relays: [Relay] = []
-  private var lastNumber: UInt64 = 0
+  private var lastRelayNumber: UInt64 = 0
 
   /// When the next nack is due.
   var deadline: Instant { relays.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
-  /// Handles a ping request: pings the target, and schedules a nack for shortly before the requester's timeout. Returns
-  /// nil, or the reason if we drop the request.
+  /// Handles a ping request: pings the target, and schedules a nack for shortly before the requester's timeout.
   /// - Parameter hasMissedPing: whether the target is a suspect that has missed our last ping.
+  /// - Returns: why we dropped the request; nil if the requester gets a response.
   mutating func accept(
     _ target: Address, for requester: Address, timeoutMilliseconds: UInt16, nonce: UInt64,
     hasMissedPing: Bool = false,
@@ -35,7 +35,8 @@ struct IndirectPings: Equatable, Sendable {
   ) -> DropReason? {
     guard target != context.localAddress, target != requester else { return .notMember }
     guard context.isActive(requester) else { return .notMember }
-    guard isEligibleTarget(target, hasMissedPing: hasMissedPing, context), outbox.allowPing(to: target, context) else {
+    let isEligible = isEligibleTarget(target, hasMissedPing: hasMissedPing, context)
+    guard isEligible, outbox.allowPing(to: target, context) else {
       // We will not ping this target. Send a nack at once, because without a response the requester would conclude that
       // its own network is at fault.
       outbox.send(Outgoing(body: .nack, destination: requester, nonce: nonce))
@@ -44,11 +45,12 @@ struct IndirectPings: Equatable, Sendable {
     relays.removeAll { context.time - $0.sentAt > IndirectPings.relayLifetime }
     guard hasRoom(for: requester) else { return .flood }
 
-    lastNumber += 1
-    outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(lastNumber)))
+    lastRelayNumber += 1
+    outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(lastRelayNumber)))
     let nackDelay = Duration.milliseconds(timeoutMilliseconds).scaled(by: context.settings.nackShare)
     let relay = Relay(
-      number: lastNumber, target: target, requester: requester, requestNonce: nonce, nackAt: context.time + nackDelay,
+      number: lastRelayNumber, target: target, requester: requester, requestNonce: nonce,
+      nackAt: context.time + nackDelay,
       sentAt: context.time)
     relays.append(relay)
     return nil

@@ -15,9 +15,9 @@ struct MonitoredConnection: Equatable, Sendable {
   let address: Address
   private(set) var nextPost: Instant
   private var state = State.connecting
-  /// The wait before reconnecting. It doubles because some proxies close a connection after each response, and each
-  /// closed connection makes us ping the member and dial its port. With a higher limit, a member whose proxy was fixed
-  /// would go unmonitored for longer.
+  /// The wait before reconnecting. It doubles because some proxies drop a connection right after each response, and
+  /// each dropped connection makes us ping the member and dial its port. With a higher limit, a member whose proxy was
+  /// fixed would go unmonitored for longer.
   private var reconnectBackoff = Backoff(from: .seconds(1), to: .seconds(64))
 
   /// How long a connection may be idle: well below the minute after which servers and balancers close one.

@@ -36,13 +36,13 @@ struct Probe: Equatable, Sendable {
     }
 
     /// When the next direct ping is due; nil if all have been sent.
-    fileprivate func nextDirectPing(_ settings: Settings) -> Instant? {
+    fileprivate func nextDirectPingTime(_ settings: Settings) -> Instant? {
       guard pingsSent < maximumPings else { return nil }
       return time(of: settings.directPingOffsets[pingsSent])
     }
 
     /// When the helpers are asked next; nil if they have been asked for the last time.
-    fileprivate func nextIndirectPing(_ settings: Settings) -> Instant? {
+    fileprivate func nextHelperRequestTime(_ settings: Settings) -> Instant? {
       guard requestsSent < settings.indirectPingOffsets.count else { return nil }
       return time(of: settings.indirectPingOffsets[requestsSent])
     }
@@ -73,8 +73,8 @@ struct Probe: Equatable, Sendable {
   private(set) var attempt: Attempt?
   /// Lifeguard's local health score. 0 is healthy, 1 doubles all times of a probe, 2 triples them, and so on.
   private(set) var localHealth = 0
-  /// Whether we have heard from nobody since a failed probe began. If so, this node may be cut off. It still suspects
-  /// members, because they may really be gone, but it does not gossip those suspicions.
+  /// True if a probe has failed and no member has reached us since it began. This node may then be cut off. It still
+  /// suspects members, because they may really be gone, but it does not gossip those suspicions.
   private(set) var isIsolated = false
   private var nextProbeAt: Instant
   private var order = ProbeOrder()
@@ -93,8 +93,8 @@ struct Probe: Equatable, Sendable {
   func deadline(_ settings: Settings) -> Instant {
     guard let attempt else { return nextProbeAt }
     var deadline = attempt.time(of: settings.probeTimeout)
-    if let pingAt = attempt.nextDirectPing(settings) { deadline = min(deadline, pingAt) }
-    if let requestAt = attempt.nextIndirectPing(settings) { deadline = min(deadline, requestAt) }
+    if let pingAt = attempt.nextDirectPingTime(settings) { deadline = min(deadline, pingAt) }
+    if let requestAt = attempt.nextHelperRequestTime(settings) { deadline = min(deadline, requestAt) }
     return deadline
   }
 
@@ -110,11 +110,11 @@ struct Probe: Equatable, Sendable {
     if attempt == nil { begin(context, using: &generator) }
     guard let attempt else { return nil }
     if attempt.time(of: context.settings.probeTimeout) <= now { return failAtTimeout(context) }
-    if let pingAt = attempt.nextDirectPing(context.settings), pingAt <= now {
+    if let pingAt = attempt.nextDirectPingTime(context.settings), pingAt <= now {
       self.attempt?.pingsSent += 1
       outbox.ask(.ping(target: attempt.target), attempt.target, for: .probe)
     }
-    if let requestAt = attempt.nextIndirectPing(context.settings), requestAt <= now {
+    if let requestAt = attempt.nextHelperRequestTime(context.settings), requestAt <= now {
       self.attempt?.requestsSent += 1
       askHelpers(context, using: &generator, into: &outbox)
     }
@@ -176,6 +176,7 @@ struct Probe: Equatable, Sendable {
   /// Fails the probe, and worsens our local health if the fault may be ours.
   private mutating func failAtTimeout(_ context: Context) -> Failure? {
     guard let attempt else { return nil }
+    // A suspect is expected to be silent, so only an alive target can cost us health.
     if context.members[attempt.target]?.state == .alive {
       // A helper sends a nack even if the target is gone, so each missing nack suggests a problem at our end.
       let missedNacks = attempt.helpers.count { $0.hadRecentContact && !$0.hasResponded }
@@ -255,7 +256,7 @@ struct Probe: Equatable, Sendable {
   private static let lossyThreshold = 0.05
   /// How many probes the moving averages cover. A window of 16 would be too noisy.
   private static let maximumSampleCount = 32
-  /// The accepted probability that a running member misses all of `pingsNeeded` by chance.
+  /// The risk that we accept of a running member missing `pingsNeeded` pings in a row.
   private static let falsePositiveRate = 0.000_01
 
   /// Adds a successful probe to the moving averages `pingsPerAck` and `loss`.
@@ -269,8 +270,8 @@ struct Probe: Equatable, Sendable {
     loss += (lossSample - loss) / Double(sampleCount)
   }
 
-  /// How many pings in a row a member must miss before packet loss is too unlikely an explanation. Returns `Int.max` if
-  /// the loss is so high that even `Settings.maximumPingsNeeded` would not be enough.
+  /// How many missed pings in a row are too many for packet loss to explain. Returns `Int.max` if the loss is
+  /// so high that even `Settings.maximumPingsNeeded` would not be enough.
   func pingsNeeded(_ settings: Settings) -> Int {
     let chanceToMissOne = 1 - 1 / pingsPerAck
     var chanceToMissAll = chanceToMissOne

@@ -37,16 +37,20 @@ struct ProbeOrder: Equatable, Sendable {
     if let step = walkStep(context, localHealth: localHealth) {
       return context.members.active(step, after: context.localAddress)
     }
-    // Search the rest of this round, and then one new round.
-    for _ in 0..<2 {
-      while position < shuffled.count {
-        let candidate = shuffled[position]
-        position += 1
-        if context.isActive(candidate) { return candidate }
-      }
-      shuffled = context.members.active(except: context.localAddress)
-      generator.shuffle(&shuffled)
-      position = 0
+    if let target = nextInRound(context) { return target }
+    // The round is over, so start a new one.
+    shuffled = context.members.active(except: context.localAddress)
+    generator.shuffle(&shuffled)
+    position = 0
+    return nextInRound(context)
+  }
+
+  /// Advances to the next active member of the shuffled list; nil at the end of the list.
+  private mutating func nextInRound(_ context: Context) -> Address? {
+    while position < shuffled.count {
+      let candidate = shuffled[position]
+      position += 1
+      if context.isActive(candidate) { return candidate }
     }
     return nil
   }
@@ -55,10 +59,11 @@ struct ProbeOrder: Equatable, Sendable {
   private func walkStep(_ context: Context, localHealth: Int) -> UInt64? {
     guard context.settings.probesInOrder else { return nil }
     let periodNumber = context.now.wall / UInt64(max(context.settings.period.microseconds, 1))
-    // A node with poor local health skips periods, and might see only even or only odd ones. So it counts its own,
-    // longer periods.
+    // A node with poor local health skips periods, and might probe only in even ones, and so always use the same
+    // order. To keep alternating, it counts its own, longer periods.
     let localPeriodNumber = periodNumber / UInt64(1 + localHealth)
     guard localPeriodNumber.isMultiple(of: 2) else { return nil }
+    // The walk takes one step every two periods.
     return periodNumber / 2
   }
 }

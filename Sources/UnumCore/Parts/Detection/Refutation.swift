@@ -21,14 +21,14 @@ struct Refutation: Equatable, Sendable {
   /// The wait between two refutations of rival records; zero until we have refuted the first.
   private var rivalWait = Duration.zero
 
-  /// The longest wait in a conflict: one rumour a minute. A conflict is over when, after the end of a wait, this much
-  /// time passes without a rival record.
+  /// The longest wait in a conflict. It also ends a conflict: if no rival record arrives for this long after a wait,
+  /// the doubling starts again.
   private static let maximumWait: Duration = .seconds(60)
 
-  /// We ignore a rival record with this incarnation or more as forged, because no process starts so high. That is safe:
-  /// other members accept such an incarnation only from us. Refuting the record could use up our incarnations, whereas
-  /// the range above this limit lasts for 2^61 refutations.
-  private static let forgedIncarnation = Wire.maximumIncarnation / 2
+  /// No process starts at an incarnation this high, so such a rival record is forged. We ignore it, because refuting it
+  /// could use up our incarnations. That is safe: other members accept such an incarnation only from us. The limit
+  /// leaves room for 2^61 refutations.
+  private static let lowestForgedIncarnation = Wire.maximumIncarnation / 2
 
   init(at now: Instant) {
     refuteAccusationAt = now
@@ -61,7 +61,7 @@ struct Refutation: Equatable, Sendable {
   /// Compares a record of ourselves with our own, and notes it if it has to be refuted.
   mutating func merge(_ record: Record, own: Record) -> Reaction {
     if record.incarnation < own.incarnation { return .outdated }
-    // Refute only a state that is worse than our own. No state is worse than `left`.
+    // Refute only a state that is worse than our own. So once we have left, we refute no accusation.
     if record.incarnation == own.incarnation {
       if record.state == own.state { return .agrees }
       if record.state < own.state { return .outdated }
@@ -72,11 +72,12 @@ struct Refutation: Equatable, Sendable {
 
   /// Queues a record to refute. A record with the maximum incarnation is ignored: we cannot outrank it, and it would
   /// displace a record that we can refute.
-  mutating func enqueue(_ record: Record, own incarnation: UInt64) {
+  mutating func enqueue(_ record: Record, own ownIncarnation: UInt64) {
     guard record.incarnation < Wire.maximumIncarnation else { return }
     defer { updateDeadline() }
-    if record.incarnation > incarnation {
-      guard record.incarnation < Refutation.forgedIncarnation else { return }
+    let isRival = record.incarnation > ownIncarnation
+    if isRival {
+      guard record.incarnation < Refutation.lowestForgedIncarnation else { return }
       if let rival, !record.outranks(rival) { return }
       rival = record
     } else {

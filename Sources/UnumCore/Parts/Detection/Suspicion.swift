@@ -37,8 +37,8 @@ struct Suspicion: Equatable, Sendable {
 
   /// When a bystander may ping.
   struct BystanderSchedule: Equatable, Sendable {
-    /// The random delay before our first ping. It starts when enough accusers or evidence support the suspicion. Nil
-    /// after the delay has started or a ping was sent.
+    /// How long our first ping waits once the suspicion has enough accusers or evidence. The delay is random, and
+    /// becomes nil when it has been applied to `nextTurn` or we have pinged.
     var firstPingDelay: Duration?
     /// The earliest time for our next ping.
     var nextTurn: Instant
@@ -126,6 +126,7 @@ struct Suspicion: Equatable, Sendable {
 
   /// The binary logarithm, from a table: nobody waits for more than eight confirmations.
   private static func log2(_ number: Int) -> Double {
+    // Indexed by the number, so the first entry is unused.
     let table = [0, 0, 1, 1.584_963, 2, 2.321_928, 2.584_963, 2.807_355, 3, 3.169_925]
     let clamped = min(max(number, 1), table.count - 1)
     return table[clamped]
@@ -150,8 +151,8 @@ struct Suspicion: Equatable, Sendable {
   private func intervalWithEvidence(pingsNeeded: Int, _ settings: Settings, at now: Instant) -> Duration {
     let earliestExpiry = startedAt + settings.suspicionMinimum.scaled(by: timeoutMultiplier)
     let mayExpireSoon = earliestExpiry <= now + evidenceTimeout
-    // An expired suspicion needs only the usual few missed pings. An earlier death needs enough to rule out packet
-    // loss.
+    // Once the suspicion has expired, the usual few missed pings are enough. To declare the death before then, we need
+    // enough of them to rule out packet loss.
     let pingsToDeclareDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
     let mayBeLastPing = missedPings + 1 >= pingsToDeclareDeath
     return mayBeLastPing ? evidenceTimeout : settings.evidenceInterval
@@ -191,7 +192,7 @@ struct Suspicion: Equatable, Sendable {
     if isBystander {
       wakeBystander(at: now)
     } else {
-      // The last ping's ack may still arrive, so that ping must not count as missed.
+      // This cuts short the wait for the last ping's ack, so that ping must not count as missed.
       isAwaitingAck = false
       nextReviewAt = now
     }
@@ -221,7 +222,7 @@ struct Suspicion: Equatable, Sendable {
     if isReportedDead || hasEvidence { wakeBystander(at: startedAt) }
   }
 
-  /// Has a bystander review the suspicion now, and brings its first turn forward. Does nothing for a witness.
+  /// If we are a bystander, schedules a review for now, and brings our first ping forward.
   private mutating func wakeBystander(at now: Instant) {
     guard let schedule = bystander, !isAwaitingAck else { return }
     if let delay = schedule.firstPingDelay {

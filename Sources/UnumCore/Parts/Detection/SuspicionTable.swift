@@ -28,7 +28,7 @@ struct SuspicionTable: Equatable, Sendable {
       let existingIndex = index(of: address)
       if let existingIndex {
         let oldTimer = Timer(time: list[existingIndex].nextReviewAt, address: address)
-        timers.remove(at: position(of: oldTimer))
+        timers.remove(at: insertionIndex(of: oldTimer))
       }
       guard let newValue else {
         if let existingIndex { list.remove(at: existingIndex) }
@@ -37,10 +37,10 @@ struct SuspicionTable: Equatable, Sendable {
       if let existingIndex {
         list[existingIndex] = newValue
       } else {
-        list.insert(newValue, at: position(of: address))
+        list.insert(newValue, at: insertionIndex(of: address))
       }
       let timer = Timer(time: newValue.nextReviewAt, address: address)
-      timers.insert(timer, at: position(of: timer))
+      timers.insert(timer, at: insertionIndex(of: timer))
     }
   }
 
@@ -50,16 +50,16 @@ struct SuspicionTable: Equatable, Sendable {
   }
 
   private func index(of address: Address) -> Int? {
-    let index = position(of: address)
+    let index = insertionIndex(of: address)
     guard index < list.count, list[index].address == address else { return nil }
     return index
   }
 
-  private func position(of address: Address) -> Int {
+  private func insertionIndex(of address: Address) -> Int {
     BinarySearch.first(below: list.count) { list[$0].address >= address }
   }
 
-  private func position(of timer: Timer) -> Int {
+  private func insertionIndex(of timer: Timer) -> Int {
     BinarySearch.first(below: timers.count) { (timers[$0].time, timers[$0].address) <= (timer.time, timer.address) }
   }
 }

@@ -9,7 +9,8 @@
 // only one ping, and so asks no helpers.
 
 struct Suspicions: Equatable, Sendable {
-  struct PingResults: Equatable, Sendable {
+  /// What the failure detector has to do after `advance`.
+  struct ReviewResults: Equatable, Sendable {
     /// Members that have just missed `Settings.pingsBeforeDeath` of our pings. We now accuse them ourselves.
     var unresponsive: [Address] = []
     /// Members whose time to refute is over.
@@ -27,7 +28,7 @@ struct Suspicions: Equatable, Sendable {
     var missedPings = 0
     /// Whether we are the accuser: our own probe failed, or our own connection ended.
     var isOurs = false
-    /// Whether the accuser's connection to the suspect ended, and its port refuses another one.
+    /// Whether the accuser lost its connection to the suspect, and was refused a new one.
     var hasEvidence = false
     /// Whether other members are told of the suspicion.
     var shouldGossip = true
@@ -101,9 +102,10 @@ struct Suspicions: Equatable, Sendable {
     if accusation.hasEvidence { return .zero }
     // Our own probe has just pinged the member.
     if accusation.isOurs { return context.settings.suspectPingInterval }
-    // In a small cluster all members are witnesses, so only a random few ping at once.
-    var probability = 1.0
-    if !context.isLarge { probability = Double(context.settings.suspectPingers) / Double(context.members.activeCount) }
+    // A large cluster has few witnesses, and all ping at once. In a small one every member is a witness, so only a
+    // random few do.
+    let shareOfPingers = Double(context.settings.suspectPingers) / Double(context.members.activeCount)
+    let probability = context.isLarge ? 1 : shareOfPingers
     let pingsAtOnce = generator.chance(probability)
     return pingsAtOnce ? .zero : context.settings.suspectPingInterval
   }
@@ -136,7 +138,7 @@ struct Suspicions: Equatable, Sendable {
   /// Records that another member declared a suspect dead.
   mutating func deathReported(of address: Address, at now: Instant) { table[address]?.deathReported(at: now) }
 
-  /// Records a second-hand refutation for a corroborated suspect.
+  /// Records another member's report that the suspect has refuted (see `Suspicion.isDisputed`).
   mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
 
   /// Whether this member is suspect, and has missed our last ping.
@@ -162,10 +164,10 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// Handles each suspect whose review is due: either its suspicion ends in a death, or we go on pinging it.
-  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
-  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> PingResults {
+  /// - Parameter pingsNeeded: how many missed pings in a row are too many for packet loss to explain.
+  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> ReviewResults {
     let confirmationsNeeded = Suspicions.confirmationsNeeded(context)
-    var results = PingResults()
+    var results = ReviewResults()
     for var suspicion in table.due(at: context.time) {
       defer { table[suspicion.address] = suspicion }
       suspicion.ackDeadlinePassed()
@@ -195,8 +197,8 @@ struct Suspicions: Equatable, Sendable {
     let usualPings = context.settings.pingsBeforeDeath
     let isCheckingReportedDeath = suspicion.isBystander && suspicion.isReportedDead && !suspicion.hasAcknowledged
     guard isCheckingReportedDeath else { return usualPings }
-    // On a good network, `pingsNeeded` equals `usualPings`, and one ping is enough. Lost or late acks raise
-    // `pingsNeeded`: if it has tripled, we require three pings. The division rounds up.
+    // Another member has declared the death, so we require only `pingsNeeded / usualPings` pings, rounded up. That is
+    // one ping on a good network, and more as packet loss raises `pingsNeeded`.
     let cappedPings = min(pingsNeeded, Settings.maximumPingsNeeded)
     return (cappedPings - 1) / usualPings + 1
   }

@@ -11,9 +11,9 @@
 // In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is shorter than
 // `Context.spreadWindow`, which grows with the number of members.
 //
-// A node that has just joined pulls far more often, because it misses rumours while it is still learning of members.
-// In a mass start all lists differ, so such a node pulls from a random member. Otherwise all would pull from the few
-// members that they hear from first: the seed, and the members on the last page of a list.
+// A node that has just joined pulls far more often, because it misses rumours while it is still learning of members. In
+// a mass start all lists differ, so such a node pulls from a random member. Otherwise all new nodes would pull from the
+// few members that they hear from first: the seed, and the members on the last page of a list.
 
 struct AntiEntropy: Equatable, Sendable {
   /// A member whose digest differs from ours.
@@ -30,7 +30,7 @@ struct AntiEntropy: Equatable, Sendable {
     let after: Address?
     /// The number of this request among all pulls of this node.
     let number: UInt64
-    /// How often we have asked this peer for this page.
+    /// How many times we have asked this peer for this page.
     let tries: Int
     /// How many peers we may still ask for this page, including this one.
     let peersLeft: Int
@@ -41,7 +41,7 @@ struct AntiEntropy: Equatable, Sendable {
     fileprivate(set) var pages: Int
 
     /// Whether a page that ends at this address goes beyond the previous page. An empty page does not.
-    fileprivate func isAdvanced(by lastAddress: Address?) -> Bool {
+    fileprivate func makesProgress(endingAt lastAddress: Address?) -> Bool {
       guard let lastAddress else { return false }
       guard let after else { return true }
       return lastAddress > after
@@ -62,16 +62,16 @@ struct AntiEntropy: Equatable, Sendable {
   private var newUntil: Instant
   private let newAtMostUntil: Instant
   /// `Context.spreadWindow` and `Context.slowdown`, when the list last changed.
-  private var window = Duration.zero
+  private var spreadWindow = Duration.zero
   private var slowdown = 1.0
-  /// Limits the pulls of others that take more than one page.
-  private var longPulls: TokenBucket
+  /// The rate limit, in records, for serving pulls that take more than one page.
+  private var longPullBudget: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
     notBefore = now
     newUntil = now + AntiEntropy.newNodePeriod
     newAtMostUntil = now + AntiEntropy.maximumNewNodePeriod
-    longPulls = TokenBucket(perSecond: AntiEntropy.recordRate, burst: AntiEntropy.recordRate, at: now)
+    longPullBudget = TokenBucket(perSecond: AntiEntropy.recordRate, burst: AntiEntropy.recordRate, at: now)
     backoff = AntiEntropy.quickInterval
     pathMTU = PathMTU(at: now)
   }
@@ -81,16 +81,18 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// How long a difference that began at this time must last before we pull.
   private func grace(from start: Instant, _ settings: Settings) -> Duration {
-    adjusted(settings.mismatchGrace, at: start)
+    adjustedWait(settings.mismatchGrace, at: start)
   }
 
   /// The time from a pull that changed our list to the next pull.
-  private func interval(at now: Instant, _ settings: Settings) -> Duration { adjusted(settings.pullInterval, at: now) }
+  private func interval(at now: Instant, _ settings: Settings) -> Duration {
+    adjustedWait(settings.pullInterval, at: now)
+  }
 
   /// A wait that is shorter for a new node, and longer in a large cluster.
-  private func adjusted(_ usual: Duration, at now: Instant) -> Duration {
+  private func adjustedWait(_ usual: Duration, at now: Instant) -> Duration {
     var delay = usual
-    var window = window
+    var window = spreadWindow
     if isNew(at: now) {
       delay = min(delay, AntiEntropy.quickInterval)
       window = min(window, AntiEntropy.newNodeWindow)
@@ -113,7 +115,7 @@ struct AntiEntropy: Equatable, Sendable {
   // MARK: Events
 
   /// Compares a member's digest with ours, and pulls from the member if the difference has lasted.
-  /// - Parameter isOnRequest: whether the digest came in the ack of our comparison ping (see `peerToAsk`).
+  /// - Parameter isOnRequest: whether the digest came in the ack of our comparison ping (see `takePeerToPing`).
   mutating func compare(
     _ digest: UInt64, with peer: Address, isOnRequest: Bool, _ context: Context, into outbox: inout Outbox
   ) {
@@ -121,13 +123,13 @@ struct AntiEntropy: Equatable, Sendable {
     let shouldPull = isTimeToPull(
       from: peer, isEqual: isEqual, isOnRequest: isOnRequest, at: context.time, context.settings)
     guard shouldPull else { return }
-    pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
+    requestPage(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
 
   /// Pulls from a node that has just acked our `join`, unless we pulled a moment ago.
   mutating func joinAcknowledged(by peer: Address, _ context: Context, into outbox: inout Outbox) {
     guard pull == nil, notBefore <= context.time else { return }
-    pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
+    requestPage(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
 
   /// Asks a peer whether its digest still differs, and repeats a pull that has timed out.
@@ -135,18 +137,19 @@ struct AntiEntropy: Equatable, Sendable {
     if var peer = peerToAsk(at: context.time, context.settings) {
       if context.isLarge, isNew(at: context.time) {
         // Choose a random member instead, to spread the load of a mass start.
-        peer = context.members.active(generator.next(), after: context.localAddress) ?? peer
+        let randomOffset = generator.next()
+        peer = context.members.active(randomOffset, after: context.localAddress) ?? peer
         difference?.peer = peer
       }
       if context.isActive(peer) { outbox.ask(.ping(target: peer), peer, for: .comparison) }
     }
     guard let current = pull, current.deadline <= context.time else { return }
     if current.tries < context.settings.pageTries {
-      pull(
+      requestPage(
         from: current.peer, after: current.after, tries: current.tries + 1, peersLeft: current.peersLeft, context,
         into: &outbox)
     } else if current.peersLeft > 1, let other = context.randomPeers(1, except: current.peer, using: &generator).first {
-      pull(from: other, after: current.after, peersLeft: current.peersLeft - 1, context, into: &outbox)
+      requestPage(from: other, after: current.after, peersLeft: current.peersLeft - 1, context, into: &outbox)
     } else {
       endPull(didChangeList: current.didChangeList, at: context.time, context.settings)
     }
@@ -166,12 +169,12 @@ struct AntiEntropy: Equatable, Sendable {
     current.pages += 1
     pull = current
     pathMTU.pageReceived(afterTries: current.tries, at: context.time, settings)
-    // The pages are limited and each must advance the cursor, or an attacker could keep us pulling for ever.
+    // Limit the number of pages, and require progress from each, or an attacker could keep us pulling for ever.
     let maximumPages = settings.maximumMembers / AntiEntropy.minimumRecordsPerPage
-    let mayContinue = current.pages < maximumPages && current.isAdvanced(by: lastAddress)
+    let mayContinue = current.pages < maximumPages && current.makesProgress(endingAt: lastAddress)
     if more, mayContinue {
       // Stay with this peer: while many nodes join, most others know little, and would end the pull early.
-      pull(from: current.peer, after: lastAddress, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
+      requestPage(from: current.peer, after: lastAddress, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
       endPull(didChangeList: current.didChangeList, at: context.time, settings)
     }
@@ -179,7 +182,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// Records that our list has changed. This resets the backoff that fruitless pulls have built up.
   mutating func listChanged(window: Duration = .zero, slowdown: Double = 1, at now: Instant, _ settings: Settings) {
-    self.window = window
+    self.spreadWindow = window
     self.slowdown = slowdown
     backoff = interval(at: now, settings)
     notBefore = min(notBefore, now + backoff)
@@ -192,7 +195,7 @@ struct AntiEntropy: Equatable, Sendable {
     newUntil = min(extended, newAtMostUntil)
   }
 
-  /// Returns to large datagrams, because a large page has come, even if too late for its pull.
+  /// Switches back to large datagrams. A large page proves that they get through, even if it came late.
   mutating func largePageReceived(at now: Instant) { pathMTU = PathMTU(at: now) }
 
   /// Starts over, because our list is out of date. If there is nobody to join, we keep serving pulls from the old list.
@@ -227,11 +230,13 @@ struct AntiEntropy: Equatable, Sendable {
     }
     let beginsLongPull = after == nil && page.more
     guard beginsLongPull, context.isLarge else { return page }
-    let cost = max(members.count, AntiEntropy.recordRate / 2)
-    let isWithinRateLimit = longPulls.take(cost, at: context.time)
+    let minimumCost = AntiEntropy.recordRate / 2
+    let cost = max(members.count, minimumCost)
+    let isWithinRateLimit = longPullBudget.take(cost, at: context.time)
     if isWithinRateLimit { return page }
     // Start at a random position that leaves enough members after it to fill a page.
-    let positionCount = UInt64(members.activeCount - context.settings.smallCluster / 2)
+    let membersToFillPage = context.settings.smallCluster / 2
+    let positionCount = UInt64(members.activeCount - membersToFillPage)
     let pseudoRandom = Membership.hash(of: requester) ^ pull.nonce
     let start = members.active(Int(pseudoRandom % positionCount))
     let sample = AntiEntropy.records(
@@ -280,7 +285,8 @@ struct AntiEntropy: Equatable, Sendable {
     return isOnRequest || now - current.since >= grace(from: current.since, settings)
   }
 
-  /// The peer to ask now whether it still differs, if any. Drops a peer that did not ack the last such ping.
+  /// Returns the peer to ping for its current digest, if that is due, and records the ping as sent. If an earlier ping
+  /// has timed out instead, it forgets the difference.
   mutating func peerToAsk(at now: Instant, _ settings: Settings) -> Address? {
     guard pull == nil, deadline(settings) <= now, let current = difference else { return nil }
     guard current.pingSentAt == nil else {
@@ -291,7 +297,7 @@ struct AntiEntropy: Equatable, Sendable {
     return current.peer
   }
 
-  private mutating func pull(
+  private mutating func requestPage(
     from peer: Address, after: Address?, tries: Int = 1, peersLeft: Int, _ context: Context,
     into outbox: inout Outbox
   ) {
@@ -333,7 +339,7 @@ struct AntiEntropy: Equatable, Sendable {
   private static let quickInterval: Duration = .milliseconds(100)
   /// How long a node is new at most. Where members are replaced all the time, it would otherwise be new for ever.
   private static let maximumNewNodePeriod: Duration = .seconds(60)
-  /// A new node's limit on `window`: about the time that it takes to pull thousands of records.
+  /// A new node's limit on `spreadWindow`: about the time that it takes to pull thousands of records.
   private static let newNodeWindow: Duration = .milliseconds(300)
   /// How many records a second we send for pulls of several pages. Such a pull is charged for the whole list, but for
   /// at least 3,000 records, so we serve at most two pulls a second. A higher rate would spread the news of a newcomer

@@ -37,7 +37,7 @@ struct DeadMemberNotifier: Equatable, Sendable {
     guard let member = chooseDeadMember(context, using: &generator) else { return }
 
     // A member that has restarted with another UDP port is listed twice, as dead and as active, with one HTTP address.
-    // Its new process would accept the notify, and cause a false alarm.
+    // Skip it: its new process would accept the notify, and cause a false alarm.
     let members = context.members
     let hasRestarted = (0..<members.count).contains { members[$0].isActive && members[$0].http == member.http }
     if !hasRestarted { outbox.notify([member.address], of: current, context) }
@@ -61,7 +61,7 @@ struct DeadMemberNotifier: Equatable, Sendable {
 
   /// A dead member that accepts notifies; nil if there is none.
   func blockedMember(_ context: Context) -> HealthSnapshot.BlockedMember? {
-    // A single delivery may have gone to a process that had just restarted.
+    // Require two deliveries: a single one may have gone to a process that had just restarted.
     guard deliveries > 1, let member = currentResponder(context) else { return nil }
     return HealthSnapshot.BlockedMember(
       name: member.name, address: member.address, unreadable: currentKeyMismatch(context))
@@ -79,16 +79,19 @@ struct DeadMemberNotifier: Equatable, Sendable {
 
   /// Records a member's datagram that we could not read. The alarm then blames the keys, and not a firewall.
   mutating func datagramDropped(_ reason: DropReason, from source: Address, _ context: Context) {
-    guard reason == .encrypted || reason == .unencrypted else { return }
+    let isKeyMismatch = reason == .encrypted || reason == .unencrypted
+    guard isKeyMismatch else { return }
     guard context.members.contains(source) else { return }
     let earlier = currentKeyMismatch(context)
     keyMismatchExpiry = context.time + Self.retention
     // The alarm keeps naming the same member.
     if let earlier, earlier.node != source { return }
-    keyMismatch = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
+    let usesUnknownKey = reason == .encrypted
+    keyMismatch = IncompatiblePeer(usesUnknownKey ? .otherKey : .noKey, source)
   }
 
-  /// Forgets a responder or a key mismatch whose member is active again, so that neither counts at its next death.
+  /// Forgets a responder or a key mismatch whose member is active again, so that old evidence cannot raise the alarm if
+  /// that member dies later.
   mutating func memberArrived(_ context: Context) {
     if currentResponder(context) == nil { responder = nil }
     if currentKeyMismatch(context) == nil { keyMismatch = nil }

@@ -43,10 +43,10 @@ struct Gossip: Equatable, Sendable {
 
   /// Tells others of a newcomer.
   ///
-  /// Newcomers that join in a burst get no push, and in a large cluster no rumour either. They would delay more urgent
-  /// news, and anti-entropy delivers them a page at a time. But anti-entropy is slow in a large cluster, so there we
-  /// still push a few newcomers a second, as ordinary churn. A node that has just joined does not, because every member
-  /// is a newcomer to it.
+  /// Newcomers that join in a burst get no push, and in a large cluster no rumour either. That news would delay more
+  /// urgent rumours, and anti-entropy delivers it a page at a time. One exception: a large cluster has constant churn
+  /// and slow anti-entropy, so there we still push a few newcomers a second. The exception does not apply while we are
+  /// new ourselves, because then every member looks like a newcomer.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
     let isPushed = rumourPush.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
@@ -71,19 +71,20 @@ struct Gossip: Equatable, Sendable {
 
   /// Takes the rumours for one datagram.
   /// - Parameters:
-  ///   - address: the receiver, if the datagram already has an accusation of it. Rumours about it are left out.
+  ///   - address: a member whose rumours to leave out, because the datagram already carries its record.
   ///   - hasEvidence: whether there is evidence against this suspect now.
   mutating func takeRumours(room: Int, except address: Address?, hasEvidence: (Address) -> Bool, _ context: Context)
     -> [Record]
   {
     var room = room
-    // How often a rumour is sent: the factor times log2(n + 1), rounded up.
-    let logarithm = Int.bitWidth - context.members.activeCount.leadingZeroBitCount
-    let records = rumours.take(transmissions: context.settings.rumourFactor * logarithm) { rumour in
+    // The number of bits in n is log2(n + 1), rounded up.
+    let logOfClusterSize = Int.bitWidth - context.members.activeCount.leadingZeroBitCount
+    let records = rumours.take(transmissions: context.settings.rumourFactor * logOfClusterSize) { rumour in
       guard var record = context.record(of: rumour.address) else { return nil }
       let isCurrent = record.incarnation == rumour.incarnation && record.state == rumour.state
       guard isCurrent else { return nil }
       record.accuser = rumour.accuser
+      // For a suspect, use the current evidence, which may have changed since the rumour was queued.
       record.hasEvidence = rumour.state == .suspect ? hasEvidence(rumour.address) : rumour.hasEvidence
       return record
     } fits: { record in
@@ -107,12 +108,12 @@ struct Gossip: Equatable, Sendable {
     _ context: Context, into outbox: inout Outbox
   ) {
     compareLists(with: incoming, context, into: &outbox)
-    pull(after: incoming, didChangeList: didChangeList, context, into: &outbox)
+    startOrContinuePull(after: incoming, didChangeList: didChangeList, context, into: &outbox)
     switch incoming.message.body {
     // The detector's ack already carries the stamp and the records.
     case .ping, .join: break
     case .pull:
-      let page = page(
+      let page = makePage(
         inResponseTo: incoming.message, at: incoming.replyAddress, limit: incoming.size, addingAccuser: addingAccuser,
         context)
       if let page { outbox.send(page) }
@@ -130,7 +131,7 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Pulls from a node that has acked our `join`, and goes on with a pull whose page has come.
-  private mutating func pull(
+  private mutating func startOrContinuePull(
     after incoming: Incoming, didChangeList: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     switch (incoming.message.body, incoming.completedRequest?.purpose) {
@@ -138,7 +139,7 @@ struct Gossip: Equatable, Sendable {
       antiEntropy.joinAcknowledged(by: incoming.sender, context, into: &outbox)
     case (.page(let more), .pull(let number)?):
       if incoming.size > Wire.safePlainSize { antiEntropy.largePageReceived(at: context.time) }
-      // A page may begin with an accusation of us, which is not in address order.
+      // A page may begin with an accusation of us, which is not in address order, so skip our own record.
       let lastAddress = incoming.message.rumours.map(\.address).filter { $0 != context.localAddress }.max()
       antiEntropy.pageReceived(
         ofPull: number, more: more, lastAddress: lastAddress, didChangeList: didChangeList, context, into: &outbox)
@@ -169,8 +170,8 @@ struct Gossip: Equatable, Sendable {
     guard message.stamp < stamp else { return false }
     switch message.body {
     case .directMail:
-      // Direct mail that a newer write has just overtaken says nothing about what its sender holds now. Replying to it
-      // would add 50 % to the datagrams of a stream of writes.
+      // In a stream of writes, direct mail is often slightly out of date on arrival, although its sender has caught up
+      // since. Replying to it would add 50 % more datagrams.
       let toleratedLag: UInt64 = 2
       return message.stamp.generation + toleratedLag < stamp.generation
     case .consensus(.vote), .consensus(.submit):
@@ -182,7 +183,7 @@ struct Gossip: Equatable, Sendable {
 
   /// The response to a pull: a page of our member list. Nil if the message is not a pull, or our list is out of date.
   /// - Parameter addingAccuser: adds the accuser to a suspect's record before it is sent.
-  mutating func page(
+  mutating func makePage(
     inResponseTo message: Message, at destination: Address, limit: Int, addingAccuser: (Record) -> Record,
     _ context: Context
   ) -> Outgoing? {
@@ -204,7 +205,7 @@ struct Gossip: Equatable, Sendable {
   /// Records a response to our notify, and returns whether it came from the member. A dead member's address may belong
   /// to anybody by now, so a response from there counts only if it accepts the notify. A demand for a token, for
   /// example, does not count.
-  mutating func notifyDelivered(to address: Address, isTaken wasAccepted: Bool, _ context: Context) -> Bool {
+  mutating func notifyDelivered(to address: Address, wasAccepted: Bool, _ context: Context) -> Bool {
     guard wasAccepted || context.isActive(address) else { return false }
     deadMembers.notifyDelivered(to: address, context)
     return true

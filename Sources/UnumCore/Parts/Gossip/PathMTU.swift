@@ -26,7 +26,8 @@ struct PathMTU: Equatable, Sendable {
     return limit(at: now)
   }
 
-  /// Records a page that arrived after this many tries. A pull that gets no response says nothing about sizes.
+  /// Records a page that arrived after this many tries. If it took a retry, which is small, we assume that the first
+  /// try was too large.
   mutating func pageReceived(afterTries tries: Int, at now: Instant, _ settings: Settings) {
     if tries > 1 { smallUntil = now + settings.smallPathLifetime }
   }

@@ -42,11 +42,12 @@ struct RumourPush: Equatable, Sendable {
     return churnTokens.take(at: now)
   }
 
-  /// The receivers of the round that is due, if one is.
+  /// Starts a round if one is due, and returns its receivers.
   /// - Parameter rumours: how many rumours are left. Other datagrams may have carried some meanwhile.
   mutating func advance(rumours: Int, _ context: Context, using generator: inout Generator) -> [Address] {
     guard deadline <= context.time else { return [] }
     let peers = context.pushTargets(context.settings.fanout, using: &generator) { _ in true }
+    // Ignore the result: `schedule` has set the deadline to a time at which there are enough tokens.
     _ = tokens.take(peers.count, at: context.time)
     if unpushedCount > 0 {
       firstRoundAt = context.time
@@ -78,7 +79,7 @@ struct RumourPush: Equatable, Sendable {
   }
 
   /// The minimum time between two first rounds in a large cluster, where the news of a mass failure comes over most of
-  /// a second. Otherwise the first dozen changes would use up the burst.
+  /// a second. Otherwise the first dozen changes would use up all tokens.
   private static let largeClusterSpacing: Duration = .milliseconds(40)
   /// Newcomers that follow each other within this time have started together.
   private static let burstGap: Duration = .seconds(2)

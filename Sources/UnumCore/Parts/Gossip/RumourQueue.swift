@@ -5,9 +5,8 @@
 // record when the rumour's turn comes, and drop the rumour if the record has changed. So a newer claim need not search
 // the queue for the one that it replaces.
 //
-// Rumours are kept in rows by how
-// often they were sent: the cost of taking the least-sent ones and putting them back depends on how many are taken, not
-// on how many wait. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
+// Rumours are kept in rows by how many times they were sent. So taking the least-sent ones costs the same however long
+// the queue is. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
 
 struct RumourQueue: Equatable, Sendable {
   /// The claims in `rows[i]` were sent `i` times; the oldest is first.
@@ -28,10 +27,10 @@ struct RumourQueue: Equatable, Sendable {
   /// Takes rumours for one datagram.
   /// - Parameters:
   ///   - transmissions: how many times each rumour is sent before it is dropped.
-  ///   - record: the record to send for a claim; nil when the claim is outdated, which drops it.
+  ///   - currentRecord: the record to send for a claim; nil when the claim is outdated, which drops it.
   ///   - fits: whether this record still fits; the first that does not ends the datagram.
   mutating func take(
-    transmissions: Int, record: (Rumour) -> Record?, fits: (Record) -> Bool
+    transmissions: Int, record currentRecord: (Rumour) -> Record?, fits: (Record) -> Bool
   ) -> [Record] {
     guard count > 0 else { return [] }
     var taken: [Record] = []
@@ -41,7 +40,7 @@ struct RumourQueue: Equatable, Sendable {
       var consumedCount = 0
       var sentClaims: [Rumour] = []
       for claim in rows[row] {
-        if let record = record(claim) {
+        if let record = currentRecord(claim) {
           guard fits(record) else {
             isFull = true
             break

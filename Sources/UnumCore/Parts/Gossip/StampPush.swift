@@ -9,15 +9,16 @@
 // copies, and gets them soonest if many nodes push.
 //
 // If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
-// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
-// would cost it a write of a fast stream, since nobody repeats a write that a newer one has replaced.
+// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, it would miss a
+// write of a fast stream with each lost datagram, because only the newest write is repeated.
 //
 // Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and
 // acknowledging pushes (twice the packets, no gain).
 //
 // Some receivers of a push are our neighbours in address order, and the rest are random. Random ones alone miss a node
-// with probability e^-4, one in 55, and neighbours alone would take n/2 hops. But a missed node has a neighbour that
-// was reached, so without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast).
+// with probability e^-4, one in 55, and neighbours alone would take n/2 hops. Together they leave no gap: each node
+// that is reached pushes to its neighbours, so without loss the first round reaches every node (Voulgaris, van Steen
+// 2007, RingCast).
 //
 // In a stream of writes, the first round of the newest stamp matters most: until it has arrived, the next write may
 // start on a node that does not know it, and then one of the two is lost. So first rounds wait only for the rate limit,
@@ -27,10 +28,10 @@
 // follows another within a tenth of a second is repeated only once, after 30 ms, and usually a newer stamp comes before
 // then. After direct mail, each receiver also pushes the stamp to one member after 10 ms.
 //
-// Where many nodes share a processor, each runs late, and handles several waiting datagrams before it pushes. For each
-// further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle (RFC 6206);
-// neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, which keeps
-// overloaded ones from falling seconds behind.
+// Where many nodes share a processor, a node often receives a stamp from several members before it gets to push. For
+// each such duplicate it skips one random receiver, as in Trickle (RFC 6206), but never a neighbour that lacks the
+// stamp. So nodes on one machine send a quarter fewer datagrams, which keeps overloaded ones from falling seconds
+// behind.
 
 /// When the next push of the stamp goes out. Each newer stamp restarts it.
 struct StampPush: Equatable, Sendable {
@@ -46,7 +47,7 @@ struct StampPush: Equatable, Sendable {
   private var changedAt: Instant
   /// The next round, as an index into `Settings.pushes`: 0 is the first round, and the others are repeats.
   private var round = 0
-  /// How many more members have sent us the newest stamp before its first round.
+  /// How many members have sent us the newest stamp after we already had it. The first round shrinks by that number.
   private var duplicates = 0
   /// The cause of the newest change. Once we have sent our own write to all members, it becomes `.directMail` too.
   private var cause = PushCause.stamp
@@ -63,11 +64,13 @@ struct StampPush: Equatable, Sendable {
     replyTokens = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
   }
 
+  private var isFirstRound: Bool { round == 0 }
+
   /// Starts all rounds over, because the stamp changed.
   mutating func stampChanged(because cause: PushCause, at now: Instant, _ settings: Settings) {
     isStreaming = now - changedAt < StampPush.streamGap
     self.cause = cause
-    // With direct mail, the writer has sent the first round for us.
+    // With direct mail, the writer has sent the first round for us, so begin with the first repeat.
     round = cause == .directMail ? 1 : 0
     changedAt = now
     duplicates = 0
@@ -93,7 +96,7 @@ struct StampPush: Equatable, Sendable {
     // In a stream, one neighbour is enough to repeat a write that went to everybody.
     let repeatsStreamedMail = cause == .directMail && isStreaming && round == 1
     let fanout = repeatsStreamedMail ? 1 : context.settings.fanout
-    let skippedCount = round == 0 ? duplicates : 0
+    let skippedCount = isFirstRound ? duplicates : 0
     let peers = context.pushTargets(fanout, omitting: skippedCount, using: &generator) { $0.mayLack(stamp) }
     let didBegin = begin(peers.count, at: context.time, context.settings)
     guard didBegin else { return Round() }
@@ -104,7 +107,7 @@ struct StampPush: Equatable, Sendable {
   /// direct mail is not possible now.
   private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
     let settings = context.settings
-    let isNewOwnWrite = cause == .write && round == 0
+    let isNewOwnWrite = cause == .write && isFirstRound
     guard isNewOwnWrite, !context.isLarge else { return nil }
     // If there are no repeats, nobody would make up for a lost datagram.
     guard settings.pushes.count > 1 else { return nil }
@@ -131,13 +134,13 @@ struct StampPush: Equatable, Sendable {
 
   /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
   mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
-    let reserve = round == 0 ? 0 : settings.pushReserve
+    let reserve = isFirstRound ? 0 : settings.pushReserve
     guard tokens.take(pushes, leaving: reserve, at: now) else {
       deadline = tokens.whenAvailable(pushes + reserve, at: now)
       return false
     }
     lastRoundAt = now
-    if round == 0, isStreaming {
+    if isFirstRound, isStreaming {
       // Skip to the last repeat.
       round = max(1, settings.pushes.count - 1)
     } else {
@@ -152,23 +155,23 @@ struct StampPush: Equatable, Sendable {
       deadline = .distantFuture
       return
     }
-    let spacing = round == 0 ? settings.pushSpacing : settings.pushInterval
+    let spacing = isFirstRound ? settings.pushSpacing : settings.pushInterval
     deadline = max(changedAt + settings.pushes[round], lastRoundAt + spacing)
   }
 
   /// The share of lost pings below which a node uses direct mail. In effect, the last dozen probes must all have
   /// succeeded at their first ping. The limit is strict because at 200 writes a second the next write comes before the
-  /// repeat, so a node that misses a write never gets it, and may overwrite it. A new node assumes loss, and starts
-  /// with fan-out.
+  /// repeat, so a node that misses a write never gets it, and may overwrite it. A new node assumes loss, and so starts
+  /// without direct mail.
   private static let maximumLossForDirectMail = 0.02
 
   /// How many copies of direct mail go to a lossy member. In a fast stream, a member that loses a fifth of its
   /// datagrams misses a fifth of the writes with one copy, and one in 125 with three.
   private static let copiesForLossy = 3
 
-  /// The gap below which stamps count as a stream. A stream has only the repeat after 30 ms, and from 34 writes a
-  /// second on, the next write cancels even that. Without direct mail, a write then costs a node four datagrams instead
-  /// of eight. The simulation loses no write because of this, even at 20 % packet loss. A longer gap would also take
-  /// the early repeat from writes that no other write follows soon.
+  /// Stamps that follow each other within this time count as a stream. In a stream, each stamp gets only the last
+  /// repeat, after 30 ms, unless a newer stamp comes first. At 34 or more writes a second there are thus no repeats,
+  /// and a write without direct mail costs a node four datagrams instead of eight. The simulation loses no write
+  /// because of this, even at 20 % packet loss. With a longer gap, isolated writes would lose their early repeat too.
   private static let streamGap: Duration = .milliseconds(100)
 }

@@ -109,17 +109,19 @@ struct AddressBook: Equatable, Sendable {
     _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let isJoining = isJoining
-    let isQuick = isJoining || seeds[seed].isQuick
+    let isQuick = isJoining || seeds[seed].needsQuickContact
     let limit = isQuick ? SeedAddresses.perQuickContact : SeedAddresses.perContact
     let addresses = seeds[seed].next(limit, using: &generator) { address in
-      // We contact our own address too while joining: another process might have had it first.
+      // While joining, contact even our own address, to find out whether another process is using it.
       if address == context.localAddress { return isJoining }
       // Retry even an address that once led back to us: it may be a load balancer, which chooses another node next
       // time.
       return !context.isActive(address)
     }
     for address in addresses { outbox.join(address) }
-    if seeds[seed].isQuick { nextQuickContactAt = min(nextQuickContactAt, context.time + SeedAddresses.quickInterval) }
+    if seeds[seed].needsQuickContact {
+      nextQuickContactAt = min(nextQuickContactAt, context.time + SeedAddresses.quickInterval)
+    }
   }
 
   /// Sends the next batch of `join`s for each seed whose name has more addresses than fit into one batch.
@@ -129,7 +131,7 @@ struct AddressBook: Equatable, Sendable {
     guard nextQuickContactAt <= context.time else { return }
     nextQuickContactAt = .distantFuture
     guard !isStopped else { return }
-    for seed in seeds.indices where seeds[seed].isQuick {
+    for seed in seeds.indices where seeds[seed].needsQuickContact {
       contactSeed(seed, context, using: &generator, into: &outbox)
     }
   }
@@ -169,7 +171,7 @@ struct AddressBook: Equatable, Sendable {
   /// Whether we have tried to join for more than three seconds without an ack from a seed.
   var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 
-  /// Whether we contact this address until a node there acks.
+  /// Whether this is the address of a lost member or of a seed.
   func contains(_ address: Address) -> Bool {
     lostMembers.contains { $0.address == address } || isSeed(address)
   }
@@ -214,6 +216,7 @@ struct AddressBook: Equatable, Sendable {
   /// Restores the members from this node's last run. Those that were active when it ended count as lost now.
   mutating func restore(_ members: [RememberedMember], except localAddress: Address, at now: Now, _ settings: Settings)
   {
+    // A member that was still active has no time of loss, and sorts last.
     func sortKey(_ member: RememberedMember) -> (UInt64, Address) { (member.lost ?? .max, member.address) }
     let oldestFirst = members.sorted { sortKey($0) < sortKey($1) }
     for member in oldestFirst where member.address != localAddress {
@@ -239,7 +242,7 @@ struct AddressBook: Equatable, Sendable {
     guard generator.chance(AddressBook.contactChance(of: count, among: context.activePeerCount)) else { return }
     switch draw(at: context.time, among: context.activePeerCount, context.settings, using: &generator) {
     case .seed(let seed):
-      if isWorthLookUp(seed, context, using: &generator) { lookUp(seed, context, using: &generator, into: &outbox) }
+      if decideToLookUp(seed, context, using: &generator) { lookUp(seed, context, using: &generator, into: &outbox) }
     case .member(let member):
       if !context.isActive(member.address) { outbox.join(member.address) }
       refreshSeed(context, using: &generator, into: &outbox)
@@ -263,7 +266,7 @@ struct AddressBook: Equatable, Sendable {
     contactsPerEntry * Double(entries) / Double(max(others, 1))
   }
 
-  /// How many times longer than in a small cluster one node takes to contact a missing seed again.
+  /// The factor by which the cluster's size stretches the time between this node's contacts with a missing seed.
   static func seedSlowdown(_ context: Context) -> Double {
     max(1, Double(context.activePeerCount) / contactsPerMissingSeed)
   }
@@ -283,12 +286,13 @@ struct AddressBook: Equatable, Sendable {
     guard count > 0 else { return nil }
     let index = generator.below(count)
     guard index >= seeds.count else { return .seed(index) }
+    // The lost members follow the seeds, oldest first, so the last index has rank 1.
     let rank = count - index
     let recentCount = lostMembers.count { now - $0.since <= settings.longGoneAfter }
     let isLongGone = rank > recentCount
     if isLongGone, !generator.chance(AddressBook.longGoneKeepChance) {
-      // Draw again without the members that are long gone, so that they do not delay contact with recent ones.
-      // Ranks above `recentCount` stand for the seeds, which `refreshSeed` takes care of.
+      // Draw again without the members that are long gone, so that they do not delay contact with recent ones. Ranks
+      // above `recentCount` stand for the seeds. For those we return nil, and the caller runs `refreshSeed`.
       let newRank = drawRank(upTo: recentCount + seeds.count, among: others, using: &generator)
       guard let newRank, newRank <= recentCount else { return nil }
       return member(ranked: newRank)
@@ -296,12 +300,14 @@ struct AddressBook: Equatable, Sendable {
     let keepChance = max(Double(AddressBook.alwaysKeptRanks) / Double(rank), AddressBook.minimumKeepChance)
     let keepsDraw = keepChance >= 1 || generator.chance(keepChance)
     if keepsDraw { return member(ranked: rank) }
+    // Draw again among the low ranks. If that gives nothing, the first draw stands.
     let maximumRank = min(generator.pick(AddressBook.redrawRankLimits), rank)
     let newRank = drawRank(upTo: maximumRank, among: others, using: &generator)
     return member(ranked: newRank ?? rank)
   }
 
-  /// A random rank. In a large cluster the result is often nil, or all members would contact the same few addresses.
+  /// A random rank, or nil to skip the contact. In a large cluster most draws are skipped, so that the members do not
+  /// all contact the same few addresses.
   private func drawRank(upTo maximumRank: Int, among others: Int, using generator: inout Generator) -> Int? {
     guard generator.chance(AddressBook.contactChance(of: maximumRank, among: others)) else { return nil }
     return 1 + generator.below(maximumRank)
@@ -316,32 +322,31 @@ struct AddressBook: Equatable, Sendable {
   private static let minimumKeepChance = 0.25
   /// The chance that a draw is kept although its member was lost more than `Settings.longGoneAfter` ago.
   private static let longGoneKeepChance = 0.1
-  /// A second draw goes up to one of these ranks, because we cannot know how many members a partition has cut off.
+  /// The limit of a second draw is picked at random from these ranks. The best limit would be the number of members
+  /// that a partition has cut off, which we cannot know.
   private static let redrawRankLimits = [1, 2, 4, 8]
   /// The chance that we look up a seed whose addresses are all active.
   private static let activeSeedLookUpChance = 0.1
 
   /// Decides whether to look up a seed. If all its addresses are active members, we do so only now and then, in case
   /// its name has gained addresses.
-  private func isWorthLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
+  private func decideToLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
     let areAllActive = seeds[seed].allAddressesSatisfy { context.isActive($0) }
     guard areAllActive else { return true }
     return generator.chance(AddressBook.activeSeedLookUpChance)
   }
 
-  /// Looks up a random seed although the draw chose none, so that lost members do not make look-ups rarer. We contact
-  /// the seed only if its name has new addresses.
+  /// May look up a random seed after a draw that chose no seed. Otherwise look-ups would become rare as the book fills
+  /// with lost members. We contact the seed only if its name has new addresses.
   private mutating func refreshSeed(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    guard !seeds.isEmpty, generator.chance(AddressBook.contactChance(of: seeds.count, among: context.activePeerCount))
-    else {
-      return
-    }
+    guard !seeds.isEmpty else { return }
+    let chance = AddressBook.contactChance(of: seeds.count, among: context.activePeerCount)
+    guard generator.chance(chance) else { return }
     let seed = generator.below(seeds.count)
-    guard isWorthLookUp(seed, context, using: &generator) else { return }
+    guard decideToLookUp(seed, context, using: &generator) else { return }
     seeds[seed].refreshStarted()
     outbox.emit(.resolve(seed: seed))
   }
-
 }
 
 /// Where a member was when this node last ran.

@@ -1,14 +1,14 @@
 // Warns when the cluster may have merged with another one of the same name.
 //
-// We contact a lost member's address for ever. If a node of another cluster gets that address, it acks, and its
-// members follow within moments. Only distinct cluster names prevent such a merge, so we can merely tell the operator.
-// A healing partition looks similar, but there the arriving members are known to us.
+// We contact a lost member's address for ever. If a node of another cluster gets that address, it acks, and that
+// cluster's members join ours within moments. Only distinct cluster names prevent such a merge, so we can merely tell
+// the operator. A healing partition looks similar, but there the arriving members are known to us.
 
 /// Watches which members join after an ack from a lost member's address.
 struct ClusterMergeDetector: Equatable, Sendable {
   /// When warnings begin. Before that, this node has only just started, and every member is unknown to it.
   private var settledAt = Instant.distantFuture
-  /// The lost member's address that acked last, until another member arrives.
+  /// The address of the lost member that acked most recently. It is cleared when another member arrives.
   private var ackedAddress: Address?
   private var windowEnd = Instant.distantFuture
 

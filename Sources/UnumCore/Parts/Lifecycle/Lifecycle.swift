@@ -43,6 +43,7 @@ struct Lifecycle: Equatable, Sendable {
   func connectivity(_ context: Context) -> Connectivity? {
     guard gate.reasonNotReady(context) == nil else { return nil }
     if isCutOff(context) { return .alone }
+    // A node that has no peers and misses none is the first of its cluster.
     let isOnlyNode = context.activePeerCount <= 0
     return isOnlyNode ? .first : .synchronised
   }
@@ -85,6 +86,7 @@ struct Lifecycle: Equatable, Sendable {
   private func currentReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
     if isLeaving { return .leaving }
     if let diskFailure {
+      // A node with a failed disk can still serve reads, but only if members can reach it.
       let isReachable = reachability.complaint == nil
       guard isReachable else { return .notStoring(diskFailure, serving: nil) }
       return .notStoring(diskFailure, serving: connectivity(context))
@@ -144,7 +146,8 @@ struct Lifecycle: Equatable, Sendable {
     if request.purpose == .join, book.isLostMemberButNotSeed(request.target) {
       clusterMergeDetector.ackReceived(from: request.target, at: context.time)
     }
-    // Only its own ack takes a member out of the book. A second-hand report that it is back may be out of date.
+    // A lost member leaves the book only when we get an ack from it. A second-hand report that it is back may be out of
+    // date.
     if context.isActive(sender.address) { book.remove(sender.address) }
     switch request.purpose {
     case .join:
@@ -157,8 +160,8 @@ struct Lifecycle: Equatable, Sendable {
     }
   }
 
-  /// Tells the gate whether a compatible sender keeps us waiting. It does if it is itself waiting for an incompatible
-  /// seed, because that seed may hold the value.
+  /// Tells the gate about a compatible sender. A sender that is blocked by an incompatible seed blocks us too, because
+  /// that seed may hold the value.
   private mutating func recordCompatibility(of sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
     if sender.isBlockedBySeed {
@@ -192,8 +195,8 @@ struct Lifecycle: Equatable, Sendable {
       book.remove(address)
       return
     }
-    // A presumed member was listed without verification, so it may not exist. It would get our `join`s for ever, in
-    // the place of a real member.
+    // A presumed member was listed without verification, so it may not exist. Keep it out of the book, where it would
+    // get `join`s for ever and displace a real member.
     if let member = context.members[address], member.isPresumed { return }
     book.add(address, at: context.time, context.settings)
   }

@@ -15,8 +15,7 @@
 // A single member may lie, or may have lost three packets. So we raise a *complaint*, which makes the node unready,
 // only after notices from two members. If we have only one peer, we must trust it, and both notices may come from it.
 //
-// Rejected: pinging our own advertised address (whether a machine or a port mapping leads it back to us
-// says nothing about what others reach).
+// Rejected: pinging our own advertised address (whether we can reach it says nothing about whether others can).
 
 struct ReachabilityMonitor: Equatable, Sendable {
   /// What is wrong with the address, and which member says so; nil if nothing is wrong.
@@ -66,11 +65,11 @@ struct ReachabilityMonitor: Equatable, Sendable {
 
   /// Whether this notice, together with any earlier one, is enough for a complaint.
   private func isConclusive(_ problem: AdvertisedAddressProblem, from member: Address, among others: Int) -> Bool {
-    let isRepeated = firstReporter != nil
-    if others >= 2 { return isRepeated && firstReporter != member }
-    // With one peer, wait for a second notice: three lost pings also cause one, which happens 5 % of the time at 20 %
-    // loss. But packet loss cannot explain that another process has taken our address.
-    return isRepeated || problem == .taken
+    let hasEarlierNotice = firstReporter != nil
+    if others >= 2 { return hasEarlierNotice && firstReporter != member }
+    // With one peer, wait for a second notice: a notice is also sent after three lost pings, which happens 5 % of the
+    // time at 20 % loss. But packet loss cannot explain that another process has taken our address.
+    return hasEarlierNotice || problem == .taken
   }
 
   /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
@@ -88,12 +87,13 @@ struct ReachabilityMonitor: Equatable, Sendable {
     guard deadline <= context.time else { return }
     let localAddress = context.localAddress
     let firstReporter = firstReporter
-    let others = isLeaving ? 0 : context.activePeerCount
-    let wantedCount = min(others, 1)
+    // Choose one peer, or none if we are leaving.
+    let peerCount = context.activePeerCount
+    let wantedCount = isLeaving ? 0 : min(peerCount, 1)
     let member = context.members.random(wantedCount, using: &generator) { candidate in
       guard candidate.isActive, candidate.isReached, candidate.address != localAddress else { return false }
       // Get a second opinion from another member, if there is one.
-      return others == 1 || candidate.address != firstReporter
+      return peerCount == 1 || candidate.address != firstReporter
     }.first
     scheduleNextCheck(didContact: member != nil, at: context.time)
     if let member { outbox.join(member, for: .reach) }
@@ -126,8 +126,8 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// We contact a member after this long without a ping, and ignore notices for this long after a ping. A member is
-  /// pinged 12 times in this time, in a cluster of any size. With a shorter interval, healthy nodes would ask now and
-  /// then.
+  /// pinged 12 times in this time, in a cluster of any size. With a shorter interval, healthy nodes would sometimes
+  /// send needless `join`s.
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)

@@ -14,8 +14,8 @@
 //
 // A forced write that needs nothing from the old value does not wait for a majority, and ends the wait once accepted.
 //
-// A node without seeds has nobody to ask, so it serves reads while it waits. With a
-// size of 1 and no remembered members it expects nobody either, and does not wait at all.
+// A node without seeds has nobody to ask, so it serves reads while it waits. With a size of 1 and no remembered members
+// it expects nobody either, and does not wait at all.
 //
 // Rejected: ending the wait early if all seeds have acked (a load balancer may lead to this node now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
@@ -27,13 +27,13 @@ struct ReadinessGate: Equatable, Sendable {
     let expiresAt: Instant
   }
 
-  /// What else the node waits for, after the usual timeout.
+  /// Why the node may have to wait beyond the usual timeout.
   private enum Condition: Equatable, Sendable {
-    /// Nothing. Either the node has a value and the cluster has no stated size, or the operator has said `--alone`.
-    case none
+    /// No further wait: the node has a value and the cluster has no stated size, or the operator has said `--alone`.
+    case timeoutOnly
     /// The node started without a value. It keeps waiting even if a notify brings one: incompatible members can notify
     /// us over HTTP, but would never receive our writes.
-    case noValueElsewhere
+    case valueMayBeElsewhere
     /// The node started with a value, in a cluster with a size.
     case majority(giveUpAt: Instant)
   }
@@ -43,8 +43,8 @@ struct ReadinessGate: Equatable, Sendable {
   private let condition: Condition
   /// The usual timeout, at which the wait ends if `condition` allows; nil once it has passed.
   private var timeoutAt: Instant?
-  /// The incompatible peers, oldest first. We keep each, because an upgrade replaces one seed after the other, and
-  /// the value is gone only with the last of them.
+  /// The incompatible peers, oldest first. We track them separately: an upgrade replaces the seeds one by one, and we
+  /// must wait as long as any old one may hold the value.
   private var sightings: [Sighting] = []
   /// The members that have withheld their stamps from us so far. They do not count towards a majority.
   private var withholdingMembers: [Address] = []
@@ -54,13 +54,13 @@ struct ReadinessGate: Equatable, Sendable {
     let hasValue = restored.generation > initialGeneration
     condition =
       if settings.startsAlone {
-        .none
+        .timeoutOnly
       } else if !hasValue {
-        .noValueElsewhere
+        .valueMayBeElsewhere
       } else if settings.size != nil {
         .majority(giveUpAt: now + ReadinessGate.maximumWaitForMajority)
       } else {
-        .none
+        .timeoutOnly
       }
     let expectsNobody = settings.size == 1 && !knowsOthers
     if !settings.seeds.isEmpty {
@@ -85,14 +85,14 @@ struct ReadinessGate: Equatable, Sendable {
   /// Why the node is not ready; nil if it is.
   func reasonNotReady(_ context: Context) -> DetailedReadiness? {
     guard !isAuthoritative else { return nil }
-    if condition != .none {
+    if condition != .timeoutOnly {
       if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {
         return .blockedByPeer(last.peer)
       }
-      if let needed = missingMajority(context) {
+      if let needed = context.majority, lacksMajority(context) {
         let hasTimedOut = timeoutAt == nil
         guard hasTimedOut else { return .starting }
-        return .withoutMajority(met: countTowardsMajority(context), needed: needed)
+        return .withoutMajority(met: heardFromCount(context), needed: needed)
       }
       // Stay unready until the wait ends: we could still lose the majority, and readiness is never taken back.
       if let size = context.settings.size, size > 1 { return .starting }
@@ -106,10 +106,10 @@ struct ReadinessGate: Equatable, Sendable {
     guard !isAuthoritative else { return .distantFuture }
     if let timeoutAt { return timeoutAt }
     let sightingsExpireAt = sightings.last?.expiresAt ?? context.time
-    let hasMajority = missingMajority(context) == nil
+    let hasMajority = !lacksMajority(context)
     switch condition {
-    case .none: return context.time
-    case .noValueElsewhere:
+    case .timeoutOnly: return context.time
+    case .valueMayBeElsewhere:
       guard hasMajority else { return .distantFuture }
       return sightingsExpireAt
     case .majority(let giveUpAt):
@@ -121,9 +121,9 @@ struct ReadinessGate: Equatable, Sendable {
   /// Whether an incompatible seed keeps us waiting. A node that has a value and has met a majority does not wait.
   private func waitsForIncompatiblePeers(_ context: Context) -> Bool {
     switch condition {
-    case .none: false
-    case .noValueElsewhere: true
-    case .majority: missingMajority(context) != nil
+    case .timeoutOnly: false
+    case .valueMayBeElsewhere: true
+    case .majority: lacksMajority(context)
     }
   }
 
@@ -134,13 +134,14 @@ struct ReadinessGate: Equatable, Sendable {
     if deadline(context) <= context.time { endWait() }
   }
 
-  /// The size of a majority, if we have heard from fewer nodes; nil if we have a majority, or need none.
-  private func missingMajority(_ context: Context) -> Int? {
-    guard let majority = context.majority, countTowardsMajority(context) < majority else { return nil }
-    return majority
+  /// Whether the cluster has a size, and we have heard from fewer nodes than its majority.
+  private func lacksMajority(_ context: Context) -> Bool {
+    guard let majority = context.majority else { return false }
+    return heardFromCount(context) < majority
   }
 
-  private func countTowardsMajority(_ context: Context) -> Int {
+  /// The number of active members, including us, without those that withhold their stamps.
+  private func heardFromCount(_ context: Context) -> Int {
     context.members.activeCount - withholdingMembers.count { context.isActive($0) }
   }
 
@@ -157,7 +158,8 @@ struct ReadinessGate: Equatable, Sendable {
   /// Records whether a listed member withholds its stamp (see `Message.withholdsStamp`).
   mutating func datagramReceived(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
     withholdingMembers.removeAll { $0 == member.address || !context.isActive($0) }
-    if withholdsStamp, member.stamp == nil { withholdingMembers.append(member.address) }
+    let hasNeverSentStamp = member.stamp == nil
+    if withholdsStamp, hasNeverSentStamp { withholdingMembers.append(member.address) }
   }
 
   /// Shortens the wait to `Settings.joinTimeout`, because each seed has been looked up once.

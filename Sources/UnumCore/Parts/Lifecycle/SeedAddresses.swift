@@ -22,17 +22,17 @@ struct SeedAddresses: Equatable, Sendable {
   private var entries: [Entry] = []
   /// The addresses that are still to come in this round; the next one is last.
   private var remaining: [Address] = []
-  /// Whether a look-up is under way.
+  /// Whether a look-up is under way after which we contact the seed in any case.
   private(set) var isLookingUp = false
-  /// Whether the last look-up was only to see whether the name has new addresses.
+  /// Whether a look-up is under way that only checks for new addresses.
   private var isRefreshing = false
   /// How many look-ups in a row gave nothing.
   private var failures = 0
   /// How many addresses may still be tried in quick succession.
   private var quickTriesLeft = SeedAddresses.capacity
 
-  /// Whether to try the next addresses soon: there are more than we contact at a time, and we have just started.
-  var isQuick: Bool { quickTriesLeft > 0 && !remaining.isEmpty }
+  /// Whether the next batch follows after `quickInterval`: the round is unfinished, and quick tries are left.
+  var needsQuickContact: Bool { quickTriesLeft > 0 && !remaining.isEmpty }
 
   func contains(_ address: Address) -> Bool { index(of: address) != nil }
 

@@ -43,6 +43,7 @@ struct Ancestry: Equatable, Sendable {
   func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.Ancestor(stamp)) }
 
   func contains(_ other: Lineage.Ancestor) -> Bool? {
+    // With voters, all stamps form a single chain.
     if hasVoters { return true }
     return matchesHash(other)
   }
@@ -65,8 +66,8 @@ struct Ancestry: Equatable, Sendable {
   mutating func follow(_ write: StampWithLineage) {
     let parentHash = write.lineage.entry(1)
     let isChild = write.generation == lastGeneration + 1 && parentHash == hashes.last
-    let lineageMayReachFurther = hashes.count < Lineage.reach
-    if !isChild || lineageMayReachFurther { adoptAncestors(of: write) }
+    let knowsWholeLineage = isChild && hashes.count >= Lineage.reach
+    if !knowsWholeLineage { adoptAncestors(of: write) }
     append(Lineage.Ancestor(write.stamp))
     if hashes.count >= 2 * Ancestry.reach { evictOlderHalf() }
   }
@@ -81,12 +82,12 @@ struct Ancestry: Equatable, Sendable {
 
   /// Keeps the known hashes up to the last ancestor that this write's lineage shares with us, and adds the later ones.
   private mutating func adoptAncestors(of write: StampWithLineage) {
-    // Both lists begin with the latest.
+    // Both lists are sorted newest first.
     let (ancestors, forcedGenerations) = write.lineage.decoded(at: write.generation)
     let earliestGeneration = ancestors.last?.generation ?? write.generation
     // If our last stamp had no lineage, this lineage may reach further back than our hashes. It then replaces them all.
     let reachesFurther = earliestGeneration < firstGeneration
-    var newAncestorCount = ancestors.count
+    let newAncestorCount: Int
     if !reachesFurther, let sharedIndex = ancestors.firstIndex(where: { matchesHash($0) == true }) {
       lastGeneration = ancestors[sharedIndex].generation
       truncate(toCount: count(below: lastGeneration) + 1)
@@ -95,6 +96,7 @@ struct Ancestry: Equatable, Sendable {
       lastGeneration = 0
       truncate(toCount: 0)
       unbrokenSince = earliestGeneration
+      newAncestorCount = ancestors.count
     }
     if let latestForced = forcedGenerations.first {
       forcedGeneration = latestForced
@@ -118,6 +120,7 @@ struct Ancestry: Equatable, Sendable {
     lastGeneration = ancestor.generation
   }
 
+  /// Whether we have this hash for its generation; nil if the generation is outside the range that we know.
   private func matchesHash(_ other: Lineage.Ancestor) -> Bool? {
     guard firstGeneration <= other.generation, other.generation <= lastGeneration else { return nil }
     let index = count(below: other.generation)
@@ -141,8 +144,8 @@ struct Ancestry: Equatable, Sendable {
     return run.index + min(offset, runLength)
   }
 
-  /// How many hashes remain after an eviction. Twice as many take 128 kB. A node at full speed makes this many writes
-  /// in one round trip around the world. With a shorter ancestry, distant members of a busy cluster would never count
-  /// as copies.
+  /// How many hashes remain after an eviction. A node at full speed makes about this many writes during one round trip
+  /// around the world. With a shorter ancestry, distant members of a busy cluster would never count as copies. Just
+  /// before an eviction, the hashes take 128 kB.
   static let reach = 32_000
 }

@@ -1,18 +1,18 @@
 // Clients that wait until other members hold their writes.
 //
-// Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one check of
-// what members sent last serves all waiting clients. Members that are behind get a ping, which carries our stamp and
-// whose ack carries theirs: one round serves all waiting clients. A new write starts a round as soon as the rate
-// limit allows, without waiting for the acks of the last round, so a client that writes in a loop hardly waits.
+// Stamps only grow, so a member holds at least the last stamp that it sent, for as long as its process lives. We send a
+// *round* of pings to the members that are behind. A ping carries our stamp, and its ack carries the member's. One
+// round serves all waiting clients. A new write starts a round as soon as the rate limit allows, without waiting for
+// the acks of the last round, so a client that writes in a loop hardly waits.
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
-// from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
-// members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts, so
-// each forced write is counted separately (see `ForcedWriteTracker`).
+// from the size that the operator states. This is not consensus: a greater stamp may still win later. We also trust
+// what members say about their copies. Forced writes have their own rule for which stamps count (see
+// `ForcedWriteTracker`).
 //
-// A node that moves is listed at two addresses for a while, and must not count twice. So we count only members that are
-// known to have run at one common instant (see `Lifespan`). A newcomer thus adds to the count only after the other
-// members have acked again, which shows that they ran alongside it.
+// A node that changes its address is listed at two addresses for a while, and must not count twice. So we count only
+// members that are known to have run at one common instant (see `Lifespan`). A newcomer thus adds to the count only
+// after the other members have acked again, which shows that they ran alongside it.
 //
 // Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
@@ -32,12 +32,14 @@ struct CopyWaits: Equatable, Sendable {
 
     /// The least stamp that a member must hold to count as a copy.
     fileprivate var wanted: Stamp {
-      let keptSince = forced?.keptSince.generation ?? 0
-      return max(stamp, Stamp(generation: keptSince, value: .min))
+      guard let keptSince = forced?.keptSince else { return stamp }
+      let leastKeepingStamp = Stamp(generation: keptSince.generation, value: .min)
+      return max(stamp, leastKeepingStamp)
     }
 
-    /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
-    fileprivate mutating func isSuperseded(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
+    /// Updates the tracker of a forced write. Returns whether a concurrent write has taken this write's place; nil if
+    /// we cannot tell.
+    fileprivate mutating func checkSuperseded(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
       if forced != nil {
         guard let isKept = forced?.update(ancestry, current: current) else { return nil }
         return !isKept
@@ -64,6 +66,7 @@ struct CopyWaits: Equatable, Sendable {
   private var rounds = 0
   /// Whether a round for this stamp was already brought forward, because members' disks were about to finish.
   private var hasScheduledEarlyRound = false
+  /// The rate limit for unacknowledged pings.
   private var budget = TokenBucket(
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
 
@@ -101,8 +104,8 @@ struct CopyWaits: Equatable, Sendable {
   /// Refunds the rate limit for a ping that was acknowledged.
   mutating func ackReceived(at now: Instant) { budget.giveBack(at: now) }
 
-  /// Takes a token for a ping of `StatusPoller`. Waiting writes have priority, so the poller gets at most one round's
-  /// worth of a full bucket.
+  /// Takes a token for a ping of `StatusPoller`. Waiting writes have priority, so the poller gets tokens only while the
+  /// bucket is nearly full.
   mutating func takeSparePing(at now: Instant) -> Bool {
     budget.take(leaving: CopyWaits.pingBurst - CopyWaits.maximumPingsPerRound, at: now)
   }
@@ -115,7 +118,8 @@ struct CopyWaits: Equatable, Sendable {
     case .inMemory: break
     case .stored: disks.record(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
     case .storing:
-      // We learn only the stored stamp's generation and hash, so assume the least value.
+      // We learn only the stored stamp's generation and hash, not its value. Assuming the least value never overstates
+      // what the disk has.
       if let stored = message.sender.stored {
         disks.record(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
       }
@@ -129,18 +133,20 @@ struct CopyWaits: Equatable, Sendable {
   }
 
   /// Completes the waits whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
-  /// - Parameter onOwnDisk: the stamp on our own disk; nil if we have no disk.
+  /// - Parameters:
+  ///   - latest: our newest stamp, which may still wait for the disk.
+  ///   - current: the stamp that clients see.
+  ///   - onOwnDisk: the stamp on our own disk; nil if we have no disk.
   mutating func advance(
-    _ ancestry: Ancestry, of latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
-    using generator: inout Generator,
-    into outbox: inout Outbox
+    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
+    using generator: inout Generator, into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
     guard let oldest = waits.lazy.map(\.stamp).min() else { return }
     let plainCopies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
     waits = waits.compactMap { wait in
       var wait = wait
-      let isSuperseded = wait.isSuperseded(ancestry, current: current)
+      let isSuperseded = wait.checkSuperseded(ancestry, current: current)
       let copies =
         if let forced = wait.forced {
           CopyCount(context, ancestry, disks, of: forced, onOwnDisk: onOwnDisk, oldest: forced.write)
@@ -151,7 +157,7 @@ struct CopyWaits: Equatable, Sendable {
       switch isSuperseded {
       case false?:
         wait.descendant = latest
-        isOver = copies.holding(wait.stamp) >= copies.needed(for: wait)
+        isOver = copies.holderCount(of: wait.stamp) >= copies.needed(for: wait)
       case true?: isOver = true
       case nil where ancestry.lacksLineage:
         // We cannot tell yet. A notify may have brought our stamp without its lineage, which a datagram will supply.
@@ -185,7 +191,7 @@ struct CopyWaits: Equatable, Sendable {
       return member.address != localAddress && !copies.hasCopy(member, wanted)
     }
     let roomForStale = max(CopyWaits.maximumPingsPerRound - lagging.count, CopyWaits.reservedStalePings)
-    let stale = copies.stale(holding: wanted).prefix(roomForStale)
+    let stale = copies.staleHolders(of: wanted).prefix(roomForStale)
     let roomForLagging = CopyWaits.maximumPingsPerRound - stale.count
     let targets: [Address] = Array(lagging.prefix(roomForLagging)) + stale
     for target in targets {
@@ -197,7 +203,7 @@ struct CopyWaits: Equatable, Sendable {
   }
 
   private mutating func scheduleNextRound(for wanted: Stamp, afterPings pingCount: Int, _ context: Context) {
-    // The wanted stamp may be smaller than the last one, if that one was retracted (`Register.retract`).
+    // Test for any change, not just growth: the stamp gets smaller after `Register.retract`.
     if wanted != lastRoundStamp {
       lastRoundStamp = wanted
       rounds = 0
@@ -223,14 +229,16 @@ struct CopyWaits: Equatable, Sendable {
   /// How long each ping delays the next round. That adds up to 1 ms with five members, and 12 ms with fifty. So a node
   /// sends at most 4,000 pings a second, which with their acks cost a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
-  /// A round is charged for at least this many pings, so that the write's push, which may wait 1 ms, goes out first.
+  /// A round delays the next one as if it had at least this many pings, that is by 1 ms. A new write's push may wait
+  /// that long, and should go out before the pings.
   private static let minimumChargedPings = 4
   /// The time within which most disks sync. For each stamp, one round may be brought forward to this time.
   private static let usualSyncTime: Duration = .milliseconds(2)
   /// How many members a round pings at most: all members of a usual cluster.
   private static let maximumPingsPerRound = 64
-  /// How many pings of a round are reserved for stale holders (see `CopyCount.stale`). Otherwise lagging members that
-  /// never ack could take all pings. The lagging members keep 56 of 64, so pinging them takes at most a seventh longer.
+  /// How many pings of a round are reserved for stale holders (see `CopyCount.staleHolders`). Otherwise lagging
+  /// members that never ack could take all pings. The reserve slows the pinging of lagging members by a seventh at
+  /// most.
   private static let reservedStalePings = 8
   /// The rate limit for unacknowledged pings, per second. Each such ping stays in `PendingRequests` for five seconds,
   /// and probes need room there too.
@@ -257,10 +265,11 @@ private struct StoredStamps: Equatable, Sendable {
     let index = position(of: sender.address)
     if index == copies.count || copies[index].address != sender.address {
       copies.insert(copy, at: index)
-    } else if copies[index].incarnation != sender.incarnation || copies[index].stored < stored {
-      // Datagrams may be reordered, so keep the greatest stamp.
-      copies[index] = copy
+      return
     }
+    // Datagrams may be reordered, so keep the greatest stamp of an incarnation.
+    let isOtherIncarnation = copies[index].incarnation != sender.incarnation
+    if isOtherIncarnation || stored > copies[index].stored { copies[index] = copy }
   }
 
   /// What is on this member's disk; nil if nothing is known of its present process.
@@ -287,8 +296,9 @@ private struct CopyCount {
     var lifespan: Lifespan
   }
 
-  /// The cluster's configuredSize, or the active members if they are more.
+  /// The configured size or the number of active members, whichever is greater.
   private let memberCount: Int
+  /// `Int.max`, which no count reaches, if the cluster has neither a size nor voters.
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
@@ -317,13 +327,14 @@ private struct CopyCount {
     isLarge = context.isLarge
     memberCount = max(configuredSize, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
-    // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
+      // Our own copy counts once it is on the disk.
       if countsAsCopy(Lineage.Ancestor(onOwnDisk)) {
         safeStamps = [onOwnDisk]
         storedStamps = [onOwnDisk]
       }
     } else {
+      // Without a disk, we count as a copy of every write. The greatest possible stamp has that effect.
       safeStamps = [Stamp(generation: .max, value: .max)]
     }
     holders = findHolders(of: oldest, context)
@@ -350,9 +361,9 @@ private struct CopyCount {
 
   /// The *stale* holders, which have not acked since the newest holder was listed. They must ack again to be counted
   /// together with it. Those that acked longest ago come first, so that each has its turn, however often members join.
-  func stale(holding stamp: Stamp) -> [Address] {
-    guard let newest = holders.lazy.map(\.lifespan.start).max() else { return [] }
-    let stale = holders.filter { $0.stamp >= stamp && !$0.isSuspect && !$0.lifespan.contains(newest) }
+  func staleHolders(of stamp: Stamp) -> [Address] {
+    guard let newestListedAt = holders.lazy.map(\.lifespan.start).max() else { return [] }
+    let stale = holders.filter { $0.stamp >= stamp && !$0.isSuspect && !$0.lifespan.contains(newestListedAt) }
     return stale.sorted { $0.lifespan.end < $1.lifespan.end }.map(\.address)
   }
 
@@ -384,6 +395,7 @@ private struct CopyCount {
     switch wait.goal {
     case .majority: return majority
     case .all:
+      // Latecomers that hold the write are not counted as copies, so we do not require them either.
       let latecomers = uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) }
       return max(configuredSize, memberCount - latecomers)
     case .count(let count): return count
@@ -391,7 +403,7 @@ private struct CopyCount {
   }
 
   /// How many members hold this ancestor of our stamp, or a later one.
-  func holding(_ stamp: Stamp) -> Int { count(atLeast: stamp, in: safeStamps) }
+  func holderCount(of stamp: Stamp) -> Int { count(atLeast: stamp, in: safeStamps) }
 
   private func count(atLeast stamp: Stamp, in descendingStamps: [Stamp]) -> Int {
     descendingStamps.firstIndex { $0 < stamp } ?? descendingStamps.count
@@ -408,13 +420,14 @@ private struct CopyCount {
     var copies = 0
     var laggingNames: [String] = []
     if isKept {
-      copies = holding(wait.stamp)
-      laggingNames = behind(wait, context)
+      copies = holderCount(of: wait.stamp)
+      laggingNames = namesBehind(wait, context)
     }
     // Voters do not say what their disks have, but an agreed write is on a majority of them.
     let onVotersDisks = context.settings.voters?.majority ?? 0
     let onDisk = max(count(atLeast: wait.stamp, in: storedStamps), onVotersDisks)
     let neededCopies = needed(for: wait)
+    // A wait for all members leaves the latecomers out of the total too.
     let members = wait.goal == .all ? neededCopies : memberCount
     return Receipt(
       stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: neededCopies,
@@ -429,7 +442,7 @@ private struct CopyCount {
 
   /// The names of a few members that are not known to hold this write; more would make the receipt long. See
   /// `Receipt.behind` for dead and departed members.
-  private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
+  private func namesBehind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
     let unconfirmed = members.filter { $0.isActive && $0.address != context.localAddress && !hasConfirmed($0, wait) }
     let maximumNames = 8

@@ -23,30 +23,37 @@ struct ForcedWriteTracker: Equatable, Sendable {
 
   var write: Stamp { stamps[0] }
 
-  /// Returns whether our latest stamp keeps the write; nil if we cannot tell.
+  /// Catches up with our latest stamp, and returns whether that stamp keeps the write; nil if we cannot tell.
   mutating func update(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
     let isStillKept = ancestry.stillContains(keptSince) == true
     if !isStillKept {
       // Our stamp may now come from another branch of history. Search that branch for a repeat of the write.
       let repetitions = stamps.flatMap { ancestry.repetitions(of: $0) }.sorted { $0.generation < $1.generation }
-      guard !repetitions.isEmpty else { return ancestry.contains(write) }
-      // A repeat counts only if clients could see its value. An ancestor may also be the end stamp of a timer that was
-      // cancelled, and nobody ever saw that value.
+      guard !repetitions.isEmpty else {
+        // The write is lost (false), unless our ancestry does not reach back to it (nil).
+        return ancestry.contains(write)
+      }
+      // A repeat counts only if clients could see its value. That is not true of every ancestor: the end stamp of a
+      // cancelled timer was never shown.
       let forcedGenerations = current.lineage.decoded(at: current.generation).forced
       let visibleGenerations =
         stamps.map(\.generation) + forcedGenerations + [current.generation, ancestry.lastGeneration]
       guard let oldest = repetitions.first(where: { visibleGenerations.contains($0.generation) }) else { return nil }
       keptSince = oldest
     }
-    // The write is kept. If the current stamp forces a new value, remember it, so that we recognise its repeats too.
-    guard current.lineage.isForced else { return true }
-    let forced = Lineage.Ancestor(current.stamp)
-    if isKept(by: forced, ancestry), !stamps.contains(where: forced.repeats) {
-      // Evict the oldest stamp after the write itself.
-      if stamps.count == ForcedWriteTracker.capacity { stamps.remove(at: 1) }
-      stamps.append(current.stamp)
-    }
+    if current.lineage.isForced { rememberForcedStamp(current.stamp, ancestry) }
     return true
+  }
+
+  /// Remembers a later forced stamp that keeps the write and has a new value, so that we recognise its repeats too.
+  private mutating func rememberForcedStamp(_ stamp: Stamp, _ ancestry: Ancestry) {
+    let ancestor = Lineage.Ancestor(stamp)
+    guard isKept(by: ancestor, ancestry) else { return }
+    let isKnownValue = stamps.contains(where: ancestor.repeats)
+    guard !isKnownValue else { return }
+    // Index 0 is the tracked write, which must stay.
+    if stamps.count == ForcedWriteTracker.capacity { stamps.remove(at: 1) }
+    stamps.append(stamp)
   }
 
   /// Whether this stamp is known to keep the write. Ask only after `update` has returned true for this ancestry.
@@ -55,6 +62,7 @@ struct ForcedWriteTracker: Equatable, Sendable {
     return stamps.contains(where: other.repeats)
   }
 
-  /// How many values we remember; an on/off flag needs two. Each adds a chance of one in 65,535 to miss a loss.
+  /// How many values we remember; an on/off flag needs two. Each value adds a chance of one in 65,535 that a hash
+  /// collision hides a lost write.
   private static let capacity = 4
 }

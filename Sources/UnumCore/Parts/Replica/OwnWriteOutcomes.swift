@@ -9,8 +9,8 @@
 // one was meant to replace another. A lost forced write is thus overwritten or unknown (see `ForcedWriteTracker`).
 //
 // We report an outcome at once and never revise it, although a branch on top of an overwritten write may win in the
-// end. We track a write even after all members hold it, because a node that started in a partition may not know
-// all members.
+// end. Even a write that all known members hold can lose to the write of a member that we have not met yet, so we keep
+// tracking it.
 
 /// Counts a node's own writes by outcome. Its counts only grow, and no write has two outcomes.
 package struct OwnWriteOutcomes: Equatable, Sendable {
@@ -48,7 +48,7 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
     }
   }
 
-  /// Classifies and forgets the writes that the latest stamp is no longer known to keep.
+  /// Removes and counts the writes that are now overwritten, replaced or unknown.
   mutating func takeLosses(_ ancestry: Ancestry, current: StampWithLineage, clock: UInt64) -> Losses {
     let lastReplaced = removeReplacedWrites(ancestry, clock: clock)
     var losses = Losses(lastReplaced: lastReplaced)
@@ -66,7 +66,7 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
 
   /// Counts all writes that were kept so far as unknown.
   mutating func forgetAll() -> Losses {
-    let count = plain.removeFirst(plain.recent.count) + forced.removeFirst(forced.recent.count)
+    let count = plain.forgetAll() + forced.forgetAll()
     unknown += count
     return Losses(unknown: count)
   }
@@ -86,12 +86,13 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
       return ancestry.stillContains(Lineage.Ancestor(write.stamp)) == true
     }
     guard let last = earlier.last else { return nil }
-    replaced += plain.removeFirst(earlier.count)
+    let forgottenCount = plain.forget(throughFirst: earlier.count)
+    replaced += forgottenCount
     return last.stamp
   }
 }
 
-/// Our writes of one kind that the latest stamp keeps.
+/// Our writes that are kept so far: either the plain ones or the forced ones.
 private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
   /// The latest writes, oldest first: as many as a stamp and its lineage can identify.
   private(set) var recent: [Entry] = []
@@ -106,11 +107,14 @@ private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
     recent.append(write)
   }
 
-  /// Removes the oldest `count` entries of `recent`, and the writes in `olderCount`. Returns the total removed.
-  mutating func removeFirst(_ count: Int) -> UInt64 {
+  /// Forgets the first `count` entries of `recent`, and all older writes. Returns how many writes that was.
+  mutating func forget(throughFirst count: Int) -> UInt64 {
     recent.removeFirst(count)
     return exchange(&olderCount, with: 0) + UInt64(count)
   }
+
+  /// Forgets all writes, and returns their number.
+  mutating func forgetAll() -> UInt64 { forget(throughFirst: recent.count) }
 
   /// Moves the writes that are not known to be kept to `losses`. `isKept` is nil if the outcome is unknown.
   mutating func removeLost(
@@ -123,7 +127,7 @@ private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
       case false?: losses.overwritten.insert(stamp, at: 0)
       case nil: losses.unknown += 1
       }
-      // The older writes were known to be kept only as ancestors of the first recent one.
+      // We know about the older writes only through `recent[0]`. Once it is lost, their outcome is unknown.
       if index == 0 { losses.unknown += exchange(&olderCount, with: 0) }
       recent.remove(at: index)
     }

@@ -59,13 +59,15 @@ struct PendingWrites: Equatable, Sendable {
   var hasEarlyWrites: Bool { !early.isEmpty }
 
   /// Adds a write that came before the cluster's stamp.
-  mutating func add(_ change: Write, _ request: RequestID, at now: Instant) {
+  mutating func addEarly(_ change: Write, _ request: RequestID, at now: Instant) {
     earlyDeadline = min(earlyDeadline, now + PendingWrites.earlyTimeout)
     early.append(Waiting(write: change, request: request))
   }
 
-  /// Adds a write that the disk does not have yet. Later ones have greater stamps.
-  mutating func add(_ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.CannotForceError? = nil) {
+  /// Adds a write that the disk does not have yet. Writes must be added in the order of their stamps.
+  mutating func addAwaitingDisk(
+    _ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.CannotForceError? = nil
+  ) {
     awaitingDisk.append(Waiting(write: write, request: request, notForced: notForced))
   }
 
@@ -92,7 +94,8 @@ struct PendingWrites: Equatable, Sendable {
     return true
   }
 
-  mutating func storeAgain() { isTimeLeftStale = true }
+  /// Makes the next `beginStoring` store the stamp even if the disk has it already.
+  mutating func markTimeLeftStale() { isTimeLeftStale = true }
 
   /// Records that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
   mutating func storeCompleted() -> [Waiting<StampWithLineage>] {
@@ -111,14 +114,14 @@ struct PendingWrites: Equatable, Sendable {
     error = reason
     isHung = false
     inFlight = nil
-    return refuseAll()
+    return takeAllRequests()
   }
 
   /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused.
   mutating func storeTimedOut() -> [RequestID] {
     isHung = true
     forgetStampInFlight()
-    return refuseAll()
+    return takeAllRequests()
   }
 
   /// Keeps the sync that is under way from confirming later writes. The disk still counts as busy until the sync ends.
@@ -127,7 +130,7 @@ struct PendingWrites: Equatable, Sendable {
     if inFlight != nil { inFlight = .initial }
   }
 
-  private mutating func refuseAll() -> [RequestID] {
+  private mutating func takeAllRequests() -> [RequestID] {
     diskDeadline = .distantFuture
     let earlyRequests = takeEarly().map(\.request)
     let stampedRequests = exchange(&awaitingDisk, with: []).map(\.request)
@@ -135,8 +138,8 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Removes the writes that wait for the disk, because their stamps are above the ceiling, and returns their requests.
-  mutating func abandon() -> [RequestID] {
-    // Later writes will have lower stamps than the one in flight.
+  mutating func abandonStampedWrites() -> [RequestID] {
+    // Later writes will have lower stamps than the one in flight, so its sync would wrongly confirm them.
     forgetStampInFlight()
     return exchange(&awaitingDisk, with: []).map(\.request)
   }

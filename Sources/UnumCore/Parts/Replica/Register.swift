@@ -48,7 +48,7 @@ package struct Register: Equatable, Sendable {
     return true
   }
 
-  /// Makes the other stamp the base for our next write, unless we have a greater one, visible or waiting for the disk.
+  /// Makes the other stamp the base for our next write, if it is greater than `latest`.
   private mutating func rebaseNextWrite(on other: StampWithLineage) {
     guard other.stamp > latest.stamp else { return }
     ancestry.follow(other)

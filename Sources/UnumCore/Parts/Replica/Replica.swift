@@ -14,11 +14,11 @@ package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
   var poller = StatusPoller()
-  /// Our last write, if it may exist only in our memory; nil once a disk or a member holds it or a greater stamp.
+  /// Our last write, while it may exist only in our memory. Nil with a disk, or once a member has caught up.
   package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
   private var skew: SkewReporter
-  /// A member that has sent another initial value, so that `otherInitialValue` need not scan the list.
+  /// A member whose initial value differs from ours. We remember it so that `otherInitialValue` need not scan the list.
   private var differingMember: Address?
   /// Nil unless the stamp that we hold is timed.
   private var countdown: TimedWriteCountdown?
@@ -65,17 +65,18 @@ package struct Replica: Equatable, Sendable {
     if isAuthoritative || skipsWait {
       write(change, request, context, into: &outbox)
     } else {
-      writes.add(change, request, at: context.time)
+      writes.addEarly(change, request, at: context.time)
     }
   }
 
   /// Applies the writes that waited for the cluster's stamp, or refuses them if the node will not be ready soon.
   @inline(__always)
-  mutating func releaseWrites(
+  mutating func releaseEarlyWrites(
     readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard writes.hasEarlyWrites else { return }
-    guard isAuthoritative || readiness.refusesWrites else { return }
+    let canDecide = isAuthoritative || readiness.refusesWrites
+    guard canDecide else { return }
     for early in writes.takeEarly() {
       set(early.write, early.request, readiness: readiness, isAuthoritative: isAuthoritative, context, into: &outbox)
     }
@@ -106,11 +107,12 @@ package struct Replica: Equatable, Sendable {
       return outbox.emit(.complete(request, .aboveCeiling(ceiling)))
     }
     if writes.hasDisk {
-      writes.add(write, request, notForced: forceError)
+      writes.addAwaitingDisk(write, request, notForced: forceError)
       return store(context, into: &outbox)
     }
     register.accept(write, at: context.time, clock: context.clockMilliseconds)
     unreplicatedWrite = write.stamp
+    // A plain write is on top of our earlier writes, so only a forced one can change their outcomes.
     if requested.isForced { writeAccepted(write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
     outbox.emit(.complete(request, .done(write.stamp, notForced: forceError)))
@@ -123,7 +125,7 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
-    beginCountdown(context)
+    resetCountdown(context)
     outbox.emit(.publish(register.stamp))
     outbox.tell(.stampChanged(.write))
   }
@@ -147,7 +149,7 @@ package struct Replica: Equatable, Sendable {
   private mutating func store(_ context: Context, into outbox: inout Outbox) {
     let latest = register.latest
     guard writes.beginStoring(latest.stamp, at: context.time) else { return }
-    // The countdown of our own write begins when the disk has it.
+    // A write that is not accepted yet has its full duration left: its countdown begins once the disk has it.
     let isAccepted = latest.stamp == register.stamp
     let remaining = isAccepted ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
     outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: remaining))
@@ -194,7 +196,8 @@ package struct Replica: Equatable, Sendable {
   func addStamp(to message: inout Message, isBrief: Bool, at uptime: Instant) {
     message.sender.durability = writes.durability(of: register.stamp)
     if isBrief, countdown != nil {
-      // A timed stamp does not fit (see `Message.withholdsStamp`). The receiver gets it as soon as it is a member.
+      // A timed stamp does not fit, so we withhold it (see `Message.withholdsStamp`) until the receiver is a member.
+      // Clear the flag, or the receiver would take the placeholder stamp for the cluster's value.
       message.sender.isAuthoritative = false
       return
     }
@@ -217,7 +220,7 @@ package struct Replica: Equatable, Sendable {
   ) {
     let isAhead = write.stamp > register.stamp
     if context.settings.voters != nil {
-      // Only the voters may change the value.
+      // Only the voters may change the value, so refuse a greater stamp. Any other stamp changes nothing.
       if isAhead { return outbox.emit(.complete(request, .notAgreed(current: register.stamp))) }
       return outbox.emit(.complete(request, .done(write.stamp)))
     }
@@ -239,11 +242,12 @@ package struct Replica: Equatable, Sendable {
   mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let message = incoming.message
     let now = context.time
-    let member = incoming.senderIndexIfSameIncarnation(in: context)
-    let isFromMember = member != nil
+    let senderIndex = incoming.senderIndexIfSameIncarnation(in: context)
+    let isFromMember = senderIndex != nil
     if incoming.isStampAccepted(context) {
-      if let member, !message.withholdsStamp {
-        trackPropagation(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
+      if let senderIndex, !message.withholdsStamp {
+        trackPropagation(
+          message.stamp, heldBy: senderIndex, previousStamp: incoming.previousStamp, context, into: &outbox)
       }
       // A stamp that went to all members needs no immediate push from us. But believe that only of a member, or an
       // unverified peer could keep us from passing a stamp on.
@@ -262,11 +266,12 @@ package struct Replica: Equatable, Sendable {
     }
     if isFromMember { copies.messageReceived(message, at: now) }
     let isSenderClockAhead = message.sender.incarnation > context.ceiling.toleratedIncarnation
-    if isSenderClockAhead, incoming.member != nil {
+    let isListedWithAnyIncarnation = incoming.member != nil
+    if isSenderClockAhead, isListedWithAnyIncarnation {
       skew.skewDetected(with: incoming.sender, claimedTime: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledgedPurpose == .copy { copies.ackReceived(at: now) }
-    // A stamp above the ceiling must not count as up to date: we never adopt it, and its holder never adopts ours.
+    // The poller ignores a stamp above the ceiling. Its holder would look up to date, but never adopts our stamp.
     if incoming.acknowledgedPurpose == .status, incoming.isStampAccepted(context), let sentAt = incoming.request?.sentAt
     {
       poller.ackReceived(message, sentAt: sentAt)
@@ -276,10 +281,12 @@ package struct Replica: Equatable, Sendable {
   /// Learns from a member's stamp whether our last write has a copy, whether initial values differ, and whether our
   /// stamp is spreading without our help (see `StampPush.duplicateReceived`).
   private mutating func trackPropagation(
-    _ stamp: Stamp, heldBy memberIndex: Int, before previousStamp: Stamp?, _ context: Context, into outbox: inout Outbox
+    _ stamp: Stamp, heldBy memberIndex: Int, previousStamp: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
     if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }
-    if stamp.generation == 0, stamp != register.stamp, otherInitialValue(context) == nil {
+    let isOtherInitialValue = stamp.generation == 0 && stamp != register.stamp
+    // Keep naming the same member for as long as its value differs.
+    if isOtherInitialValue, otherInitialValue(context) == nil {
       differingMember = context.members[memberIndex].address
     }
     guard stamp == register.stamp else { return }
@@ -297,7 +304,8 @@ package struct Replica: Equatable, Sendable {
     let stamp = write.stamp
     let endsTimer = isEndOfTimer(stamp, context)
     let isNew = register.merge(write, at: context.time)
-    if isNew { beginCountdown(context) }
+    if isNew { resetCountdown(context) }
+    // The sender's countdown may be ahead of ours, even if we held the stamp already.
     if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
     guard isNew else { return }
     report(register.takeLosses(clock: context.clockMilliseconds), into: &outbox)
@@ -331,7 +339,7 @@ package struct Replica: Equatable, Sendable {
   }
 
   /// Starts the countdown of a new stamp, if it is timed, and cancels that of the last one.
-  private mutating func beginCountdown(_ context: Context) {
+  private mutating func resetCountdown(_ context: Context) {
     if let timer = register.stamp.timer {
       countdown = TimedWriteCountdown(timer.duration, at: context.uptime, processStart: processStart)
     } else {
@@ -356,21 +364,22 @@ package struct Replica: Equatable, Sendable {
     }
     let shouldStoreTimeLeft = countdown?.takeStoreRequest(at: context.uptime) ?? false
     guard shouldStoreTimeLeft else { return }
-    writes.storeAgain()
+    writes.markTimeLeftStale()
     store(context, into: &outbox)
     outbox.tell(.timeLeftDue)
   }
 
-  mutating func leave(_ context: Context) { countdown?.storeSoon(at: context.uptime) }
+  /// Has the time left stored before the node stops.
+  mutating func leave(_ context: Context) { countdown?.requestStore(at: context.uptime) }
 
   /// Whether this stamp is the end of the timed one that we hold. With voters, a client's write may produce the very
-  /// same stamp, so we also require that our countdown is nearly over. Half of the shortest timer is ample tolerance
-  /// for the difference between two nodes' countdowns.
+  /// same stamp, so we also require that our countdown is nearly over.
   private func isEndOfTimer(_ stamp: Stamp, _ context: Context) -> Bool {
     guard let remaining = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
     if context.settings.voters == nil { return true }
-    let minimumTimerDuration = Stamp.Timer.durations.lowerBound
-    return remaining < minimumTimerDuration / 2
+    // Two nodes' countdowns differ by much less than half of the shortest timer.
+    let tolerance = Stamp.Timer.durations.lowerBound / 2
+    return remaining < tolerance
   }
 
   // MARK: Time
@@ -385,12 +394,12 @@ package struct Replica: Equatable, Sendable {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeTimedOut(into: &outbox) }
     if poller.deadline <= context.time {
-      poller.advance(register.stamp, context, mayPing: { copies.takeSparePing(at: context.time) }, into: &outbox)
+      poller.advance(register.stamp, context, takePingToken: { copies.takeSparePing(at: context.time) }, into: &outbox)
     }
     guard copies.deadline <= context.time else { return }
     let onOwnDisk = writes.hasDisk ? writes.stored : nil
     copies.advance(
-      register.ancestry, of: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, context,
+      register.ancestry, latest: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, context,
       using: &generator, into: &outbox)
   }
 
@@ -402,13 +411,13 @@ package struct Replica: Equatable, Sendable {
     let ceiling = context.ceiling.forMembers
     let retracted = register.stamp
     guard retracted.generation > ceiling else { return false }
-    let startedOver = Stamp(generation: 1, value: retracted.value, timer: retracted.timer)
-    let stamp = context.members.greatestStamp(upTo: ceiling) ?? startedOver
+    let sameValueAtGenerationOne = Stamp(generation: 1, value: retracted.value, timer: retracted.timer)
+    let stamp = context.members.greatestStamp(upTo: ceiling) ?? sameValueAtGenerationOne
     let losses = register.retract(to: stamp, at: context.time)
     report(losses, into: &outbox)
     unreplicatedWrite = nil
-    for request in writes.abandon() { outbox.emit(.complete(request, .aboveCeiling(ceiling))) }
-    beginCountdown(context)
+    for request in writes.abandonStampedWrites() { outbox.emit(.complete(request, .aboveCeiling(ceiling))) }
+    resetCountdown(context)
     outbox.emit(.retract(stamp))
     outbox.report(.stampGivenUp(retracted, for: stamp))
     outbox.tell(.stampChanged(.stamp))

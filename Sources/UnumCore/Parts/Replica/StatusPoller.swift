@@ -3,7 +3,7 @@
 // Ordinary traffic is too rare for that: among sixty members, we probe each only every 24 s. So a *round* pings every
 // member whose last reply is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
 //
-// Rejected: asking each member over HTTP, which fails behind a port mapping and hands tokens around.
+// Rejected: asking each member over HTTP, which fails behind a port mapping and sends API tokens to every member.
 
 struct StatusPoller: Equatable, Sendable {
   /// What a member's ack has said.
@@ -68,6 +68,7 @@ struct StatusPoller: Equatable, Sendable {
     guard let entries = round?.entries, entries.index(of: address) == nil else { return }
     let index = BinarySearch.first(below: entries.count) { entries[$0].address > address }
     round?.entries.insert(Entry(address: address), at: index)
+    // Keep the cursor on the same entry.
     if let cursor = round?.cursor, index < cursor { round?.cursor += 1 }
   }
 
@@ -82,9 +83,9 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   /// Begins, continues or finishes a round.
-  /// - Parameter mayPing: takes one ping from the rate limit.
-  mutating func advance(_ stamp: Stamp, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
-    var round = self.round.take() ?? begin(for: stamp, context)
+  /// - Parameter takePingToken: takes a token from the rate limit; false if there is none.
+  mutating func advance(_ stamp: Stamp, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox) {
+    var round = self.round.take() ?? makeRound(for: stamp, context)
     let isPassComplete = round.cursor == round.entries.count
     if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0
@@ -98,16 +99,17 @@ struct StatusPoller: Equatable, Sendable {
       deadline = needsAnotherRound ? context.time + StatusPoller.tick : .distantFuture
       return outbox.emit(.publishStatus(round: finishedRounds))
     }
-    ping(&round, context, mayPing: mayPing, into: &outbox)
+    ping(&round, context, takePingToken: takePingToken, into: &outbox)
     self.round = round
     deadline = context.time + StatusPoller.tick
   }
 
-  private func begin(for stamp: Stamp, _ context: Context) -> Round {
+  private func makeRound(for stamp: Stamp, _ context: Context) -> Round {
     let entries = context.members.active(except: context.localAddress).map { address in
       Entry(address: address, reply: reusableReply(of: address, for: stamp, context))
     }
-    let timeout = StatusPoller.pause(context) * StatusPoller.maximumPasses + StatusPoller.timePerMember * entries.count
+    let timeout =
+      StatusPoller.passInterval(context) * StatusPoller.maximumPasses + StatusPoller.timePerMember * entries.count
     return Round(stamp: stamp, deadline: context.time + timeout, entries: entries)
   }
 
@@ -120,25 +122,28 @@ struct StatusPoller: Equatable, Sendable {
     return reply
   }
 
-  private mutating func ping(_ round: inout Round, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
+  private mutating func ping(
+    _ round: inout Round, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox
+  ) {
     for entry in round.entries[round.cursor...] {
       if round.awaits(entry, context) {
-        guard mayPing() else { return }
+        guard takePingToken() else { return }
         if outbox.allowPing(to: entry.address, context) {
           outbox.ask(.ping(target: entry.address), entry.address, for: .status)
         }
-        nextPassAt = context.time + StatusPoller.pause(context)
+        nextPassAt = context.time + StatusPoller.passInterval(context)
       }
       round.cursor += 1
     }
   }
 
-  /// The wait for acks after a pass. A presumed member may not be pinged more often (`Outbox.allowPing`).
-  private static func pause(_ context: Context) -> Duration {
+  /// The wait for acks after a pass. It is at least 250 ms, because `Outbox.allowPing` refuses more frequent pings to
+  /// presumed members.
+  private static func passInterval(_ context: Context) -> Duration {
     max(.milliseconds(250), .microseconds(context.members.roundTrip.bound))
   }
 
-  /// How often a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
+  /// How many times a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
   private static let maximumPasses = 6
   /// How much each member adds to a round's timeout: the time of two pings at the rate limit. A round needs a timeout
   /// because `CopyWaits` shares that limit, and may leave no pings for us.

@@ -9,8 +9,8 @@
 struct TimedWriteCountdown: Equatable, Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.
   private var end: Instant
-  /// When to announce the end. It is later than `end` only while the voters have yet to agree on it.
-  private var announceAt: Instant
+  /// When `takeExpiry` next returns true: at `end`, and then at each retry.
+  private var nextExpiryAt: Instant
   /// When to store the time that is left.
   private var storeAt: Instant
   private let processStart: Instant
@@ -18,11 +18,11 @@ struct TimedWriteCountdown: Equatable, Sendable {
   init(_ remaining: Duration, at now: Instant, processStart: Instant) {
     self.processStart = processStart
     end = now + remaining
-    announceAt = end
+    nextExpiryAt = end
     storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
   }
 
-  var deadline: Instant { min(announceAt, storeAt) }
+  var deadline: Instant { min(nextExpiryAt, storeAt) }
 
   func timeLeft(at now: Instant) -> Duration { max(end - now, .zero) }
 
@@ -30,17 +30,17 @@ struct TimedWriteCountdown: Equatable, Sendable {
   mutating func shorten(to remaining: Duration, at now: Instant) {
     guard now + remaining < end else { return }
     end = now + remaining
-    announceAt = end
+    nextExpiryAt = end
   }
 
   /// Whether the time is up. It is true again after each `retryInterval`, for voters that could not agree at once.
   mutating func takeExpiry(at now: Instant) -> Bool {
-    guard announceAt <= now else { return false }
-    announceAt = now + TimedWriteCountdown.retryInterval
+    guard nextExpiryAt <= now else { return false }
+    nextExpiryAt = now + TimedWriteCountdown.retryInterval
     return true
   }
 
-  /// Whether it is time to store the time that is left.
+  /// Returns whether to store the time left now, and if so schedules the next store.
   mutating func takeStoreRequest(at now: Instant) -> Bool {
     guard storeAt <= now else { return false }
     storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
@@ -55,8 +55,8 @@ struct TimedWriteCountdown: Equatable, Sendable {
     return now + min(delay, storeInterval)
   }
 
-  /// Stores the time left at once, because the node is about to stop.
-  mutating func storeSoon(at now: Instant) { storeAt = now }
+  /// Makes the next store of the time left due at once.
+  mutating func requestStore(at now: Instant) { storeAt = now }
 
   /// How often to store the time left. If all nodes crash, a timer is late by this much at most, plus the downtime.
   /// Storing more often would keep disks busy for the thirty days that a timer may run.

@@ -8,7 +8,7 @@
 struct Decryptor: Sendable {
   private struct Sender: Sendable {
     let boot: BootID
-    var id: KeyID
+    var keyID: KeyID
     var key: any ProcessKey
     var window: ReplayWindow
     /// The sender's advertised address.
@@ -20,13 +20,13 @@ struct Decryptor: Sendable {
 
     /// Records another datagram; false if it is a replay.
     mutating func recordDatagram(
-      _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, lastUse: UInt64, at now: () -> Instant
+      _ counter: UInt64, _ keyID: KeyID, _ key: any ProcessKey, lastUse: UInt64, at now: () -> Instant
     ) -> Bool {
       guard window.take(counter, at: now()) else { return false }
       self.lastUse = lastUse
       isPlain = false
-      if self.id != id {
-        self.id = id
+      if self.keyID != keyID {
+        self.keyID = keyID
         self.key = key
       }
       return true
@@ -48,28 +48,28 @@ struct Decryptor: Sendable {
     guard encrypted.count >= EncryptedDatagram.minimumSize, let header = Header(encrypted) else {
       throw DecodeError(.malformed)
     }
-    let id = EncryptedDatagram.id(in: encrypted)
+    let keyID = EncryptedDatagram.keyID(in: encrypted)
     // An unknown key is refused before any cryptography.
-    guard ring.contains(id) else { throw DecodeError(.encrypted) }
+    guard ring.contains(keyID) else { throw DecodeError(.encrypted) }
     let boot = EncryptedDatagram.boot(in: encrypted)
     let (index, isKnown) = locate(boot)
-    let isKeyCached = isKnown && senders[index].id == id
+    let isKeyCached = isKnown && senders[index].keyID == keyID
     let key: (any ProcessKey)? =
       if isKeyCached {
         senders[index].key
       } else {
-        ring[id]?.processKey(cluster: header.cluster, boot: boot)
+        ring[keyID]?.processKey(cluster: header.cluster, boot: boot)
       }
-    guard let key, let plain = EncryptedDatagram.plain(encrypted, key) else { throw DecodeError(.forged) }
+    guard let key, let plain = EncryptedDatagram.decrypt(encrypted, with: key) else { throw DecodeError(.forged) }
     // Only now is the counter authenticated.
     decryptedCount += 1
     let counter = EncryptedDatagram.counter(in: encrypted)
     if isKnown {
-      let isNew = senders[index].recordDatagram(counter, id, key, lastUse: decryptedCount, at: now)
+      let isNew = senders[index].recordDatagram(counter, keyID, key, lastUse: decryptedCount, at: now)
       guard isNew else { throw DecodeError(.replayed) }
     } else {
       let sender = Sender(
-        boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: DatagramPreview(plain)?.sender,
+        boot: boot, keyID: keyID, key: key, window: ReplayWindow(at: counter), address: DatagramPreview(plain)?.sender,
         lastUse: decryptedCount)
       senders.insert(sender, at: index)
       if senders.count > maximumSenders { evictSilentSenders() }
@@ -107,7 +107,7 @@ struct Decryptor: Sendable {
   var uses: [KeyUse] {
     senders.compactMap { sender in
       guard !sender.isPlain, let address = sender.address else { return nil }
-      return KeyUse(address: address, lastUse: sender.lastUse, id: sender.id)
+      return KeyUse(address: address, lastUse: sender.lastUse, id: sender.keyID)
     }
   }
 }

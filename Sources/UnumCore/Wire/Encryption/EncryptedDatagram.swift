@@ -20,8 +20,8 @@
 
 /// The layout of an encrypted datagram, and the functions that read and write it.
 package enum EncryptedDatagram {
-  private static let idOffset = Wire.headerSize
-  private static let bootOffset = idOffset + 8
+  private static let keyIDOffset = Wire.headerSize
+  private static let bootOffset = keyIDOffset + 8
   private static let counterOffset = bootOffset + 16
   static let saltOffset = counterOffset + 8
   package static let bodyOffset = saltOffset + 4
@@ -36,7 +36,7 @@ package enum EncryptedDatagram {
     bytes.count >= Wire.headerSize && bytes[Header.flagsOffset] & Wire.encryptedFlag != 0
   }
 
-  /// The clear part of the encrypted form of this plain datagram.
+  /// The first `bodyOffset` bytes of the encrypted datagram, with capacity reserved for the rest.
   static func header(of plain: [UInt8], _ id: KeyID, _ boot: BootID, counter: UInt64, salt: UInt32) -> [UInt8] {
     var header: [UInt8] = []
     header.reserveCapacity(plain.count - Wire.headerSize + minimumSize)
@@ -58,7 +58,7 @@ package enum EncryptedDatagram {
   }
 
   /// Decrypts a datagram, and restores its header and checksum; nil if this key did not encrypt it.
-  static func plain(_ encrypted: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
+  static func decrypt(_ encrypted: [UInt8], with key: any ProcessKey) -> [UInt8]? {
     var plain: [UInt8] = []
     plain.reserveCapacity(encrypted.count - minimumSize + Wire.headerSize + Wire.checksumSize)
     plain += encrypted[..<Wire.headerSize]
@@ -68,7 +68,7 @@ package enum EncryptedDatagram {
     return plain
   }
 
-  static func id(in encrypted: [UInt8]) -> KeyID { KeyID(encrypted.integer(at: idOffset)) }
+  static func keyID(in encrypted: [UInt8]) -> KeyID { KeyID(encrypted.integer(at: keyIDOffset)) }
 
   static func boot(in encrypted: [UInt8]) -> BootID {
     BootID(high: encrypted.integer(at: bootOffset), low: encrypted.integer(at: bootOffset + 8))

@@ -56,7 +56,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   }
 
   /// Marks a datagram as fresh, because it responded to a request of ours. After a process's first encrypted response,
-  /// its earlier datagrams are refused. A plain response shows that its sender does not encrypt.
+  /// its older datagrams are refused. A plain response shows that its sender does not encrypt.
   package mutating func markFresh(_ bytes: [UInt8], at now: Instant) {
     guard EncryptedDatagram.isEncrypted(bytes) else {
       return decryptor.plainResponseReceived(from: DatagramPreview(bytes)?.sender)
