@@ -26,7 +26,7 @@ struct AddressMonitor: Sendable {
     agent.loop.scheduleTask(in: Self.interval) { [weak agent] in
       guard let agent, !agent.isLeaving else { return }
       // The kernel may block this call for seconds while it removes a container's network.
-      let check = agent.threads.runIfActive(eventLoop: agent.loop) { successor(for: agent) }
+      let check = agent.threads.runIfActive(eventLoop: agent.loop) { prepareMove(for: agent) }
       check.whenSuccess { next in
         if let next { agent.move(from: current.address, to: next.address, because: next.reason) }
         AddressMonitor(current: next?.address ?? current, resolver: resolver).checkLater(agent)
@@ -34,26 +34,27 @@ struct AddressMonitor: Sendable {
     }
   }
 
-  /// Where to move, and why; nil if the node should stay, or if the system fails to list its addresses.
-  private func successor(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
-    guard let machine = try? InterfaceAddress.all() else { return nil }
+  /// Returns where to move, and why; nil if the node should stay, or if the addresses cannot be listed.
+  private func prepareMove(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
+    guard let localAddresses = try? InterfaceAddress.all() else { return nil }
     let isRefused = if case .unreachable = agent.published.readiness { true } else { false }
-    guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else {
+    guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
       return nil
     }
     let members = agent.read { $0.node?.lastSeen } ?? []
     let selector = AddressSelector(
       bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
-      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(sorted))),
-      members: sorted(members.map(\.address)))
-    guard let next = selector.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
+      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inPreferredOrder))),
+      members: inPreferredOrder(members.map(\.address)))
+    guard let next = selector.successor(of: current, on: localAddresses, route: SocketCalls.source) else { return nil }
+    // Reload here, on the thread pool, because listing the addresses may block.
     agent.encryption.addressesChanged()
     return (next, reason)
   }
 
   /// Sorts addresses, with the node's current address family first. Name servers shuffle their responses, and our
   /// choice of address must not depend on that order.
-  private func sorted(_ addresses: [Address]) -> [Address] {
+  private func inPreferredOrder(_ addresses: [Address]) -> [Address] {
     let sameFamily = addresses.filter { $0.isIPv4 == current.address.isIPv4 }
     let otherFamily = addresses.filter { $0.isIPv4 != current.address.isIPv4 }
     return sameFamily.sorted() + otherFamily.sorted()

@@ -43,6 +43,7 @@ extension Agent {
     if let sendingFault { faults.append(sendingFault) }
     faults += alarmSources().compactMap { source in source() }
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
+    // A healthy node skips building the list.
     let raised = faults.isEmpty ? [] : alarmCheck.value.list.raised
     guard raised != published.alarms else { return }
     published.change(.status) { $0.alarms = raised }

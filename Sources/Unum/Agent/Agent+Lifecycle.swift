@@ -82,17 +82,17 @@ extension Agent {
     }
   }
 
-  /// Creates the node, which begins to join. `isOpen` says whether the `http` port takes writes without a token.
-  func begin(http: Address?, isOpen: Bool) {
+  /// Creates the node, which begins to join. `http` is where it serves HTTP.
+  func begin(http: Address?, allowsAnonymousWrites: Bool) {
     let advertised = advertised
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
       version: SoftwareVersion(text: Release.version))
-    logStart(of: identity, advertised, http: http, isOpen: isOpen)
+    logStart(of: identity, advertised, http: http, allowsAnonymousWrites: allowsAnonymousWrites)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
       notifyKeys: notifyKeys
-    ) { [weak self] in self?.handle($0) }
+    ) { [weak self] event in self?.handle(event) }
     let resolver = NameResolver(
       seeds: configuration.seeds, loop: loop, threads: threads, bound: datagramAddress
     ) { [weak self] seed, addresses, failure in
@@ -119,14 +119,16 @@ extension Agent {
     loop.execute { [self] in beginMaintenance(at: advertised, resolver) }
   }
 
-  private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
+  private func logStart(
+    of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, allowsAnonymousWrites: Bool
+  ) {
     log.write(
       LogFormatter.started(
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
     let unauthenticatedUDP = keys == nil ? datagramAddress : nil
-    let unauthenticatedHTTP = isOpen ? http : nil
+    let unauthenticatedHTTP = allowsAnonymousWrites ? http : nil
     if let warning = LogFormatter.unauthenticatedPorts(datagrams: unauthenticatedUDP, http: unauthenticatedHTTP) {
       log.write(warning)
     }
@@ -165,7 +167,7 @@ extension Agent {
     await workers?.notifier.close()
     await joinSockets.close()
     await datagrams.close()
-    loop.execute { [self] in disarm() }
+    loop.execute { [self] in cancelTimer() }
     log.writeDroppedCounts()
     stopped.open()
     if hasBegun { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
@@ -175,12 +177,12 @@ extension Agent {
   /// us. This must precede the leave, after which we would not learn their results.
   private func finishForwardedOperations() async {
     handle(.drainRequested)
-    // In this time we can grant a node permission to forward, receive its operations, and run a consensus round for
-    // them, even across a continent.
+    // Another node may just have got our permission to forward. Wait long enough for its operations to arrive and be
+    // decided, even across a continent.
     try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 
-  /// Lets the node announce its leave. The node itself bounds the time; this timer is a backstop in case it fails to.
+  /// Lets the node announce its leave. The core has its own time limit for that; this timer is only a backstop.
   private func announceLeaving() async {
     let backstop = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [leaveAnnounced] in
       _ = leaveAnnounced.open()

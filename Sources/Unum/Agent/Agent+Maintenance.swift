@@ -36,10 +36,11 @@ extension Agent {
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
-    disk.check { [weak self] in self?.handle(.storeFailed($0)) }
+    disk.check { [weak self] reason in self?.handle(.storeFailed(reason)) }
     disk.storeMembers(read { $0.node?.lastSeen } ?? [])
     // Do not write after the node has ended: `stop` then saves the history itself, and unlocks the directory.
-    if !read({ $0.hasEnded }) {
+    let hasEnded = read { $0.hasEnded }
+    if !hasEnded {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
       disk.probeIfDue(at: .sinceBoot)
     }

@@ -29,8 +29,8 @@ final class Agent: Sendable {
   /// What clients see, under its own lock.
   let published: StatePublisher
   private let history: NIOLockedValueBox<History>
-  /// How many timed writes this node accepted. If a timed write is lost, the metrics count two lost writes: the write
-  /// itself, and the value that follows its timer.
+  /// How many timed writes this node accepted. It helps to interpret the metrics of lost writes, where a timed write
+  /// counts twice: once for itself, and once for the value that follows its timer.
   private let timedWrites = NIOLockedValueBox<UInt64>(0)
   private let startup: NIOLockedValueBox<StartupState>
   /// Opens once the node has announced its leave.
@@ -63,6 +63,7 @@ final class Agent: Sendable {
     joinSockets = EphemeralJoinSockets(beside: datagrams)
     datagramAddress = datagrams.localAddress
     tracer = Tracer(log: log)
+    // The HTTP port is not known yet. `install` replaces this identity.
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: 0,
       version: SoftwareVersion(text: Release.version))
@@ -95,7 +96,7 @@ final class Agent: Sendable {
     _ stamp: Stamp, _ lineage: Lineage, by notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion
   ) {
-    request(for: .init(request: .write, completion: completion), via: client) { id in
+    request(for: AgentState.Client(request: .write, completion: completion), via: client) { id in
       .notified(stamp, lineage, by: notifier, id)
     }
   }
@@ -174,14 +175,14 @@ extension Agent {
 
   /// Starts a replay of recent events. See `Tracer.trace` for the parameters.
   func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
-    try tracer.trace(last: last, about: member) { core.withLockedValue { $0.copy(at: .sinceBoot) } }
+    try tracer.trace(last: last, about: member) { core.withLockedValue { $0.takeSnapshotForReplay(at: .sinceBoot) } }
   }
 }
 
 // MARK: Changes outside the protocol
 
 extension Agent {
-  /// Takes the new node, which gets all events from now on.
+  /// Stores the new node, which gets all events from now on.
   func install(_ node: Node, holding stamp: Stamp, http: Address?, _ workers: Workers) {
     startup.withLockedValue { startup in
       startup.identity = node.identity
@@ -335,7 +336,7 @@ extension Agent {
       case .confirmFresh: encryption.confirmFresh(datagram)
       case .complete(let request, let result):
         // Send the earlier datagrams first, to keep the order of the effects.
-        dispatch(outgoing, mustArmTimer: false)
+        sendOnLoop(outgoing, mustArmTimer: false)
         outgoing.removeAll()
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         if let client { complete(client, with: result) }
@@ -352,7 +353,7 @@ extension Agent {
       case .left: leaveAnnounced.open()
       }
     }
-    dispatch(outgoing, mustArmTimer: work.mustArmTimer)
+    sendOnLoop(outgoing, mustArmTimer: work.mustArmTimer)
   }
 
   private func addToHistoryAndLog(_ report: Report, via sender: History.Client?) {
@@ -371,21 +372,21 @@ extension Agent {
   }
 
   /// Hops to the loop if necessary, to send the datagrams and to set the timer.
-  private func dispatch(_ outgoing: [(bytes: [UInt8], to: Address)], mustArmTimer: Bool) {
+  private func sendOnLoop(_ outgoing: [(bytes: [UInt8], to: Address)], mustArmTimer: Bool) {
     guard !outgoing.isEmpty || mustArmTimer else { return }
     guard loop.inEventLoop else {
-      return loop.execute { [self] in dispatch(outgoing, mustArmTimer: mustArmTimer) }
+      return loop.execute { [self] in sendOnLoop(outgoing, mustArmTimer: mustArmTimer) }
     }
     let (usual, ephemeral) = joinSockets.divide(outgoing, seeds: nonMemberSeeds)
     if !usual.isEmpty { datagrams.send(encryption.encrypted(usual)) }
     if !ephemeral.isEmpty { joinSockets.send(encryption.encrypted(ephemeral)) }
-    if mustArmTimer { arm() }
+    if mustArmTimer { armTimer() }
   }
 
   /// The seed addresses that may belong to a load balancer, because no active member has them.
   ///
   /// Only joins to these addresses may leave from a temporary port. A join to a member also tests our advertised
-  /// address, and the member reports a failure to only one of our ports, so such a join must use the usual port.
+  /// address. The member reports a failed test to only one of our ports, so that join must use the usual port.
   private func nonMemberSeeds() -> Set<Address> {
     let members = core.withLockedValue { $0.node?.lastSeen } ?? []
     let activeMembers = members.filter { $0.lost == nil }
@@ -401,24 +402,25 @@ extension Agent: NIOScheduledCallbackHandler {
   private static let maximumDelayMicroseconds: Int64 = 3_600_000_000
 
   /// Sets the timer to the deadline in `AgentState.timerDeadline`. Runs on the loop.
-  private func arm() {
+  private func armTimer() {
     let wait = core.withLockedValue { $0.timerDeadline } - Instant.sinceBoot
     timer.value?.callback.cancel()
     // Add a microsecond, because times are rounded down. A timer that fired too early would have to be set again.
     let delay = max(wait.microseconds + 1, 0)
     let deadline = loop.now + .microseconds(min(delay, Agent.maximumDelayMicroseconds))
-    timer.value = try? (loop.scheduleCallback(at: deadline, handler: self), deadline)
+    let callback = try? loop.scheduleCallback(at: deadline, handler: self)
+    timer.value = callback.map { (callback: $0, deadline: deadline) }
   }
 
   /// Cancels the timer. Runs on the loop.
-  func disarm() { timer.value.take()?.callback.cancel() }
+  func cancelTimer() { timer.value.take()?.callback.cancel() }
 
   func handleScheduledCallback(eventLoop: some EventLoop) {
-    // Clear `timer` once it has fired, or `arm` would cancel it, which makes the loop search its queue.
+    // Clear `timer` once it has fired, or `armTimer` would cancel it, which makes the loop search its queue.
     //
     // The deadline tells whether it was really `timer` that fired. This call may instead come from an earlier timer
-    // that `arm` cancelled too late. Clearing `timer` then would leave it scheduled with no way to cancel it, and two
-    // timers would run from then on.
+    // that `armTimer` cancelled too late. Clearing `timer` then would leave it scheduled with no way to cancel it,
+    // and two timers would run from then on.
     if let deadline = timer.value?.deadline, deadline <= loop.now { timer.value = nil }
     let work = core.withLockedValue { core in
       core.timerDeadline = .distantFuture

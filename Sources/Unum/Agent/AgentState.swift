@@ -61,7 +61,7 @@ struct AgentState {
   var waiting: [RequestID: Client] = [:]
 
   /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
-  mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {
+  mutating func takeSnapshotForReplay(at now: Instant) -> (node: Node, past: EventRecorder)? {
     guard recorder.isOn, let node else { return nil }
     let past = recorder
     // Begin a new segment, so that later events do not trigger a copy of the entries shared with `past`.
@@ -72,7 +72,7 @@ struct AgentState {
   /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
   /// lock, so that the node never sees it go backwards.
   mutating func handle(_ event: Event, moreFollow: Bool = false) -> PendingWork? {
-    // This guard does not test `node != nil`, because that comparison would copy the node at each event.
+    // A missing node is caught below, by optional chaining. Testing `node != nil` would copy the node at each event.
     guard !hasEnded else { return nil }
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
@@ -95,7 +95,9 @@ struct AgentState {
 
   private func mustRescheduleTimer(for deadline: Instant) -> Bool {
     let wouldFireLate = timerDeadline > deadline
-    return wouldFireLate || deadline - timerDeadline > AgentState.slack
+    if wouldFireLate { return true }
+    let timeTooEarly = deadline - timerDeadline
+    return timeTooEarly > AgentState.slack
   }
 
   /// How much too early the timer may fire before we reschedule it. An ack cancels the retry of its ping, which moves

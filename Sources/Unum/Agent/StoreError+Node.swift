@@ -12,6 +12,7 @@ extension RequestResult {
     case (.copied(let receipt), _): receipt.result
     case (.overloaded, .copies(let stamp)):
       .failure(.copiesUnknown(of: stamp, because: "too many clients wait for copies to say more"))
+    // Any other result of a wait for copies comes from the stop.
     case (_, .copies(let stamp)): .failure(.copiesUnknown(of: stamp, because: "this node has stopped"))
     case (.done(let stamp, nil), _): .success(WriteResult(stamp: stamp))
     case (.done(let stamp, let forceError?), _):
@@ -38,10 +39,11 @@ extension RequestResult {
 
 extension Result<WriteResult, StoreError> {
   /// Returns this result with a warning that the write could not be forced.
-  func notForced(warning: String) -> Self {
+  func addingNotForcedWarning(_ warning: String) -> Self {
     switch self {
-    case .success(let new):
-      return .success(WriteResult(stamp: new.stamp, receipt: new.receipt, shortfalls: [.notForced], warning: warning))
+    case .success(let written):
+      return .success(
+        WriteResult(stamp: written.stamp, receipt: written.receipt, shortfalls: [.notForced], warning: warning))
     case .failure(var error):
       error.shortfalls.insert(.notForced, at: 0)
       error.description += " \(warning)"

@@ -5,14 +5,14 @@ import UnumText
 struct TraceFormatter {
   /// A line is shown only if it mentions one of these names; nil shows all lines.
   private let names: [String]?
-  private let log: LogFormatter
+  private let logFormatter: LogFormatter
 
   /// Makes a formatter for the member with this name or address. `status` maps names to addresses.
-  init(about: String?, status: StatusSnapshot, log: LogFormatter) {
-    self.log = log
-    names = about.map { about in
-      let members = status.members.filter { $0.name == about || "\($0.address)" == about }
-      return [about] + members.flatMap { ["\($0.address)", UntrustedText.name($0.name)] }
+  init(about member: String?, status: StatusSnapshot, log: LogFormatter) {
+    self.logFormatter = log
+    names = member.map { wanted in
+      let members = status.members.filter { $0.name == wanted || "\($0.address)" == wanted }
+      return [wanted] + members.flatMap { ["\($0.address)", UntrustedText.name($0.name)] }
     }
   }
 
@@ -23,17 +23,17 @@ struct TraceFormatter {
       lines.append(Trace.Line(time: entry.now.wall, mark: mark, text: text))
     }
     switch entry.event {
-    case .received(let bytes, _): add("<<", entry.event.description + TraceFormatter.content(bytes))
+    case .received(let bytes, _): add("<<", entry.event.description + TraceFormatter.messageSuffix(bytes))
     // A timer firing is of no interest; its effects are.
     case .timePassed: break
     default: add("<<", entry.event.description)
     }
     for effect in effects {
       switch effect {
-      case .send(let bytes, _): add(">>", effect.description + TraceFormatter.content(bytes))
+      case .send(let bytes, _): add(">>", effect.description + TraceFormatter.messageSuffix(bytes))
       case .notify, .resolve, .dial: add(">>", effect.description)
       case .report(.summary): break
-      case .report(let report): for line in log.lines(for: report) { add("", line.message) }
+      case .report(let report): for line in logFormatter.lines(for: report) { add("", line.message) }
       default: add("", effect.description)
       }
     }
@@ -53,7 +53,7 @@ struct TraceFormatter {
     }
   }
 
-  private static func content(_ bytes: [UInt8]) -> String {
+  private static func messageSuffix(_ bytes: [UInt8]) -> String {
     guard let header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster) else { return "" }
     return ": " + message.description
   }

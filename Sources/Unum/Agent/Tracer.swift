@@ -80,15 +80,15 @@ package final class Trace: Sendable {
   private static let chunkSize = 256
 
   fileprivate init(_ replay: EventRecorder.Replay, of node: Node, _ formatter: TraceFormatter, by tracer: Tracer) {
-    progress = NIOLockedValueBox((replay, 0))
+    progress = NIOLockedValueBox((replay: replay, events: 0))
     self.node = node
     self.formatter = formatter
     self.tracer = tracer
   }
 
-  deinit { release() }
+  deinit { allowNextReplay() }
 
-  private func release() {
+  private func allowNextReplay() {
     let isFirstRelease = released.open()
     if isFirstRelease { tracer.state.withLockedValue { $0.isRunning = false } }
   }
@@ -113,7 +113,7 @@ package final class Trace: Sendable {
       if isExact { state.exact += 1 } else { state.different += 1 }
     }
     if !isExact { tracer.log.write(LogFormatter.replayDiffers) }
-    release()
+    allowNextReplay()
     return (events, .sinceBoot - startedAt, isExact)
   }
 }

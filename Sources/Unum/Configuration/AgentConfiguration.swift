@@ -86,13 +86,13 @@ package struct AgentConfiguration: Sendable {
       throw .wrong(
         .initialGeneration, "generation \(generation) is too high", "give at most \(maximumInitialGeneration)")
     }
-    // A stamp of generation 0 is never taken from another node or from disk, so each process would run its own
-    // countdown.
+    // Nodes never take a stamp of generation 0 from a peer or from disk. If such a stamp had a timer, every process
+    // would start that timer afresh.
     if generation == 0, given.initialTimer != nil {
       throw .wrong(.initialTimer, "generation 0 cannot have a timer", "give a generation above 0")
     }
     if names.isEmpty {
-      guard generation > 0 else { return nil }
+      if generation == 0 { return nil }
       throw StartError(
         .configuration, "only a cluster with voters can begin at generation \(generation)",
         remedy: "name the voters, or restore the stamp as \(Alarm.runbooks) says", with: [.initialGeneration, .voters])

@@ -1,5 +1,5 @@
 /// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`. Errors and log lines carry these
-/// keys rather than names, so that a program can show its own options in their place. A raw value is the
+/// keys rather than names, so that a program can show its command-line flags instead. A raw value is the
 /// name of the property.
 @nonexhaustive public enum ConfigurationKey: String, Sendable {
   /// The node's UDP address, the address that members are told, and the other nodes that it contacts.

@@ -47,13 +47,13 @@ public struct NodeConfiguration: Sendable {
   public var keys: ClusterKeys?
   /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
   public var notifyPeers: [String] = []
-  /// Whether to become ready even if the node has not met a majority, or a seed has another protocol version or key.
+  /// Whether to become ready without meeting a majority, and despite a seed with another protocol version or key.
   public var startsAlone = false
   /// The interval at which to log the members and the value, a day at most; zero means never. Changes are still logged.
   public var reportInterval = Duration.zero
   /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
   public var traceMemory = 0
-  /// The name by which the log and the errors of `UnumHTTP` refer to a setting. A program can give its options here.
+  /// How log lines and HTTP errors name a setting. A command-line program can return its flag, such as `--join`.
   public var nameOfSetting: @Sendable (ConfigurationKey) -> String = { "the setting \($0.rawValue)" }
 
   /// The numbers of ``voters`` that a cluster can have.

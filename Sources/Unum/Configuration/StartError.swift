@@ -38,7 +38,7 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The problem, the remedy and the settings in one line.
   public var description: String { description { "the setting \($0.rawValue)" } }
 
-  /// The description with a program's own names for the settings, such as its options.
+  /// The description with a program's own names for the settings, such as its command-line flags.
   public func description(naming name: (ConfigurationKey) -> String) -> String {
     let names = settings.map(name).joined(separator: " or ")
     if names.isEmpty { return "\(problem); \(remedy)" }
@@ -124,7 +124,7 @@ extension StartError {
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
     // Voters need different advice. A voter restored from a backup would break its Paxos promises. And if the only
     // voter's file were moved away, the cluster would start over from its initial value.
-    let restore =
+    let remedy =
       if hasVoters {
         "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
           + "\(Alarm.runbooks), and never restore a voter from a backup"
@@ -132,27 +132,28 @@ extension StartError {
         "restore it from a backup, or move it away to start with what the other members hold"
       }
     return switch damage {
-    case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: restore)
+    case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: remedy)
     case .length(let length):
-      StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: restore)
+      StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: remedy)
     }
   }
 
   /// The error for another cluster's directory. `stored`, if known, and `given` are each a `Settings.clusterIdentity`.
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
-    let owner = if let stored { "the cluster with \(settings(of: stored))" } else { "a cluster with other settings" }
+    let owner =
+      if let stored { "the cluster with \(describe(identity: stored))" } else { "a cluster with other settings" }
     let files = ["value", "members"].map { shellQuoted("\(directory)/\($0)") }
     // An identity has several lines only if its cluster has voters.
     let hadVoters = (stored ?? given).contains("\n")
     // Do not suggest discarding the files of voters. Their generations would start over, and locks use generations as
     // fencing tokens, which must never repeat.
-    let discard = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
+    let discardAdvice = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
     return StartError(
       .data,
-      "\(directory)/value belongs to \(owner), and this node has \(settings(of: given))",
+      "\(directory)/value belongs to \(owner), and this node has \(describe(identity: given))",
       remedy:
         "to keep the value, start the node with its old cluster name, voters and initial stamp; to change those, follow "
-        + Alarm.runbooks + discard)
+        + Alarm.runbooks + discardAdvice)
   }
 
   private static func shellQuoted(_ text: String) -> String {
@@ -161,7 +162,7 @@ extension StartError {
   }
 
   /// Describes a cluster's identity, which has a line each for the name, the initial stamp and every voter.
-  private static func settings(of identity: String) -> String {
+  private static func describe(identity: String) -> String {
     let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
     let name = lines[0]
     guard lines.count > 2 else { return "the name \(name)" }

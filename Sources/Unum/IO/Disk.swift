@@ -11,8 +11,8 @@
 // The disk counts as failed for good if a write or sync fails, or if a check shows that the file is no longer ours.
 //
 // A check can also be inconclusive, as when a file share is unreachable. That raises an alarm, and writes wait until a
-// check succeeds. To the node this looks like a slow disk. It confirms no writes meanwhile, refuses new ones if the
-// fault lasts, and accepts them again afterwards.
+// check succeeds. To the node this looks like a slow disk. The node confirms no writes meanwhile, refuses new ones if
+// the fault lasts, and accepts them again afterwards.
 //
 // A check only reads, so it misses a disk that has turned read-only or hangs. The probe, a periodic test write, finds
 // those faults early. The probe has its own file and queue, so its errors only raise an alarm, and no write waits for
@@ -55,7 +55,7 @@ package final class Disk: Sendable {
     var probedAt = Instant.sinceBoot
 
     /// Updates `copies` after this block was written.
-    mutating func expect(_ block: [UInt8], at offset: Int) {
+    mutating func recordWritten(_ block: [UInt8], at offset: Int) {
       for copy in copies.indices { copies[copy].replaceSubrange(offset..<offset + block.count, with: block) }
     }
   }
@@ -66,7 +66,7 @@ package final class Disk: Sendable {
   /// sooner.
   private static let probeInterval: Duration = .seconds(30)
   /// How long a check or a probe may take. A shorter time would raise the alarm on a disk that is only busy.
-  private static let hangTime: Duration = .seconds(10)
+  private static let hangTimeout: Duration = .seconds(10)
 
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
@@ -91,7 +91,7 @@ package final class Disk: Sendable {
   private let lock: FileDescriptor
   private let file: FileDescriptor
   /// The file's device and inode, cached because `fstat` fails on a network file system once the file is replaced.
-  private let opened: Stat
+  private let statAtOpening: Stat
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
   private let probeQueue = DispatchQueue(label: "unum.probe")
@@ -110,7 +110,7 @@ package final class Disk: Sendable {
     self.report = report
     path = directory + "/value"
     lock = try Disk.lock(directory)
-    let membersResult = Result { try Disk.members(in: directory) }
+    let membersResult = Result { try Disk.readMembers(in: directory) }
     let members = try? membersResult.get()
     if forgetsMembers {
       lastSeen = []
@@ -122,7 +122,7 @@ package final class Disk: Sendable {
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
       self.file = file
-      opened = try Disk.mappingErrors(path, closing: file) { try file.stat() }
+      statAtOpening = try Disk.mappingErrors(path, closing: file) { try file.stat() }
       self.wasTorn = wasTorn
       restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
       timeLeft = found.store.last.timeLeft
@@ -136,7 +136,7 @@ package final class Disk: Sendable {
       throw error
     }
     if !forgetsMembers, case .failure(let error) = membersResult { reportUnusable(directory + "/members", error) }
-    writeClusterName()
+    writeClusterIdentity()
     thread.start()
   }
 
@@ -177,7 +177,7 @@ package final class Disk: Sendable {
     }
     let zeros = DiskFormat.copyOffsets.map { _ in [UInt8](repeating: 0, count: DiskFormat.copySize) }
     let (copies, isFullyReadable) = try mappingErrors(path, closing: file) {
-      try Disk.copies(in: file, substituting: zeros)
+      try Disk.readCopies(in: file, substituting: zeros)
     }
     let length = try mappingErrors(path, closing: file) { Int(try file.stat().size) }
     let bytes = DiskFormat.file(of: copies)
@@ -200,7 +200,7 @@ package final class Disk: Sendable {
       for _ in 0..<slotsToWrite {
         let (offset, block) = state.store.repeatLast(identityLow: system.next(), identityHigh: system.next())
         try write(block, at: offset, to: file)
-        state.expect(block, at: offset)
+        state.recordWritten(block, at: offset)
       }
       // Fsync the directory too: the file's creator may have been killed before doing so.
       try Directory.sync(directory)
@@ -211,13 +211,13 @@ package final class Disk: Sendable {
   /// Throws unless this store of another cluster is unused, meaning that it has no write and no members. An unused
   /// store may be replaced, because services often start once with default settings before they are configured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
-    // To read the store, we need its cluster's identity, of which it has only a hash. Try the identity in the file
+    // To read the store, we must guess its cluster's identity, since only a hash is stored. Try the one in the file
     // `cluster`, and then the default identity.
     let storedIdentity = try? readAdvisoryFile(at: directory + "/cluster")
     let candidates = [storedIdentity, Settings().clusterIdentity].compactMap(\.self)
     for other in candidates {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
-      let members = try mappingErrors(directory + "/members") { try Disk.members(in: directory) }
+      let members = try mappingErrors(directory + "/members") { try Disk.readMembers(in: directory) }
       let hasNoWrite = last.stamp.generation == 0 && last.votes.state.stamp.generation == 0
       if hasNoWrite, members.isEmpty { return }
       throw .otherCluster(in: directory, stored: other, given: cluster)
@@ -227,12 +227,13 @@ package final class Disk: Sendable {
 
   /// Reads both copies of the slots, and takes an unreadable block from `substitutes`. Throws if both copies of a slot
   /// are unreadable, because that slot may have the newest record.
-  private static func copies(
+  private static func readCopies(
     in file: FileDescriptor, substituting substitutes: [[UInt8]]
   ) throws -> (copies: [[UInt8]], isFullyReadable: Bool) {
     var unreadable: Set<Int> = []
     let copies = try zip(DiskFormat.copyOffsets, substitutes).map { start, substitute in
       try file.content(limit: DiskFormat.copySize, from: start) { offset in
+        // Called for each unreadable block, to supply its bytes.
         let slot = offset / DiskFormat.blockSize
         if unreadable.contains(slot) { throw Errno.ioError }
         unreadable.insert(slot)
@@ -265,7 +266,7 @@ package final class Disk: Sendable {
       try Directory.move(path + ".new", to: path)
       try Directory.sync(directory)
     }
-    return (file, State(store: store, copies: store.copies), false)
+    return (file, State(store: store, copies: store.copies), wasTorn: false)
   }
 
   /// Runs `body`. If that fails, closes `file`, and throws an error that names the path.
@@ -292,9 +293,9 @@ extension Disk {
   ) {
     // At shutdown, the pool calls the remaining work items as cancelled, on other threads. They must not touch the
     // file, which the disk's thread may still be writing.
-    thread.submit { [self] work in
-      guard work == .active else { return }
-      let failure = put(stamp, lineage, timeLeft: timeLeft, votes: votes)
+    thread.submit { [self] status in
+      guard status == .active else { return }
+      let failure = writeStamp(stamp, lineage, timeLeft: timeLeft, votes: votes)
       completion(failure)
     }
   }
@@ -302,11 +303,12 @@ extension Disk {
   /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
     guard beginUnlessRunning(path) else { return }
-    thread.submit { [self] work in
+    thread.submit { [self] status in
       defer { state.withLockedValue { $0.runningSince[path] = nil } }
-      guard work == .active else { return }
+      guard status == .active else { return }
+      // An inconclusive check throws. We ignore that here, because it is already recorded for the alarm.
       if let reason = try? checkForFailure() { return onFailure(reason) }
-      if hasError(directory + "/cluster") { writeClusterName() }
+      if hasError(directory + "/cluster") { writeClusterIdentity() }
     }
   }
 
@@ -351,24 +353,27 @@ extension Disk {
       guard state.failure == nil else { return nil }
       // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
-      guard let since = state.runningSince.values.min(), now - since >= Disk.hangTime else { return recent }
-      return "the disk of \(directory) has not answered for \(Disk.hangTime.formatted)"
+      if let oldestStart = state.runningSince.values.min(), now - oldestStart >= Disk.hangTimeout {
+        return "the disk of \(directory) has not answered for \(Disk.hangTimeout.formatted)"
+      }
+      return recent
     }
     return detail.map { Alarm(.diskDegraded, $0) }
   }
 
   /// Writes the cluster's identity to the file `cluster`. The store has only a hash, and a later start with other
   /// settings needs the text for its error message.
-  private func writeClusterName() {
+  private func writeClusterIdentity() {
     let file = directory + "/cluster"
     trackingErrors(of: file) {
-      let storedName = try? Disk.readAdvisoryFile(at: file)
-      if storedName != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
+      let storedIdentity = try? Disk.readAdvisoryFile(at: file)
+      if storedIdentity != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
     }
   }
 
   /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.
-  private func put(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String? {
+  private func writeStamp(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String?
+  {
     // Check before the write, so that we never write into a restored backup. Check again afterwards, so that we confirm
     // only a write that a restart will find.
     if let reason = checkUntilConclusive() { return reason }
@@ -377,11 +382,11 @@ extension Disk {
     do {
       try Disk.write(block, at: offset, to: file)
     } catch {
-      return fail("\(error)")
+      return markFailed("\(error)")
     }
     state.withLockedValue { state in
       state.syncs.add(.sinceBoot - start)
-      state.expect(block, at: offset)
+      state.recordWritten(block, at: offset)
     }
     return checkUntilConclusive()
   }
@@ -403,23 +408,23 @@ extension Disk {
   }
 
   /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
-  /// - Throws: an error if the check was inconclusive, after tracking it.
+  /// - Throws: an error if the check was inconclusive, after recording that error for the alarm.
   private func checkForFailure() throws -> String? {
     let (expected, failure) = state.withLockedValue { ($0.copies, $0.failure) }
     if let failure { return failure }
     // Clients see these reasons too, so they name no path.
     do {
-      guard try isInPlace() else { return fail("the data directory or its file 'value' was replaced") }
-      let (found, isFullyReadable) = try Disk.copies(in: file, substituting: expected)
+      guard try isInPlace() else { return markFailed("the data directory or its file 'value' was replaced") }
+      let (found, isFullyReadable) = try Disk.readCopies(in: file, substituting: expected)
       let hasExpectedSize = try file.stat().size == DiskFormat.size
       guard hasExpectedSize, found.elementsEqual(expected, by: { $0.hasSameBytes(as: $1) }) else {
-        return fail("the file 'value' no longer holds what this node wrote")
+        return markFailed("the file 'value' no longer holds what this node wrote")
       }
       let readError = isFullyReadable ? nil : Errno.ioError
       track(readError, of: path)
       return nil
     } catch Errno.noSuchFileOrDirectory, Errno.notDirectory {
-      return fail("the data directory or its file 'value' was removed or renamed")
+      return markFailed("the data directory or its file 'value' was removed or renamed")
     } catch {
       track(error, of: path)
       throw error
@@ -429,7 +434,7 @@ extension Disk {
   /// Whether the path leads to our file, and not to another one that has taken its name.
   private func isInPlace() throws -> Bool {
     let atPath = try FilePath(path).stat(followTargetSymlink: false)
-    return atPath.deviceID == opened.deviceID && atPath.inode == opened.inode
+    return atPath.deviceID == statAtOpening.deviceID && atPath.inode == statAtOpening.inode
   }
 
   /// Whether the directory is certainly still ours. If it was replaced, it may be another node's, and we must not write
@@ -460,7 +465,7 @@ extension Disk {
     }
   }
 
-  private func fail(_ reason: String) -> String {
+  private func markFailed(_ reason: String) -> String {
     state.withLockedValue { $0.failure = reason }
     return reason
   }
@@ -471,7 +476,7 @@ extension Disk {
     return [Metric(name: "unum_disk_fsync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs)]
   }
 
-  /// Stores this stamp, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.
+  /// Stores `latest`, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.
   /// - Parameters:
   ///   - timeLeft: the time left on the stamp's timer; nil for its whole duration.
   ///   - beforeRelease: blocks until other threads are done with the directory.
@@ -479,14 +484,15 @@ extension Disk {
     with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop,
     beforeRelease: @escaping @Sendable () -> Void = {}
   ) async {
+    // Wake a write that waits in `checkUntilConclusive`.
     isClosing.lock()
     isClosing.unlock(withValue: true)
     let finished = Latch()
     let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = finished.open() }
-    thread.submit { [self] work in
-      guard work == .active else { return }
+    thread.submit { [self] status in
+      guard status == .active else { return }
       let storedStamp = state.withLockedValue { $0.store.last.stamp }
-      if let latest, storedStamp != latest.stamp { _ = put(latest.stamp, latest.lineage, timeLeft: timeLeft) }
+      if let latest, storedStamp != latest.stamp { _ = writeStamp(latest.stamp, latest.lineage, timeLeft: timeLeft) }
       beforeRelease()
       try? file.close()
       try? lock.close()
@@ -561,8 +567,8 @@ extension Disk {
       return RememberedMember(address: member.address, lost: roundedTime)
     }
     let path = directory + "/members"
-    thread.submit { [self] work in
-      guard work == .active else { return }
+    thread.submit { [self] status in
+      guard status == .active else { return }
       let oldList = state.withLockedValue { $0.members }
       // A process that knows no members must not overwrite the previous process's list.
       let newList = members.isEmpty ? oldList : members
@@ -580,7 +586,7 @@ extension Disk {
   }
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
-  private static func members(in directory: String) throws -> [RememberedMember] {
+  private static func readMembers(in directory: String) throws -> [RememberedMember] {
     guard let text = try readAdvisoryFile(at: directory + "/members") else { return [] }
     return text.split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")

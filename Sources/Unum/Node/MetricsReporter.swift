@@ -1,4 +1,4 @@
-// Copies a node's metrics to swift-metrics at an interval, because a backend cannot ask for them when it is scraped.
+// Copies a node's metrics to swift-metrics at an interval, because swift-metrics has no way to pull them at a scrape.
 // The node keeps plain counters, so the protocol never waits for a backend.
 
 public import CoreMetrics
@@ -35,8 +35,8 @@ public struct MetricsReporter: Service {
     repeat {
       series.update(read())
     } while await waitForNextReport()
-    // The node stops after the reporter, so it may still be ready now. The backend would then show it as ready for
-    // ever.
+    // The node stops after the reporter, so it may still be ready now. Report 0 anyway, or the backend would show the
+    // node as ready for ever.
     let finalMetrics = read().map { metric in
       guard metric.name == "unum_ready" else { return metric }
       return Metric.gauge(metric.name, metric.help, 0)
@@ -74,20 +74,20 @@ struct ReportedSeries {
       for sample in metric.samples {
         let key = [sample.name] + sample.labels.flatMap { label, value in [label, value] }
         vanished.remove(key)
-        if metric.kind == .gauge { record(sample, as: key) } else { count(sample, as: key) }
+        if metric.kind == .gauge { updateGauge(sample, as: key) } else { updateCounter(sample, as: key) }
       }
     }
     // Destroy vanished gauges, such as that of a key that no member uses any more.
     for key in vanished { gauges.removeValue(forKey: key)?.destroy() }
   }
 
-  private mutating func record(_ sample: Metric.Sample, as key: [String]) {
+  private mutating func updateGauge(_ sample: Metric.Sample, as key: [String]) {
     let gauge = gauges[key] ?? Gauge(label: sample.name, dimensions: sample.labels + dimensions, factory: factory)
     gauge.record(sample.value)
     gauges[key] = gauge
   }
 
-  private mutating func count(_ sample: Metric.Sample, as key: [String]) {
+  private mutating func updateCounter(_ sample: Metric.Sample, as key: [String]) {
     let previous = counters[key]
     let previousTotal = previous?.total ?? 0
     let counter =

@@ -9,6 +9,7 @@ extension UnumNode {
   /// - Throws: `notReady` unless the node runs, or `cancelled`.
   public func status() async throws(StoreError) -> ClusterStatus {
     await waitBrieflyForStart()
+    // Read this before the snapshot, whose stamp could otherwise predate the value that the node has learnt.
     let knewValue = current != nil
     guard let snapshot = await agent?.pollMembers() else {
       if Task.isCancelled { throw .cancelled }
@@ -45,7 +46,7 @@ extension UnumNode {
   /// Why the node is not ready, and its faults that have not lasted long enough to be alarms.
   private func problems(in snapshot: StatusSnapshot, besides alarms: [Alarm]) -> [String] {
     // Only this node's own alarms have a detail.
-    let raised = alarms.filter { $0.detail != nil }.map(\.kind)
+    let localAlarmKinds = alarms.filter { $0.detail != nil }.map(\.kind)
     var problems: [String] = []
     let readiness = detailedReadiness
     // A draining node still serves its clients, so that is not a problem.
@@ -53,10 +54,12 @@ extension UnumNode {
     if !readiness.isReady, !isDraining {
       problems.append(configuration.message("Not ready: \(readiness.description)", about: readiness.settings))
     }
-    if let problem = snapshot.consensus?.problem, !raised.contains(.noQuorum), !raised.contains(.noSeat) {
+    if let problem = snapshot.consensus?.problem, !localAlarmKinds.contains(.noQuorum),
+      !localAlarmKinds.contains(.noSeat)
+    {
       problems.append("Writes fail: \(problem.description)")
     }
-    if snapshot.readiness == .alone, !raised.contains(.cutOff) {
+    if snapshot.readiness == .alone, !localAlarmKinds.contains(.cutOff) {
       problems.append("Cut off: too few members are active, so the value may be out of date")
     }
     return problems

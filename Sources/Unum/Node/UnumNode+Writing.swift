@@ -15,17 +15,17 @@ extension UnumNode: ValueStore {
 
   /// Asks the voters for the stamp. While nobody writes, that takes one round trip between them, and no disk.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
-    let read = try await result(ifCancelled: .cancelled) { _, completion in
+    let result = try await performRequest(errorIfCancelled: .cancelled) { _, completion in
       submitRead(timeout: timeout, completion: completion)
     }
-    return read.stamp
+    return result.stamp
   }
 
   /// Writes, and sends the new stamp to the members. ``current`` shows that stamp from then on, or a greater one.
   ///
   /// Waits four seconds at most for a node that is starting.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    try await result(ifCancelled: .abandoned) { cancellation, completion in
+    try await performRequest(errorIfCancelled: .abandoned) { cancellation, completion in
       submit(write, by: .application, until: cancellation, completion: completion)
     }
   }
@@ -52,7 +52,7 @@ extension UnumNode {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
-    guard let agent = writingAgent else { return completion(.failure(.notReady(detailedReadiness))) }
+    guard let agent = agentIfWritable else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.write(write, by: writer, completion: completion)
   }
 
@@ -82,7 +82,7 @@ extension UnumNode {
       ) { copiesResult in
         // A warning means that the write could not be forced. Carry it over to the final result.
         guard let warning = written.warning else { return completion(copiesResult) }
-        completion(copiesResult.notForced(warning: warning))
+        completion(copiesResult.addingNotForcedWarning(warning))
       }
     }
   }
@@ -110,7 +110,7 @@ extension UnumNode {
     if let timeout, timeout <= .zero || timeout > Settings.maximumConsensusTimeout {
       return completion(.failure(.invalidTimeout(timeout)))
     }
-    guard let agent = writingAgent else {
+    guard let agent = agentIfWritable else {
       if operation.change == .read { return completion(.failure(.notRead(detailedReadiness))) }
       return completion(.failure(.notReady(detailedReadiness)))
     }
@@ -119,15 +119,15 @@ extension UnumNode {
 
   /// The agent, unless the disk has failed. Refusing a write here tells the client that nothing was written. The core
   /// would refuse it too, but would report its outcome as unknown.
-  private var writingAgent: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
+  private var agentIfWritable: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
 }
 
 extension UnumNode {
   /// Makes a request unless the task is cancelled, and waits for its result. If the task is cancelled during the wait,
-  /// this throws `error`, although the core still finishes the request. A request can replace that behaviour by calling
-  /// `whenCancelled`.
-  private func result(
-    ifCancelled error: StoreError, of request: (RequestCancellation, @escaping WriteCompletion) -> Void
+  /// this throws `error`, although the core still finishes the request. `request` may install its own handler with
+  /// `whenCancelled`, which then runs instead.
+  private func performRequest(
+    errorIfCancelled error: StoreError, _ request: (RequestCancellation, @escaping WriteCompletion) -> Void
   ) async throws(StoreError) -> WriteResult {
     await waitBrieflyForStart()
     guard !Task.isCancelled else { throw .cancelled }

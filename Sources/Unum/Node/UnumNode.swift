@@ -75,7 +75,7 @@ public final class UnumNode: Service {
     }
   }
 
-  /// Runs the node around a server, which calls `begin` once it has its port. The node leaves when `serve` returns.
+  /// Opens the node, calls `serve`, and then stops the node. `serve` must call `begin` once it knows its HTTP port.
   package func run(_ serve: () async throws -> Void) async throws {
     let isFirstRun = phase.withLockedValue { phase in
       guard case .new = phase else { return false }
@@ -101,11 +101,12 @@ public final class UnumNode: Service {
     }
   }
 
-  /// Begins to join. `http` is where the node serves HTTP, and `isOpen` whether that port takes writes without a token.
-  package func begin(http: Address?, isOpen: Bool) {
+  /// Begins to join. `http` is where the node serves HTTP.
+  package func begin(http: Address?, isOpen allowsAnonymousWrites: Bool) {
     guard let agent = openAgent else { return }
-    agent.begin(http: http, isOpen: isOpen)
+    agent.begin(http: http, allowsAnonymousWrites: allowsAnonymousWrites)
     phase.withLockedValue { $0 = .running(agent) }
+    // Wake the tasks that wait for the start.
     published.change(.readiness)
     published.change(.members) { $0.memberChanges += 1 }
   }
@@ -144,7 +145,7 @@ extension UnumNode {
   public var current: Stamp? {
     let stamp = heldStamp
     if stamp.generation > configuration.initialGeneration { return stamp }
-    if lacksValue(holding: stamp) { return nil }
+    if isProvisional(stamp) { return nil }
     // Read again, because the node may have learnt the cluster's value since the first reading.
     return heldStamp
   }
@@ -227,7 +228,8 @@ extension UnumNode {
     throw StoppedError()
   }
 
-  /// Checks for a watchdog that the node's loop runs and its lock can be taken. If either hangs, this never returns.
+  /// Returns once the node's loop and lock have both responded. If either hangs, so does this call, which a watchdog
+  /// can detect.
   /// - Throws: the loop's error if it has been shut down.
   public func checkLiveness() async throws {
     try await loop.submit { [self] in _ = agent?.checkLiveness() }.get()
@@ -266,7 +268,7 @@ extension UnumNode {
 
   /// Whether `stamp`, just read from ``heldStamp``, is only an initial value that the disk or the cluster may yet
   /// replace. For a written stamp, this takes no lock.
-  private func lacksValue(holding stamp: Stamp) -> Bool {
+  private func isProvisional(_ stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration else { return false }
     let size = configuration.size ?? 1
     let expectsPeers = size > 1 || !configuration.seeds.isEmpty
@@ -276,7 +278,7 @@ extension UnumNode {
     }
     if knowsValue { return false }
     guard let agent else { return true }
-    // Ask about this very stamp: the core may have just ended its wait by learning a newer one.
+    // The end of the wait is not enough: a newer stamp may have ended it just now, and `stamp` is then out of date.
     return !agent.hasSettled(on: stamp)
   }
 
@@ -303,7 +305,7 @@ extension UnumNode {
     let clusterInfo = Metric.gauge(
       "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,
       labels: [("unum_cluster", configuration.cluster)])
-    let hidesValue = lacksValue(holding: status.stamp)
+    let hidesValue = isProvisional(status.stamp)
     var metrics = Metric.all(of: status, detailedReadiness)
     if hidesValue { metrics.removeAll { $0.name == "unum_value" || $0.name == "unum_generation" } }
     metrics.append(clusterInfo)

@@ -73,10 +73,11 @@ extension Metric {
         "unum_members", "Members known, this node included, by status.", status.members.count { $0.status == state },
         labels: [("status", state.rawValue)])
     }
-    let used = status.members.compactMap(\.encryptionKey?.description)
-    let keys = Set(used).sorted().map { key in
+    let keyOfEachMember = status.members.compactMap(\.encryptionKey?.description)
+    let keys = Set(keyOfEachMember).sorted().map { key in
       gauge(
-        "unum_members_keys", "Members, by the encryption key of their last datagram.", used.count { $0 == key },
+        "unum_members_keys", "Members, by the encryption key of their last datagram.",
+        keyOfEachMember.count { $0 == key },
         labels: [("key", key)])
     }
     let counts = status.convergence

@@ -62,14 +62,14 @@ package struct AddressSelector: Sendable {
 
   /// The best address; nil if the machine has none that others could use.
   /// - Parameter route: the source that the machine uses towards an address, if it has a route.
-  package func best(of machine: [InterfaceAddress], route: (Address) -> Address?) -> AdvertisedAddress? {
-    let usable = machine.filter(isUsable)
+  package func best(of localAddresses: [InterfaceAddress], route: (Address) -> Address?) -> AdvertisedAddress? {
+    let usable = localAddresses.filter(isUsable)
     if let boundAddress = usable.first(where: { $0.address == bound.with(port: 0) }) {
       return advertised(boundAddress, source: .bound)
     }
     for target in targets {
-      guard let source = route(target.address) else { continue }
-      guard let routeSource = machine.first(where: { $0.address == source }) else { continue }
+      guard let sourceAddress = route(target.address) else { continue }
+      guard let routeSource = localAddresses.first(where: { $0.address == sourceAddress }) else { continue }
       if let stable = stableAddress(near: routeSource, among: usable, for: target) {
         return advertised(stable, source: target.source)
       }
@@ -91,11 +91,14 @@ package struct AddressSelector: Sendable {
 
   /// Why a node at this address should look for another; nil if it should not.
   /// - Parameter isRefused: whether members report that they cannot reach the node at this address.
-  package static func reasonToMove(from current: AdvertisedAddress, on machine: [InterfaceAddress], isRefused: Bool)
+  package static func reasonToMove(
+    from current: AdvertisedAddress, on localAddresses: [InterfaceAddress], isRefused: Bool
+  )
     -> MoveReason?
   {
-    guard current.source != .loopback else { return .networkAppeared }
-    let stillExists = machine.contains { candidate in
+    // A node on loopback always looks. If it finds another address, a network must have appeared.
+    if current.source == .loopback { return .networkAppeared }
+    let stillExists = localAddresses.contains { candidate in
       guard candidate.address == current.address.with(port: 0) else { return false }
       guard case .interface(let name) = current.source.scope else { return true }
       return candidate.interface == name
@@ -105,14 +108,16 @@ package struct AddressSelector: Sendable {
   }
 
   /// The address to move to; nil if no other is worth a move. A node never moves to loopback.
-  package func successor(of current: AdvertisedAddress, on machine: [InterfaceAddress], route: (Address) -> Address?)
+  package func successor(
+    of current: AdvertisedAddress, on localAddresses: [InterfaceAddress], route: (Address) -> Address?
+  )
     -> AdvertisedAddress?
   {
-    guard let best = best(of: machine, route: route) else { return nil }
+    guard let best = best(of: localAddresses, route: route) else { return nil }
     if best.address == current.address || best.address.isLoopback { return nil }
     // Even an address without a route to the cluster is better than loopback.
-    if isPremature(best), current.source != .loopback { return nil }
-    return best
+    if current.source == .loopback { return best }
+    return isPremature(best) ? nil : best
   }
 
   /// Whether to wait for the network rather than accept `found`, the result of `best`. That is the case if the cluster

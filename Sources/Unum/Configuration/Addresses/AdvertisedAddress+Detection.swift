@@ -29,19 +29,20 @@ extension AdvertisedAddress {
     within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
     onWait: () -> Void = {}
   ) async throws -> AdvertisedAddress {
+    // Looks up the seeds. Port 0 stands for the bound port.
     func makeSelector(_ scope: InterfaceFilter? = nil, port: UInt16 = 0) async -> AddressSelector {
       let lookUps = seeds.map { seed -> EventLoopFuture<[Address]> in
         guard let host = HostPort(seed, defaultPort: DefaultPort.gossip) else { return loop.makeSucceededFuture([]) }
         return lookUp(host, loop)
       }
-      let found = await addresses(lookUps, loop: loop, within: time)
+      let found = await results(of: lookUps, loop: loop, within: time)
       let advertisedPort = port == 0 ? bound.port : port
       return AddressSelector(bound: bound, port: advertisedPort, scope: scope, seeds: Array(zip(seeds, found)))
     }
     func bestAddress(in scope: InterfaceFilter, port: UInt16) async throws -> AdvertisedAddress {
       if let found = best(await makeSelector(scope, port: port)) { return found }
       // List only a few addresses: a container host has hundreds, and the error must fit in one line.
-      let others = machine.filter { !$0.address.isLoopback }.prefix(8)
+      let others = interfaceAddresses.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
         in: scope.description, bound: bound,
         others: others.map { "\($0.address.host) on \(UntrustedText.host($0.interface))" })
@@ -49,10 +50,10 @@ extension AdvertisedAddress {
     switch configured {
     case .literal(let address): return try checked(address, bound: bound)
     case .network(let network, let port): return try await bestAddress(in: .network(network), port: port)
-    case .name(let name) where machine.contains(where: { $0.interface == name.host }):
+    case .name(let name) where interfaceAddresses.contains(where: { $0.interface == name.host }):
       return try await bestAddress(in: .interface(name.host), port: name.port)
     case .name(let name):
-      let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
+      let found = await results(of: [lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
       let resolved = try address(of: name, among: Array(found.joined()), bound: bound)
       return try checked(resolved, bound: bound)
     case nil:
@@ -72,10 +73,10 @@ extension AdvertisedAddress {
   /// system's resolver two retries.
   private static let ownNameTimeout: TimeAmount = .seconds(15)
 
-  private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
+  private static var interfaceAddresses: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
 
   private static func best(_ selector: AddressSelector) -> AdvertisedAddress? {
-    selector.best(of: machine, route: SocketCalls.source)
+    selector.best(of: interfaceAddresses, route: SocketCalls.source)
   }
 
   private static func checked(_ configured: Address, bound: Address) throws(StartError) -> AdvertisedAddress {
@@ -93,7 +94,7 @@ extension AdvertisedAddress {
   {
     let candidates = resolved.filter { !$0.isLoopback || name.host == "localhost" }
     let usable = candidates.filter(bound.canSend)
-    let localAddresses = machine.map(\.address)
+    let localAddresses = interfaceAddresses.map(\.address)
     if let local = usable.first(where: { localAddresses.contains($0.with(port: 0)) }) { return local }
     // An address of the wrong family is returned too, so that `checked` can explain the problem.
     if let address = usable.first ?? candidates.first { return address }
@@ -111,8 +112,8 @@ extension AdvertisedAddress {
   }
 
   /// The result of each look-up; empty for a look-up that is not done in time.
-  private static func addresses(
-    _ lookUps: [EventLoopFuture<[Address]>], loop: any EventLoop, within time: TimeAmount
+  private static func results(
+    of lookUps: [EventLoopFuture<[Address]>], loop: any EventLoop, within time: TimeAmount
   ) async -> [[Address]] {
     // Each look-up races with `giveUp` to complete its promise. NIO ignores whichever comes second.
     let promises = lookUps.map { _ in loop.makePromise(of: [Address].self) }

@@ -34,6 +34,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     /// The source of the route to this member. Used only for a move, because a starting node knows no members.
     case member(Address)
     case defaultRoute
+    /// Any address of this interface, because no route has selected one.
     case interface(String)
     /// Loopback, because the machine has no other address.
     case loopback

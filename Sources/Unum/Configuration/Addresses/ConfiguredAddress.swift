@@ -52,7 +52,7 @@ extension ConfiguredAddress {
       self = .literal(address)
       return
     }
-    // The port is optional here. `isPlausible` rejects port 0, so give it any other default.
+    // The port is optional here. Port 1 is a placeholder, because `isPlausible` rejects port 0.
     guard Self.mayBeInterface(name.host) || HostPort.isPlausible(text, defaultPort: 1) else { return nil }
     self = .name(name)
   }

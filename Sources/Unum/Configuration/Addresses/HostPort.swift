@@ -128,7 +128,7 @@ extension HostPort {
     guard isDecimalNumber(port), UInt16(port) == nil else { return nil }
     let withValidPort = String(text[...colon]) + "1"
     guard HostPort(typed: withValidPort, defaultPort: 1) != nil else { return nil }
-    // Keeps the error short.
+    // The digits go into an error message, which should stay short.
     return port.prefix(20)
   }
 }

@@ -11,7 +11,7 @@ import UnumSystem
 
 package final class NameResolver: Sendable {
   /// Receives each result on the loop: the seed's number, and its addresses or why there are none.
-  package typealias Receiver = @Sendable (Int, [Address], String?) -> Void
+  package typealias Receiver = @Sendable (_ seed: Int, _ addresses: [Address], _ failure: String?) -> Void
 
   private let seeds: [HostPort?]
   private let loop: any EventLoop

@@ -8,8 +8,8 @@ public struct ClusterKeys: Sendable {
   /// Parses the text of a key file. A node encrypts with the first key, and decrypts with any.
   /// - Parameters:
   ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
-  ///   - mode: how to treat plain datagrams, unless a line of the text names another mode. Such a line is how a running
-  ///     cluster gets its first key without a restart.
+  ///   - mode: how to treat plain datagrams, unless a line of the text names another mode. By editing that line, an
+  ///     operator can turn encryption on step by step while the cluster runs.
   /// - Throws: a ``SecretError`` if a line is not a key, or there is no key.
   public init(text: String, mode: EncryptionMode = .require) throws(SecretError) {
     ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)

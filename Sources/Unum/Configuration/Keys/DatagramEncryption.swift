@@ -64,12 +64,14 @@ package final class DatagramEncryption: Sendable {
     keysInUse?.add(to: &members)
   }
 
-  /// This machine's addresses that cannot be spoofed from the network, without ports. We accept our own datagrams only
-  /// from these addresses; from any other, they count as replays.
+  /// This machine's addresses that cannot be spoofed from the network, without ports. A datagram that we encrypted
+  /// ourselves is accepted only from these addresses. From any other, it counts as a replay.
   ///
   /// The kernel drops outside packets that claim a loopback or local IPv4 source, but not those that claim a local IPv6
-  /// source. So IPv6 addresses are left out. The cost falls on a node whose only seed is its own IPv6 address, or its
-  /// address on a gateway: it drops its own join, and waits 3 s to become ready.
+  /// source. So IPv6 addresses are left out.
+  ///
+  /// This has a small cost if a node's only seed is the node itself, at an IPv6 address or through a gateway. That node
+  /// drops its own join as a replay, and so waits 3 s to become ready.
   private static func findLocalHosts() -> Set<Address> {
     let devices = (try? System.enumerateDevices()) ?? []
     let hosts = devices.compactMap(\.address).compactMap { Address($0)?.with(port: 0) }

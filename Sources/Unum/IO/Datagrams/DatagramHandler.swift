@@ -6,12 +6,12 @@ import UnumCore
 final class DatagramHandler: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
-  private let receiver: ([UInt8], Address, Bool) -> Void
+  private let receiver: (_ bytes: [UInt8], _ source: Address, _ moreFollow: Bool) -> Void
   /// Gets the source of each datagram that is dropped as stale. If this is nil, no datagram is dropped.
-  private let dropped: ((Address) -> Void)?
+  private let onDrop: ((Address) -> Void)?
   private let isSelfTest: ([UInt8]) -> Bool
   private let countError: () -> Void
-  private let closed: () -> Void
+  private let onClose: () -> Void
   /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
   private var loadShedder = LoadShedder()
@@ -24,10 +24,10 @@ final class DatagramHandler: ChannelInboundHandler {
     isSelfTest: @escaping ([UInt8]) -> Bool, countError: @escaping () -> Void, closed: @escaping () -> Void
   ) {
     self.receiver = receiver
-    self.dropped = dropped
+    self.onDrop = dropped
     self.isSelfTest = isSelfTest
     self.countError = countError
-    self.closed = closed
+    self.onClose = closed
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
@@ -51,8 +51,8 @@ final class DatagramHandler: ChannelInboundHandler {
     defer { batch.removeAll(keepingCapacity: true) }
     for envelope in batch {
       guard let sender = Address(envelope.remoteAddress) else { continue }
-      if isStale, let dropped {
-        dropped(sender)
+      if isStale, let onDrop {
+        onDrop(sender)
       } else {
         enqueue(Array(envelope.data.readableBytesView), from: sender)
       }
@@ -75,6 +75,6 @@ final class DatagramHandler: ChannelInboundHandler {
   func channelInactive(context: ChannelHandlerContext) {
     // NIO does not report the end of a read after an error that closes the channel.
     channelReadComplete(context: context)
-    closed()
+    onClose()
   }
 }

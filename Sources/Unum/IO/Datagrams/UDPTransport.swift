@@ -49,7 +49,7 @@ package final class UDPTransport: Sendable {
 
   /// The buffer size for reading one datagram. It exceeds our largest valid datagram, so a datagram that is truncated
   /// to this size is still rejected as too long.
-  private static let slotSize = 2048
+  private static let readSizePerDatagram = 2048
   /// The receive buffer: room for about 2,700 datagrams while the process is paused. The kernel doubles this number,
   /// and charges 768 bytes for each small datagram. It grants what `net.core.rmem_max` allows, and allocates on demand.
   private static let receiveBuffer = 1 << 20
@@ -78,18 +78,18 @@ package final class UDPTransport: Sendable {
     return UDPTransport(socket: socket, localAddress: local)
   }
 
-  /// Sends a test datagram to this socket itself, which the receiver never sees; returns the error, if any. Without
+  /// Sends a test datagram to this socket, and returns the error, if any. The receiver never sees it. Without
   /// this test, a firewall or an update of NIO that blocks sending would show only in a counter.
   package func sendToItself() async -> Errno? {
     let selfTest = (0..<8).map { _ in UInt8.random(in: 0...255) }
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
     let target = localAddress.isUnspecified ? Address.ipv4Loopback(port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> Errno? in
-      let attempt = state.value.socket?.withDescriptor {
-        SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
+      // This error stands if there is no descriptor to send on.
+      var failure: Errno? = .socketNotConnected
+      state.value.socket?.withDescriptor { descriptor in
+        failure = SocketCalls.transmit(selfTest, to: target, on: descriptor, isV6: !localAddress.isIPv4)
       }
-      // `attempt` is a nested optional. The outer nil means no descriptor; the inner nil means success.
-      guard let failure = attempt else { return .socketNotConnected }
       if failure == nil { state.value.selfTest = selfTest }
       return failure
     }
@@ -136,7 +136,7 @@ package final class UDPTransport: Sendable {
   /// Sends datagrams on any socket of our address family, and counts the failures. Runs on the loop.
   func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on socket: ChannelSocket?) {
     let isV6 = !localAddress.isIPv4
-    let sent: Void? = socket?.withDescriptor { descriptor in
+    let wasOpen = socket?.withDescriptor { descriptor in
       for (bytes, target) in datagrams {
         guard let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) else { continue }
         count(failure, times: 1)
@@ -144,9 +144,9 @@ package final class UDPTransport: Sendable {
         if isBufferFull { continue }
         counts.withLockedValue { $0.refusals[target] = Refusal(error: failure, target: target) }
       }
+      return true
     }
-    // `withDescriptor` returns nil if the socket is closed.
-    if sent == nil { count(.socketNotConnected, times: datagrams.count) }
+    if wasOpen != true { count(.socketNotConnected, times: datagrams.count) }
   }
 
   /// Returns the recent refusals in address order, and forgets the older ones.
@@ -183,7 +183,7 @@ extension UDPTransport {
       .channelOption(.autoRead, value: false)
       .channelOption(.datagramVectorReadMessageCount, value: LoadShedder.batchSize)
       .channelOption(
-        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: LoadShedder.batchSize * slotSize)
+        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: LoadShedder.batchSize * readSizePerDatagram)
       )
       .channelOption(.socketOption(.so_rcvbuf), value: receiveBuffer)
       .channelOption(.socketOption(.so_sndbuf), value: sendBuffer)

@@ -30,7 +30,7 @@ package final class Notifier: Sendable {
 
   private let loop: any EventLoop
   private let threads: NIOThreadPool
-  private let peers: [HostPort?]
+  private let extraPeers: [HostPort?]
   private let name: String
   /// The query that names the sender and its cluster. The receiver needs the cluster, because a node of another cluster
   /// may have taken over a member's address.
@@ -42,17 +42,17 @@ package final class Notifier: Sendable {
   private struct State {
     var times: NotifyTimeouts
     var notifyKeys: NotifyKeys?
-    var peers: [Key: Peer] = [:]
+    var peers: [PeerID: Peer] = [:]
     /// Members whose connections are kept for as long as they last, because a close may mean a crash.
-    var monitored: [Key] = []
+    var monitored: [PeerID] = []
     var isClosed = false
   }
 
   /// Identifies a peer. A member goes by its UDP address, because its HTTP port may change. An extra peer goes by its
   /// index in `NodeConfiguration.notifyPeers`.
-  private enum Key: Hashable {
+  private enum PeerID: Hashable {
     case member(Address)
-    case peer(Int)
+    case extraPeer(Int)
   }
 
   private struct Notify {
@@ -86,21 +86,22 @@ package final class Notifier: Sendable {
     case host(HostPort)
   }
 
-  /// How many idle connections to keep. Each round notifies two random members, so a small cluster soon reuses its
-  /// connections. A large cluster rarely would. The limit is low so that a hundred nodes in one process stay within the
-  /// usual 1,024 open files.
+  /// How many idle connections to keep, including the three to monitored members. Each round notifies two random
+  /// members, so only a small cluster often reuses a connection. The limit is low so that a hundred nodes in one
+  /// process stay within the usual 1,024 open files.
   private static let maximumIdleConnections = 4
   /// The limit of posts in flight to members, to guard against bugs: normally there are fewer than ten.
   private static let maximumBusy = 64
 
   /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.
-  /// - Parameter report: called when a member responds, and when a monitored connection ends.
+  /// - Parameter report: called when a notify to a member is delivered or gets a 401, and when a monitored connection
+  ///   ends.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
     times: NotifyTimeouts = NotifyTimeouts(),
     notifyKeys: NotifyKeys? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
-    self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
+    self.extraPeers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
     self.name = name
     query = "notifier=\(name.queryEncoded)&cluster=\(cluster.queryEncoded)"
     self.loop = loop
@@ -116,8 +117,8 @@ package final class Notifier: Sendable {
       switch target {
       case .member(let member, let http): post(notify, .member(member), .address(http))
       case .peer(let index):
-        guard peers.indices.contains(index), let host = peers[index] else { return count(.failed) }
-        post(notify, .peer(index), .host(host))
+        guard extraPeers.indices.contains(index), let host = extraPeers[index] else { return record(.failed) }
+        post(notify, .extraPeer(index), .host(host))
       }
     }
   }
@@ -127,8 +128,8 @@ package final class Notifier: Sendable {
     loop.execute { [self] in
       let previouslyMonitored = state.value.monitored
       state.value.monitored = members.map { .member($0) }
-      for key in state.value.monitored { state.value.peers[key]?.idleTimer?.cancel() }
-      for key in previouslyMonitored where state.value.peers[key]?.isBusy == false { keepIdle(key) }
+      for id in state.value.monitored { state.value.peers[id]?.idleTimer?.cancel() }
+      for id in previouslyMonitored where state.value.peers[id]?.isBusy == false { keepIdleOrForget(id) }
     }
   }
 
@@ -159,21 +160,21 @@ package final class Notifier: Sendable {
     _ = try? await closing.get()
   }
 
-  private func count(_ outcome: PostResult) { counts.withLockedValue { $0[outcome, default: 0] += 1 } }
+  private func record(_ outcome: PostResult) { counts.withLockedValue { $0[outcome, default: 0] += 1 } }
 }
 
 // MARK: One post, step by step; all on the loop
 
 extension Notifier {
-  private func post(_ notify: Notify, _ key: Key, _ destination: Destination) {
+  private func post(_ notify: Notify, _ id: PeerID, _ destination: Destination) {
     guard !state.value.isClosed else { return }
-    var peer = state.value.peers[key] ?? Peer(destination: destination)
+    var peer = state.value.peers[id] ?? Peer(destination: destination)
     if peer.isBusy {
       peer.enqueue(notify, to: destination)
-      state.value.peers[key] = peer
+      state.value.peers[id] = peer
       return
     }
-    guard mayBegin(key) else { return count(.dropped) }
+    guard mayBegin(id) else { return record(.dropped) }
     if peer.destination != destination {
       // The member restarted with another HTTP port.
       peer.connection?.close()
@@ -184,26 +185,26 @@ extension Notifier {
     peer.idleTimer?.cancel()
     peer.idleTimer = nil
     let idleConnection = peer.connection.take()
-    state.value.peers[key] = peer
+    state.value.peers[id] = peer
     if let idleConnection {
-      if idleConnection.isOpen { return deliver(idleConnection, notify, key, isNewConnection: false) }
-      reportEnd(key)
+      if idleConnection.isOpen { return deliver(notify, to: id, on: idleConnection, isNewConnection: false) }
+      reportEndIfMonitored(id)
     }
-    connect(notify, key, destination)
+    connectAndDeliver(notify, to: id, at: destination)
   }
 
   /// Whether a post may begin. Only posts to members count towards `maximumBusy`. Otherwise extra peers could use up
   /// the limit, because a hung name server keeps each of them busy for half a minute. The configuration bounds the
   /// number of extra peers.
-  private func mayBegin(_ key: Key) -> Bool {
-    guard case .member = key else { return true }
-    let busy = state.value.peers.count { key, peer in
-      if case .member = key { peer.isBusy } else { false }
+  private func mayBegin(_ id: PeerID) -> Bool {
+    guard case .member = id else { return true }
+    let busy = state.value.peers.count { id, peer in
+      if case .member = id { peer.isBusy } else { false }
     }
     return busy < Notifier.maximumBusy
   }
 
-  private func connect(_ notify: Notify, _ key: Key, _ destination: Destination) {
+  private func connectAndDeliver(_ notify: Notify, to id: PeerID, at destination: Destination) {
     let addresses =
       switch destination {
       case .address(let address): loop.makeSucceededFuture([address])
@@ -219,20 +220,21 @@ extension Notifier {
         case .success(let connection):
           guard !state.value.isClosed else { return connection.close() }
           // Register here rather than for each post, because a connection keeps every callback until it closes.
-          connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
-          deliver(connection, notify, key, isNewConnection: true)
+          connection.whenClosed { [weak self] in self?.connectionClosed(id) }
+          deliver(notify, to: id, on: connection, isNewConnection: true)
         case .failure(let error):
           let outcome: PostResult = NotifyConnection.isRefusal(error) ? .refused : .failed
-          conclude(key, outcome, reusing: nil)
+          finishPost(id, outcome, reusing: nil)
         }
       }
   }
 
   /// Sends the request. Extra peers get the plain form, because they may have no key, or run another program.
-  private func send(_ notify: Notify, to key: Key, on connection: NotifyConnection) -> EventLoopFuture<HTTPResponseHead>
-  {
+  private func send(_ notify: Notify, to id: PeerID, on connection: NotifyConnection) -> EventLoopFuture<
+    HTTPResponseHead
+  > {
     let timeout = state.value.times.response
-    if case .member = key, let keys = state.value.notifyKeys, keys.encrypts {
+    if case .member = id, let keys = state.value.notifyKeys, keys.encrypts {
       guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
         return loop.makeFailedFuture(NotifyError.cipherFailed)
       }
@@ -246,88 +248,87 @@ extension Notifier {
     return connection.post(uri, fields: [NotifyKeys.signatureField: signature], within: timeout)
   }
 
-  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isNewConnection: Bool) {
-    send(notify, to: key, on: connection).assumeIsolated().whenComplete { [self] result in
+  private func deliver(_ notify: Notify, to id: PeerID, on connection: NotifyConnection, isNewConnection: Bool) {
+    send(notify, to: id, on: connection).assumeIsolated().whenComplete { [self] result in
       switch result {
       case .success(let response):
-        let outcome: PostResult = Notifier.isDelivered(response, to: key) ? .delivered : .rejected
-        conclude(key, outcome, reusing: connection)
-        // A 401 also shows that the member is alive.
-        if response.status.code == 401, case .member(let member) = key {
+        let outcome: PostResult = Notifier.isDelivered(response, to: id) ? .delivered : .rejected
+        finishPost(id, outcome, reusing: connection)
+        // A 401 refuses the stamp, but still shows that the member is alive.
+        if response.status.code == 401, case .member(let member) = id {
           report(.notifyDelivered(member, isTaken: false))
         }
       case .failure(let error):
         connection.close()
-        if isNewConnection { return conclude(key, .failed, reusing: nil) }
+        if isNewConnection { return finishPost(id, .failed, reusing: nil) }
         // After a timeout it was this node that ended the connection, not the peer.
         let hasTimedOut = (error as? NotifyError) == .timedOut
-        if !hasTimedOut { reportEnd(key) }
-        // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
+        if !hasTimedOut { reportEndIfMonitored(id) }
+        // A peer may close a kept connection just when we use it. The peer may well be healthy, and sending a
         // notify twice does no harm, so try a new connection.
-        guard !state.value.isClosed, let destination = state.value.peers[key]?.destination else {
-          return conclude(key, .failed, reusing: nil)
+        guard !state.value.isClosed, let destination = state.value.peers[id]?.destination else {
+          return finishPost(id, .failed, reusing: nil)
         }
-        connect(notify, key, destination)
+        connectAndDeliver(notify, to: id, at: destination)
       }
     }
   }
 
   /// Whether a response counts as delivered. In a cluster with voters, a member that is behind waits for the voters'
   /// decision instead of merging our stamp. It responds with 409 and its own stamp as ETag, which counts too.
-  private static func isDelivered(_ response: HTTPResponseHead, to key: Key) -> Bool {
-    if case .member = key, response.status.code == 409 { return response.headers.contains(name: "ETag") }
+  private static func isDelivered(_ response: HTTPResponseHead, to id: PeerID) -> Bool {
+    if case .member = id, response.status.code == 409 { return response.headers.contains(name: "ETag") }
     return response.status.code == 200
   }
 
   /// Ends a post: counts its outcome, keeps the connection if it is reusable, and starts the queued notify.
-  private func conclude(_ key: Key, _ outcome: PostResult, reusing connection: NotifyConnection?) {
-    count(outcome)
-    guard !state.value.isClosed, var peer = state.value.peers[key] else {
+  private func finishPost(_ id: PeerID, _ outcome: PostResult, reusing connection: NotifyConnection?) {
+    record(outcome)
+    guard !state.value.isClosed, var peer = state.value.peers[id] else {
       connection?.close()
       return
     }
     peer.isBusy = false
-    let next = peer.next
-    peer.next = nil
+    let next = peer.next.take()
     // A connection to the member's old address leads nowhere, or to somebody else.
     if peer.hasMoved { connection?.close() }
     let isReusable = connection?.isOpen == true && !peer.hasMoved
     peer.connection = isReusable ? connection : nil
     peer.hasMoved = false
-    state.value.peers[key] = peer
-    if let next { post(next, key, peer.destination) } else { keepIdle(key) }
-    if outcome == .delivered, case .member(let member) = key { report(.notifyDelivered(member)) }
+    state.value.peers[id] = peer
+    if let next { post(next, id, peer.destination) } else { keepIdleOrForget(id) }
+    if outcome == .delivered, case .member(let member) = id { report(.notifyDelivered(member)) }
   }
 
   /// Starts the idle timeout of the peer's connection. Forgets the peer instead if it has no connection, or if too many
   /// are idle.
-  private func keepIdle(_ key: Key) {
-    guard state.value.peers[key]?.connection != nil else { return forget(key) }
+  private func keepIdleOrForget(_ id: PeerID) {
+    guard state.value.peers[id]?.connection != nil else { return forget(id) }
     // A monitored member's connection has no idle timeout.
-    if state.value.monitored.contains(key) { return }
+    if state.value.monitored.contains(id) { return }
     let idleCount = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
-    guard idleCount <= Notifier.maximumIdleConnections else { return forget(key) }
+    guard idleCount <= Notifier.maximumIdleConnections else { return forget(id) }
     let timeout = state.value.times.idle
-    state.value.peers[key]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
-      self?.forget(key)
+    state.value.peers[id]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
+      self?.forget(id)
     }
   }
 
   /// Forgets a peer that has closed its kept connection, and reports the end.
-  private func forgetIfGone(_ key: Key) {
-    guard let peer = state.value.peers[key], !peer.isBusy else { return }
+  private func connectionClosed(_ id: PeerID) {
+    guard let peer = state.value.peers[id], !peer.isBusy else { return }
     guard let connection = peer.connection, !connection.isOpen else { return }
-    forget(key)
-    reportEnd(key)
+    forget(id)
+    reportEndIfMonitored(id)
   }
 
   /// Reports that a monitored member has ended its connection, which may mean that its process has ended.
-  private func reportEnd(_ key: Key) {
-    if case .member(let member) = key, state.value.monitored.contains(key) { report(.connectionEnded(member)) }
+  private func reportEndIfMonitored(_ id: PeerID) {
+    if case .member(let member) = id, state.value.monitored.contains(id) { report(.connectionEnded(member)) }
   }
 
-  private func forget(_ key: Key) {
-    let peer = state.value.peers.removeValue(forKey: key)
+  private func forget(_ id: PeerID) {
+    let peer = state.value.peers.removeValue(forKey: id)
     peer?.idleTimer?.cancel()
     peer?.connection?.close()
   }

@@ -139,17 +139,16 @@ final class NotifyHandler: ChannelInboundHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    guard promise != nil else { return end(context, NotifyError.unsolicited) }
+    guard promise != nil else { return failAndClose(context, NotifyError.unsolicited) }
     switch unwrapInboundIn(data) {
     case .head(let head): self.head = head
     case .body(let bytes):
       bodySize += bytes.readableBytes
-      if bodySize > NotifyHandler.maximumBodySize { end(context, NotifyError.tooLong) }
+      if bodySize > NotifyHandler.maximumBodySize { failAndClose(context, NotifyError.tooLong) }
     case .end:
-      guard let head else { return end(context, NotifyError.unsolicited) }
+      guard let head else { return failAndClose(context, NotifyError.unsolicited) }
       // Take the promise before the connection closes, which would otherwise fail the request.
-      let promise = self.promise
-      self.promise = nil
+      let promise = self.promise.take()
       if !head.isKeepAlive {
         isReusable = false
         context.close(promise: nil)
@@ -158,11 +157,11 @@ final class NotifyHandler: ChannelInboundHandler {
     }
   }
 
-  func errorCaught(context: ChannelHandlerContext, error: any Error) { end(context, error) }
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { failAndClose(context, error) }
 
   func channelInactive(context: ChannelHandlerContext) { fail(NotifyError.closed) }
 
-  private func end(_ context: ChannelHandlerContext, _ error: any Error) {
+  private func failAndClose(_ context: ChannelHandlerContext, _ error: any Error) {
     fail(error)
     context.close(promise: nil)
   }

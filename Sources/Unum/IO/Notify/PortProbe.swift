@@ -5,7 +5,7 @@ import NIOCore
 import NIOPosix
 
 enum PortProbe {
-  /// Returns whether the port accepts a connection, which is closed at once; fails if nothing responds. Thread-safe.
+  /// Returns true if the port accepts a connection, and false if it refuses; fails if nothing responds. Thread-safe.
   ///
   /// The kernel resends a lost SYN only after a second. So we start several attempts, `spacing` apart. Most time out
   /// when the next begins. The first and the last get the full timeout, because the round trip to a distant member is

@@ -20,21 +20,21 @@ extension Now {
 
   /// Microseconds since 1970, or 0 for a clock before that. The core treats any time before Unum's release date as that
   /// date anyway.
-  package static var timeOfDay: UInt64 { UInt64(max(0, time(of: CLOCK_REALTIME))) }
+  package static var timeOfDay: UInt64 { UInt64(max(0, readMicroseconds(of: CLOCK_REALTIME))) }
 }
 
 extension Instant {
   /// The time since an arbitrary moment, including time that the machine spent asleep.
   package static var sinceBoot: Instant {
     #if canImport(Darwin)
-      Instant(microseconds: time(of: CLOCK_MONOTONIC))
+      Instant(microseconds: readMicroseconds(of: CLOCK_MONOTONIC))
     #else
-      Instant(microseconds: time(of: CLOCK_BOOTTIME))
+      Instant(microseconds: readMicroseconds(of: CLOCK_BOOTTIME))
     #endif
   }
 }
 
-private func time(of clock: clockid_t) -> Int64 {
+private func readMicroseconds(of clock: clockid_t) -> Int64 {
   var time = timespec()
   // The call fails only for a missing clock. These exist since Linux 2.6.39 and macOS 10.12.
   unsafe clock_gettime(clock, &time)

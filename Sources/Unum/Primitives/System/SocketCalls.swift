@@ -15,9 +15,9 @@ package enum SocketCalls {
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
     var hasFailed = false
     let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, used in
-      let found = unsafe recv(socket, buffer.baseAddress, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
-      hasFailed = found < 0
-      used = max(0, found)
+      let received = unsafe recv(socket, buffer.baseAddress, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
+      hasFailed = received < 0
+      used = max(0, received)
     }
     return hasFailed ? nil : bytes
   }
@@ -52,7 +52,7 @@ package enum SocketCalls {
   }
 
   /// Makes the kernel close a connection whose peer has acknowledged nothing for this long. The default is about 15
-  /// minutes. Accepted sockets inherit this from their listener. Only Linux does this.
+  /// minutes. Accepted sockets inherit this from their listener. Only Linux supports this.
   package static func setUserTimeout(_ time: Duration, on socket: CInt) {
     #if os(Linux)
       var milliseconds = CInt(clamping: time.microseconds / 1000)

@@ -23,10 +23,10 @@ struct AlarmFormatter {
       cutOffFault(health),
       incompatibleSeed(health),
       cannotForce(health),
-      keys.flatMap(keyChange),
+      keys.flatMap(unfinishedKeyChange),
       duplicateVoter(health),
       differingInitialValues(health),
-      health.blockedMember.map(blocked),
+      health.blockedMember.map(gossipBlocked),
     ].compactMap(\.self)
   }
 
@@ -47,7 +47,7 @@ struct AlarmFormatter {
 
   private func addressFault(_ complaint: AddressComplaint) -> Alarm {
     let address = advertised.map { " \($0.address) (\($0.source.description))" } ?? ""
-    guard complaint.problem == .unreachable else {
+    if complaint.problem == .taken {
       return alarm(
         .addressUnreachable, "members find another process at this node's advertised address\(address)",
         remedy: "Advertise an address that leads here", about: [.advertise])
@@ -82,7 +82,7 @@ struct AlarmFormatter {
     return alarm(.initialValuesDiffer, detail, about: [.initialValue])
   }
 
-  private func blocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
+  private func gossipBlocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
     if let peer = member.unreadable {
       return alarm(
         .gossipBlocked, peer.description(as: "member"), remedy: "Give all nodes the same keys", about: peer.settings)
@@ -127,7 +127,7 @@ struct AlarmFormatter {
     let list = seeds.enumerated().map { index, seed -> String in
       let name = UntrustedText.host(seed)
       if let failure = unresolved[index] { return "\(name) does not resolve: \(UntrustedText.host(failure))" }
-      // A seed without a port is asked at the default one, whichever port this node has bound.
+      // A seed without a port is contacted at the default port, not at this node's own. So name that port.
       let lacksPort = HostPort(seed, defaultPort: 0)?.port == 0
       if lacksPort { return "\(name) at port \(DefaultPort.gossip)" }
       return name
@@ -165,7 +165,7 @@ struct AlarmFormatter {
       .cannotForce, "a write cannot be forced until \(until), because the generation is ahead of this node's clock")
   }
 
-  private func keyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
+  private func unfinishedKeyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
     let acceptsPlain = ring.mode != .require
     guard ring.keys.count > 1 || acceptsPlain else { return nil }
     var accepted = ring.keys.map { "key \($0.id)" }

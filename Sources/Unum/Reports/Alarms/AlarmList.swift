@@ -11,7 +11,7 @@ struct AlarmList {
     var raised: Alarm?
     /// The alarm as last logged. It lags behind `raised` while the rate limit applies.
     var logged: Alarm?
-    /// The rate limit: no line may raise this kind of alarm before then.
+    /// The rate limit: until then, a new or changed alarm of this kind is not logged.
     var quietUntil = Instant(microseconds: 0)
 
     /// Takes the present fault, if any, and raises it once it has lasted for `delay`.

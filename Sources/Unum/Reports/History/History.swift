@@ -29,7 +29,7 @@ package struct History: Sendable {
     case notifier(String, via: Client?)
     /// The stamp that the node started with.
     case disk, initial
-    /// The node's clock was set back, which put its stamp above the `GenerationCeiling`. This stamp replaced that one.
+    /// The node's clock was set back, which put its stamp above the `GenerationCeiling`. This is the replacement.
     case clock
     /// The end of a timed write.
     case timer
@@ -84,12 +84,12 @@ package struct History: Sendable {
 
   /// The size of each ring. It holds months of manual writes, in 50 kB. A larger ring would make each response longer,
   /// and a program that writes in a loop would still fill it.
-  private static let limit = 500
+  private static let capacity = 500
 
   /// How many entries of a run name their client's address. Further clients share one entry for each token, because a
   /// job may run on every host, or at a new address each time. A higher limit would leave less room in the ring for
   /// real changes.
-  private static let runLimit = 4
+  private static let maximumAddressesPerRun = 4
 
   /// The entries of earlier processes, oldest first. Their outcomes are final, because the core tracks only the writes
   /// of this process.
@@ -101,11 +101,11 @@ package struct History: Sendable {
   private var newestSource = Source.initial
   /// The last generation that changed the value. A generation after a gap counts too, because the writes that we missed
   /// may have had another value.
-  private var lastChange: UInt64 = 0
+  private var lastChangeGeneration: UInt64 = 0
   private(set) var revision = Revision()
 
   init(restoring entries: [HistoryEntry] = []) {
-    restored = CircularBuffer(entries.suffix(History.limit))
+    restored = CircularBuffer(entries.suffix(History.capacity))
   }
 
   /// Records the stamp that the node starts with, unless a restored entry has it. This does not trigger a save.
@@ -125,21 +125,21 @@ package struct History: Sendable {
     if stamp > newest {
       // A forced write skips generations by design.
       let mayHaveMissedWrites = !isForced && stamp.generation > newest.lastGeneration &+ 1
-      if !hasSameContent || mayHaveMissedWrites { lastChange = stamp.generation }
+      if !hasSameContent || mayHaveMissedWrites { lastChangeGeneration = stamp.generation }
       newest = stamp
       newestSource = source
     }
     var value = Value(stamp: stamp, source: source, isForced: isForced, time: time)
+    let repeatsTimedWrite = stamp.timer != nil && hasSameContent
     if hasSameContent {
-      let wasFolded = fold(&value)
+      let wasFolded = foldIntoCurrentRun(&value)
       if wasFolded {
         revision.repetitions += 1
-        return stamp.timer != nil
+        return repeatsTimedWrite
       }
     }
     append(value)
     revision.changes += 1
-    let repeatsTimedWrite = stamp.timer != nil && hasSameContent
     let namesNewWriter = !source.isNotifier
     return repeatsTimedWrite && !namesNewWriter
   }
@@ -159,17 +159,17 @@ package struct History: Sendable {
   /// Tries to count the value as a repetition of an entry with the same source in the current run. Returns whether it
   /// did.
   ///
-  /// Once the run has `runLimit` entries, new clients are told apart only by token. This function then removes the
-  /// address from `value`, so that the caller appends an entry that those clients can share.
-  private mutating func fold(_ value: inout Value) -> Bool {
+  /// Once the run has `maximumAddressesPerRun` entries, new clients are told apart only by token. This function then
+  /// removes the address from `value`, so that the caller appends an entry that those clients can share.
+  private mutating func foldIntoCurrentRun(_ value: inout Value) -> Bool {
     var runStart = values.count
     while runStart > 0, values[offset: runStart - 1].stamp.hasSameContent(as: value.stamp) {
       runStart -= 1
     }
     let run = runStart..<values.count
-    let isFull = run.count >= History.runLimit
+    let isFull = run.count >= History.maximumAddressesPerRun
     // Only this node knows who made a local write, so a write that may have changed the value gets its own entry.
-    let mayBeLocalChange = value.stamp.generation <= lastChange && !value.source.isNotifier
+    let mayBeLocalChange = value.stamp.generation <= lastChangeGeneration && !value.source.isNotifier
     if mayBeLocalChange, !isFull { return false }
     if fold(value, into: run) { return true }
     guard isFull, case .client(let client) = value.source else { return false }
@@ -187,7 +187,7 @@ package struct History: Sendable {
   }
 
   private mutating func append(_ value: Value) {
-    if restored.count + values.count == History.limit {
+    if restored.count + values.count == History.capacity {
       // Drop the oldest entry. Restored entries are older than all others.
       if restored.isEmpty { values.removeFirst() } else { restored.removeFirst() }
     }
@@ -200,10 +200,10 @@ package struct History: Sendable {
     case .valueChanged(_, let stamp, let notifier, let isForced):
       return add(stamp, from: .notifier(notifier, via: client), isForced: isForced, at: time())
     case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
-    // The replacement is lower than the discarded stamp, so `newest` must be reset before adding it.
-    case .stampGivenUp(_, let stamp):
+    case .stampGivenUp(_, let replacement):
+      // The replacement is lower than the discarded stamp, so reset `newest` first.
       newest = .minimum
-      add(stamp, from: .clock, at: time())
+      add(replacement, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))
     case .writesReplaced(let last): add(.replaced(through: last))
@@ -214,14 +214,14 @@ package struct History: Sendable {
 
   private mutating func add(_ loss: Loss) {
     revision.changes += 1
-    // Combine the loss with the previous one if it continues that one; otherwise append it.
+    // Combine the loss with the previous one if both belong to one series; otherwise append it.
     switch (losses.last, loss) {
     case (.replaced(let earlier), .replaced(let last)) where earlier < last: losses[offset: losses.count - 1] = loss
     case (.unknown(let earlierCount, let earlier), .unknown(let count, let stamp))
-    where stamp.hasSameContent(as: earlier) && earlier.generation >= lastChange:
+    where stamp.hasSameContent(as: earlier) && earlier.generation >= lastChangeGeneration:
       losses[offset: losses.count - 1] = .unknown(count: earlierCount + count, before: stamp)
     default:
-      if losses.count == History.limit { losses.removeFirst() }
+      if losses.count == History.capacity { losses.removeFirst() }
       losses.append(loss)
     }
   }
@@ -268,8 +268,10 @@ package struct History: Sendable {
         }
       case .replaced(let last):
         for index in unmarked {
-          let isPlainWrite = entries[index].forced == nil
-          if isPlainWrite, entries[index].latest.generation <= last.generation { entries[index].outcome = .replaced }
+          let isPlainWrite = entries[index].forced != true
+          if isPlainWrite, entries[index].latest.generation <= last.generation {
+            entries[index].outcome = .replaced
+          }
         }
         unmarked.removeAll { entries[$0].outcome != nil }
       }

@@ -163,9 +163,9 @@ public struct HistoryEntry: Codable, Sendable {
     before.outcome = nil
     before.overwrittenBy = nil
     var after = lastRepetition
-    if isWrite, let copy = firstCopy(after: lastInterruption, among: entries) {
-      after.stamp = copy.stamp
-      after.time = copy.time
+    if isWrite, let resumption = firstReceivedRepetition(after: lastInterruption, among: entries) {
+      after.stamp = resumption.stamp
+      after.time = resumption.time
     }
     // One repetition has become the second entry itself.
     let remainingRepetitions = max(latest.count, 1) - 1
@@ -174,9 +174,9 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// Finds this entry's first repetition after `other`. The entry itself keeps only its first and last stamps, so we
-  /// search what other nodes received from its node. A stamp within the range of another entry of that node is skipped,
+  /// search the stamps that other nodes received from `node`. We skip a stamp that another entry of `node` also spans,
   /// because it may be another writer's.
-  private func firstCopy(after other: Stamp, among entries: [HistoryEntry]) -> HistoryEntry? {
+  private func firstReceivedRepetition(after other: Stamp, among entries: [HistoryEntry]) -> HistoryEntry? {
     let sameContent = entries.filter { $0.stamp.hasSameContent(as: stamp) }
     let otherEntriesOfNode = sameContent.filter { $0.node == node && $0.stamp != stamp }
     let sentByNode = sameContent.filter { $0.origin == .notifier && $0.from == node }
@@ -248,8 +248,8 @@ public struct HistoryEntry: Codable, Sendable {
     if earlier.origin == .initial { return false }
     let isFromAnonymousNotifier = origin == .notifier && !knowsWriter
     guard isFromAnonymousNotifier || origin == .disk else { return false }
-    // The entry still adds something if it alone shows that the value was forced.
-    return forced == nil || earlier.forced == true
+    let revealsForcing = forced != nil && earlier.forced != true
+    return !revealsForcing
   }
 
   /// Sets the number of repetitions to `count`, and lets them end with the later of the two entries.
@@ -262,9 +262,10 @@ public struct HistoryEntry: Codable, Sendable {
   static func markingBits(in entries: [HistoryEntry]) -> [HistoryEntry] {
     entries.indices.map { index in
       var entry = entries[index]
-      let base = entries[..<index].last(where: entry.mayBeBased) ?? entry
+      entry.changedBit = nil
+      guard let base = entries[..<index].last(where: entry.mayBeBased) else { return entry }
       let difference = entry.stamp.value ^ base.stamp.value
-      entry.changedBit = difference.nonzeroBitCount == 1 ? difference.trailingZeroBitCount : nil
+      if difference.nonzeroBitCount == 1 { entry.changedBit = difference.trailingZeroBitCount }
       return entry
     }
   }
@@ -293,8 +294,8 @@ public struct HistoryEntry: Codable, Sendable {
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
-  /// The value. If exactly one bit has changed, that bit is named too, unless both the old and the new value have at
-  /// most three digits. The web page follows the same rule.
+  /// The value. If exactly one bit has changed, and the old or the new value has more than three digits, that bit is
+  /// named too. The web page follows the same rule.
   private var valueDescription: String {
     guard let bit = changedBit else { return stamp.valueDescription }
     let mask: Int64 = 1 << bit

@@ -40,7 +40,7 @@ extension LogFormatter {
 
   package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
-    let more =
+    let otherKeysClause =
       switch others {
       case 0: ""
       case 1: "; 1 more key is accepted"
@@ -48,13 +48,16 @@ extension LogFormatter {
       }
     let line =
       switch keys.mode {
-      case .require: LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(more)")
+      case .require:
+        LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(otherKeysClause)")
       case .prefer:
-        LogLine(.configuration, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
+        LogLine(
+          .configuration,
+          "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(otherKeysClause)")
       case .accept:
         LogLine(
           .configuration,
-          "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(more)")
+          "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(otherKeysClause)")
       }
     return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
@@ -116,10 +119,10 @@ extension LogFormatter {
 
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let any
   /// sender flood the log.
-  static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
-    let reasons = DropReason.allCases.filter { now.dropCount($0) > last.dropCount($0) }
+  static func dropped(_ current: Counters, since last: Counters, over interval: Duration) -> LogLine? {
+    let reasons = DropReason.allCases.filter { current.dropCount($0) > last.dropCount($0) }
     guard !reasons.isEmpty else { return nil }
-    let list = reasons.map { "\(now.dropCount($0) - last.dropCount($0)) \($0.rawValue)" }.joined(separator: ", ")
+    let list = reasons.map { "\(current.dropCount($0) - last.dropCount($0)) \($0.rawValue)" }.joined(separator: ", ")
     return LogLine(.notice, "Dropped in the last \(interval.formatted): \(list)").event("datagrams_dropped")
   }
 

@@ -13,8 +13,8 @@ package struct LogFormatter: Sendable {
 
   package init(seeds: [String]) { self.seeds = seeds }
 
-  /// The line for a write whose outcome is unknown. It is logged with the client, and is our only record of that
-  /// client: if the write takes effect later, the node can no longer tell who made it.
+  /// The line for a write whose outcome is unknown. Its metadata is our only record of who the client
+  /// was: if the write takes effect later, the node can no longer tell who made it.
   static let writeUndecided = LogLine(
     .event(.info), "The outcome of a client's write is unknown; it may still take effect"
   ).event("write_undecided")
@@ -38,7 +38,7 @@ package struct LogFormatter: Sendable {
 
   private func line(for report: Report) -> LogLine {
     switch report {
-    case .valueChanged(_, let to, let notifier, _): Self.newValueLine(to, notifier: Self.notifier(notifier))
+    case .valueChanged(_, let to, let notifier, _): Self.newValueLine(to, notifier: Self.escapedNotifier(notifier))
     case .timerEnded(let timed):
       Self.newValueLine(
         timed.end ?? timed, notifier: "\(Self.timerNotifier) (the end of the timed write \(timed.text))")
@@ -46,7 +46,7 @@ package struct LogFormatter: Sendable {
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
     case .writesReplaced(let last):
       LogLine(.info, "A forced write replaced the plain writes accepted here, up to \(last.description)")
-    case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
+    case .stampGivenUp(let stamp, let replacement): Self.discardedLine(stamp, replacement)
     case .note(.clocksDiffer(let name, let address, let duration)): Self.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
       Self.changeLine(name, address, from, to, reason)
@@ -55,7 +55,7 @@ package struct LogFormatter: Sendable {
     case .memberForgotten(let name, let address):
       LogLine(
         .info, "Member: \(UntrustedText.name(name)) \(address) is removed from the list: its tombstone has expired")
-    case .ready(let readiness): readyLine(readiness)
+    case .ready(let connectivity): readyLine(connectivity)
     case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(
@@ -76,7 +76,7 @@ package struct LogFormatter: Sendable {
   private static let timerNotifier = "timer"
 
   /// Escapes a notifier's name, and quotes it if it could pass for this node's own writes or for a timer.
-  private static func notifier(_ name: String) -> String {
+  private static func escapedNotifier(_ name: String) -> String {
     if looks(name, like: localNotifier) || looks(name, like: timerNotifier) { return UntrustedText.quoted(name) }
     return UntrustedText.name(name)
   }
@@ -102,8 +102,8 @@ package struct LogFormatter: Sendable {
     return UntrustedText.host(seeds[seed])
   }
 
-  private func readyLine(_ readiness: Connectivity) -> LogLine {
-    switch readiness {
+  private func readyLine(_ connectivity: Connectivity) -> LogLine {
+    switch connectivity {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
     case .alone: LogLine(.info, "Ready: this node serves its own copy until it meets other members")
@@ -151,12 +151,12 @@ package struct LogFormatter: Sendable {
         + "\(stamp.generation) was written on top of them")
   }
 
-  private static func discardedLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
+  private static func discardedLine(_ stamp: Stamp, _ replacement: Stamp) -> LogLine {
     LogLine(
       .event(.error),
       "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with "
-        + "value \(stamp.value), which no other node accepts; the value is now \(other.value) of generation "
-        + "\(other.generation)"
+        + "value \(stamp.value), which no other node accepts; the value is now \(replacement.value) of generation "
+        + "\(replacement.generation)"
     )
   }
 

@@ -15,7 +15,7 @@ struct LogRateLimiter: Sendable {
   private var buckets: [(kind: String, bucket: TokenBucket)] = []
   private var dropped: [(kind: String, level: Logger.Level, count: UInt64)] = []
 
-  /// Whether a line of this kind may be logged now.
+  /// Takes a token for a line of this kind; returns false if there is none.
   mutating func allows(_ kind: String, at now: Instant) -> Bool {
     if let index = buckets.firstIndex(where: { $0.kind == kind }) { return buckets[index].bucket.take(at: now) }
     buckets.append((kind, TokenBucket(perSecond: 1, burst: Self.burst, at: now)))

@@ -14,6 +14,7 @@ final class NodeLog: Sendable {
     var stamp: Stamp
     /// The report of the change; nil for a write that this node accepted.
     var report: Report?
+    /// False if the stamp was already logged as the voters' decision, or a greater one was.
     var isNew = true
     var writer: History.Client?
   }
@@ -46,6 +47,7 @@ final class NodeLog: Sendable {
     if let writer { metadata.merge(Self.metadata(writer)) { _, new in new } }
     var line = line
     line.message = configuration.message(line.message, about: line.settings)
+    // Clients get the line without its metadata.
     line.metadata = [:]
     logger.log(level: level, "\(line.message)", metadata: metadata)
     if isPublished { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
@@ -54,7 +56,7 @@ final class NodeLog: Sendable {
   /// Logs a report, unless there are too many of its kind. `isRepetition` says that it only repeats a timed write.
   func write(_ report: Report, via client: History.Client?, isRepetition: Bool) {
     if let stamp = report.newStamp {
-      let isNew = recordStamp(stamp)
+      let isNew = advanceNewest(to: stamp)
       guard isNew else { return }
       let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
       return write(value, isRepetition: isRepetition)
@@ -73,13 +75,13 @@ final class NodeLog: Sendable {
   /// Logs a write that this node accepted, unless there are too many.
   func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let client: History.Client? = if case .client(let client) = source { client } else { nil }
-    let isNew = recordStamp(stamp)
+    let isNew = advanceNewest(to: stamp)
     let value = NewValue(kind: "value_written", stamp: stamp, isNew: isNew, writer: client)
     write(value, isRepetition: isRepetition)
   }
 
   /// Records the stamp, and returns whether it is the greatest so far. Always true without voters.
-  private func recordStamp(_ stamp: Stamp) -> Bool {
+  private func advanceNewest(to stamp: Stamp) -> Bool {
     guard !configuration.voters.isEmpty else { return true }
     return newest.withLockedValue { newest in
       if let newest, newest >= stamp { return false }
@@ -99,6 +101,7 @@ final class NodeLog: Sendable {
 
   private func writeLimited(_ value: NewValue) {
     let isAllowed = limits.withLockedValue { $0.allows(value.kind, at: .sinceBoot) }
+    // At most one value waits in `unlogged`. Find out whether that one or the new one loses its line for good.
     let droppedKind = unlogged.withLockedValue { unlogged -> String? in
       if let unlogged, unlogged.stamp > value.stamp {
         // A newer value already waits, so this one is logged now or never.

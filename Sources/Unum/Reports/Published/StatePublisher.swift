@@ -33,7 +33,7 @@ final class StatePublisher: Sendable {
   private struct State {
     var published: PublishedState
     var listeners: [Int: (topics: ChangeKinds, wakeup: Wakeup)] = [:]
-    var lastListener = 0
+    var lastListenerID = 0
     var version: UInt64 = 0
     var hasEnded = false
   }
@@ -57,16 +57,17 @@ final class StatePublisher: Sendable {
     for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
-  /// Changes the state, and returns the wakeups instead of yielding them. A caller that holds the node's lock must
-  /// release it first, or risk a deadlock. Waking a task takes that task's lock, and a task that is being cancelled
-  /// holds its own lock while it waits for the node's.
+  /// Changes the state, and returns the wakeups instead of yielding them. Yield them only after releasing the node's
+  /// lock, or there may be a deadlock: waking a task takes that task's lock, and a task that is being cancelled holds
+  /// its own lock while it waits for the node's.
   func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [Wakeup] {
     state.withLockedValue { state in
       body(&state.published)
       state.version += 1
       guard !state.listeners.isEmpty else { return [] }
       let interested = state.listeners.filter { $0.value.topics.contains(topic) }
-      for listener in interested.keys { state.listeners[listener] = nil }
+      // A listener is woken only once, until it registers again.
+      for id in interested.keys { state.listeners[id] = nil }
       return interested.map(\.value.wakeup)
     }
   }
@@ -83,13 +84,13 @@ final class StatePublisher: Sendable {
   func changes(of topics: ChangeKinds) -> ChangeSubscription { ChangeSubscription(to: topics, of: self) }
 
   func listener(_ wakeup: Wakeup) -> ChangeListener {
-    let listener = state.withLockedValue { state in
-      state.lastListener += 1
-      return state.lastListener
+    let id = state.withLockedValue { state in
+      state.lastListenerID += 1
+      return state.lastListenerID
     }
     return ChangeListener { [state] topics in
       let hasEnded = state.withLockedValue { state in
-        state.listeners[listener] = topics.isEmpty ? nil : (topics, wakeup)
+        state.listeners[id] = topics.isEmpty ? nil : (topics, wakeup)
         return state.hasEnded
       }
       if hasEnded { wakeup.finish() }
