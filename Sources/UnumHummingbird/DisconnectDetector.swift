@@ -17,7 +17,7 @@ struct DisconnectDetector: Sendable {
   let client: Client
   /// The wait before detection starts.
   let delay: Duration
-  private let hasBegun = NIOLockedValueBox(false)
+  private let hasStartedDetecting = NIOLockedValueBox(false)
 
   /// Runs the operation, and ends the client's waits when needed. A disconnect or a graceful shutdown ends a stream or
   /// a long poll at once. A write may wait for another `HTTPLimits.finishingTime` after the shutdown. Cancelling the
@@ -42,7 +42,7 @@ struct DisconnectDetector: Sendable {
     // Detection only serves to free a slot, so wait until the client has one.
     repeat { try await CancellableTimer.sleep(for: delay) } while !client.isWaiting
     guard hasConnection else { return }
-    hasBegun.withLockedValue { $0 = true }
+    hasStartedDetecting.withLockedValue { $0 = true }
     try await request.body.consumeWithInboundCloseHandler(
       { body in
         // Hummingbird sees the close only after the body.
@@ -55,7 +55,7 @@ struct DisconnectDetector: Sendable {
   /// Whether to send `Connection: close`, because detection has started, or will during a stream.
   func endsConnection(isStream: Bool) -> Bool {
     guard isHTTP1 else { return false }  // HTTP/2 forbids the Connection field.
-    return isStream || hasBegun.withLockedValue { $0 }
+    return isStream || hasStartedDetecting.withLockedValue { $0 }
   }
 
   /// A request does not state its version, but only HTTP/1 has a Connection field, or capitals in field names.

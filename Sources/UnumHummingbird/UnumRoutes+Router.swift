@@ -15,8 +15,8 @@ extension UnumRoutes {
   /// traces to clients on the node's machine.
   /// - Parameters:
   ///   - router: the router or group that gets the routes.
-  ///   - routes: the routes to add; leave out those whose paths you use yourself. Members look for `notify` at the root
-  ///     of the port that the node's configuration names.
+  ///   - routes: the routes to add; leave out those whose paths you use yourself. Members post to `/notify` without a
+  ///     prefix, on the port that the node's configuration names.
   public func add(to router: some RouterMethods, only routes: Set<UnumRoute> = Set(UnumRoute.allCases)) {
     warnIfOpen(routes)
     // Register disallowed methods too, so that they get our 405 instead of the router's 404.

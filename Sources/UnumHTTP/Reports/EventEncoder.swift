@@ -69,7 +69,7 @@ final class EventEncoder: Sendable {
   private let cache = NIOLockedValueBox(Cache())
   /// One copy of the member list for all streams, made once per change, because the node cannot gossip while it makes
   /// the list.
-  private let memberList = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
+  private let memberList = NIOLockedValueBox<(changeCount: UInt64, members: [Member])?>(nil)
 
   init(node: UnumNode) { self.node = node }
 
@@ -82,7 +82,7 @@ final class EventEncoder: Sendable {
       }
       if let step = cache.steps.last(where: { $0.from == position }) { return step }
       var next = position
-      let piece = StreamPiece(events(after: &next))
+      let piece = StreamPiece(events(advancing: &next))
       let step = Step(from: position, to: next, piece: piece)
       cache.steps = cache.steps.suffix(Self.maximumCachedSteps - 1) + [step]
       return step
@@ -91,19 +91,19 @@ final class EventEncoder: Sendable {
     return step.piece
   }
 
-  private func events(after position: inout StreamPosition) -> String {
+  private func events(advancing position: inout StreamPosition) -> String {
     var text = ""
     // This tells a browser to reconnect a second after the stream ends. It then sends the id of the last event.
     if !position.hasBegun { text = "retry: 1000\n" }
     position.hasBegun = true
-    text += valueEvents(after: &position)
-    if position.topics.contains(.members) { text += memberEvents(after: &position) }
-    if position.topics.contains(.log) { text += logEvents(after: &position) }
+    text += valueEvents(advancing: &position)
+    if position.topics.contains(.members) { text += memberEvents(advancing: &position) }
+    if position.topics.contains(.log) { text += logEvents(advancing: &position) }
     return text
   }
 
-  /// The node's state and its value. Only value events have an id, so the client's Last-Event-ID is its last stamp.
-  private func valueEvents(after position: inout StreamPosition) -> String {
+  /// Events for the node's state and value. Only value events have an id, so Last-Event-ID is the client's last stamp.
+  private func valueEvents(advancing position: inout StreamPosition) -> String {
     var text = ""
     if position.topics.contains(.readiness) {
       let state = node.servingState
@@ -120,7 +120,7 @@ final class EventEncoder: Sendable {
     return text
   }
 
-  private func logEvents(after position: inout StreamPosition) -> String {
+  private func logEvents(advancing position: inout StreamPosition) -> String {
     let lines = node.recentLines.filter { $0.number > position.logLine }
     if let lastLine = lines.last { position.logLine = lastLine.number }
     return lines.map { line in
@@ -129,9 +129,9 @@ final class EventEncoder: Sendable {
     }.joined()
   }
 
-  private func memberEvents(after position: inout StreamPosition) -> String {
-    // Members may have changed while earlier pieces were sent, and no wakeup follows for that. So check again before
-    // the last piece.
+  private func memberEvents(advancing position: inout StreamPosition) -> String {
+    // A long list of changes goes out in several pieces. Look for new changes only when the backlog fits into this
+    // piece. We must look then, because no further wakeup comes for a change that happened during earlier pieces.
     let isLastPiece = position.unsent.count <= Self.membersPerPiece
     if isLastPiece {
       let isNewStream = position.members.isEmpty
@@ -149,10 +149,10 @@ final class EventEncoder: Sendable {
   /// The members. With `forcingRefresh`, their RTTs and convergence are up to date too.
   private func members(forcingRefresh: Bool) -> [Member] {
     memberList.withLockedValue { cached in
-      let changes = node.memberChanges
-      if !forcingRefresh, let cached, cached.changes == changes { return cached.members }
+      let changeCount = node.memberChanges
+      if !forcingRefresh, let cached, cached.changeCount == changeCount { return cached.members }
       let members = node.members
-      cached = (changes, members)
+      cached = (changeCount, members)
       return members
     }
   }
@@ -162,7 +162,8 @@ final class EventEncoder: Sendable {
     case .changed(var member):
       // Omit the role. A change of role causes no event, so the client's copy would become stale.
       member.role = nil
-      if node.current == nil { member.stamp = nil }
+      let knowsValue = node.current != nil
+      if !knowsValue { member.stamp = nil }
       return event("member", member)
     case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
     }
@@ -179,7 +180,7 @@ extension Stamp {
     if self > clientStamp { return true }
     // Generation 0 is only some node's initial value, so any other stamp replaces it.
     if clientStamp.generation == 0, self != clientStamp { return true }
-    guard self < clientStamp else { return false }
+    guard clientStamp > self else { return false }
     // The client's stamp is higher than ours. We replace it only if its generation is impossibly high (see
     // `GenerationCeiling`): the client has then made a mistake, or holds a stamp that the cluster has discarded.
     let ceiling = GenerationCeiling(wall: Now.timeOfDay, released: Settings().released)

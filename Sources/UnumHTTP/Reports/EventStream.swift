@@ -14,7 +14,7 @@ struct EventStream: Sendable {
   let encoder: EventEncoder
   var position: StreamPosition
   let slot: WatcherRegistry.Slot
-  /// Whether the tokens are still those that let the client in.
+  /// Whether the node's access tokens are the same as when the client was authorized.
   let areTokensUnchanged: @Sendable () -> Bool
 
   /// The changes that wake the stream. They always include readiness, which changes when the node learns the value.
@@ -29,7 +29,7 @@ struct EventStream: Sendable {
     guard let piece = encoder.advance(&position) else {
       return isHeartbeatDue ? Self.heartbeat : nil
     }
-    // Check after reading, or the client could see a value that was written after its token was revoked.
+    // Check only after reading the node's state. Otherwise the client could see a value written after its revocation.
     if areTokensUnchanged() { return piece }
     slot.cancellation.cancel()
     return nil

@@ -13,7 +13,7 @@ enum PageText {
   /// The page, with the last lines of the log, which are given oldest first.
   static func page(_ status: ClusterStatus, _ lines: [LogLine]) -> RouteResponse {
     let localName = status.members.first(where: \.isSelf)?.name ?? ""
-    let members = status.members.filter(isInTrouble) + status.members.filter { !isInTrouble($0) }
+    let troubledFirst = status.members.filter(isInTrouble) + status.members.filter { !isInTrouble($0) }
     return page([
       "cluster": escaped(UntrustedText.visible(status.cluster)),
       "name": escaped(UntrustedText.visible(localName)),
@@ -24,7 +24,7 @@ enum PageText {
       "copies": escaped(StatusText.lines([StatusText.value(status)] + status.notes)),
       "voters": escaped(StatusText.lines([StatusText.voters(status)])),
       "alarms": status.alarms.map(alarmItem).joined(),
-      "members": members.map(row).joined(),
+      "members": troubledFirst.map(row).joined(),
       "lines": lines.reversed().map(logItem).joined(),
     ])
   }

@@ -19,7 +19,7 @@ package enum StatusText {
     return String(report.dropLast())
   }
 
-  /// Each sentence with its full stop, on a line of its own.
+  /// Puts each sentence on a line of its own, with a full stop. Skips nil entries.
   static func lines(_ sentences: [String?]) -> String {
     sentences.compactMap(\.self).map { printable($0) + ".\n" }.joined()
   }

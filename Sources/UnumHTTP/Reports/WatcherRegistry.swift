@@ -26,11 +26,11 @@ final class WatcherRegistry: Sendable {
     var slotCounts: [Address: Int] = [:]
     /// The machines that have more than their share, so that a refusal need not search all machines.
     var overShare: Set<Address> = []
-    /// The slots of requests that have closed their sending side. They may still read, or they may be gone.
+    /// The slots of clients that have closed their sending side. Such a client may still be reading, or may be gone.
     var halfClosed: Set<Int> = []
     /// Descriptions of the watchers that report that they cannot apply the value, by slot.
     var failing: [Int: String] = [:]
-    /// The names of the expected watches that have a stream, by slot.
+    /// The names of the connected watchers that are in `expectedNames`, by slot.
     var names: [Int: String] = [:]
     var lastNumber = 0
 
@@ -73,7 +73,7 @@ final class WatcherRegistry: Sendable {
 
   /// One client's slot. It is freed when the wait ends, or on deinit.
   final class Slot: Sendable {
-    /// Ends the wait: when it is cancelled, the client gets its response.
+    /// Cancelling this ends the wait, and the client gets its response.
     let cancellation: RequestCancellation
     let leave: @Sendable () -> Void
 
@@ -87,12 +87,13 @@ final class WatcherRegistry: Sendable {
 
   let limit: Int
   private let kind: Kind
-  private let expected: Set<String>
+  /// The names of the watchers that must be connected (see `missingAlarm`).
+  private let expectedNames: Set<String>
   private let state: NIOLockedValueBox<State>
 
-  init(of kind: Kind, limit: Int, share: Int, expecting expected: Set<String> = []) {
+  init(of kind: Kind, limit: Int, share: Int, expecting expectedNames: Set<String> = []) {
     self.kind = kind
-    self.expected = expected
+    self.expectedNames = expectedNames
     self.limit = limit
     state = NIOLockedValueBox(State(share: share))
   }
@@ -107,9 +108,9 @@ final class WatcherRegistry: Sendable {
     return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value")
   }
 
-  /// The alarm about the expected watches that have no stream.
+  /// The alarm about the expected watchers that are not connected.
   var missingAlarm: Alarm? {
-    let missing = state.withLockedValue { expected.subtracting($0.names.values) }
+    let missing = state.withLockedValue { expectedNames.subtracting($0.names.values) }
     guard !missing.isEmpty else { return nil }
     let names = missing.sorted().map { UntrustedText.quoted($0) }.joined(separator: " or ")
     return Alarm(.watchMissing, "no watch named \(names) follows this node")
@@ -134,7 +135,7 @@ final class WatcherRegistry: Sendable {
       let number = state.lastNumber
       state.entries[number] = entry
       state.failing[number] = failingDescription
-      if let name, expected.contains(name) { state.names[number] = name }
+      if let name, expectedNames.contains(name) { state.names[number] = name }
       state.adjustSlotCount(by: 1, for: entry.machine)
       return number
     }

@@ -41,35 +41,35 @@ struct AccessRules: Equatable, Sendable {
 
   /// The rights of a client with these Authorization values. If `requiresSignedNotifies`, an unsigned notify needs a
   /// token, even if writes need none.
-  func rights(_ fields: [String] = [], requiresSignedNotifies: Bool = false) -> AccessRights {
+  func rights(_ authorization: [String] = [], requiresSignedNotifies: Bool = false) -> AccessRights {
     var rights = anonymousRights
     if requiresSignedNotifies, !opensNotify { rights.remove(.notify) }
-    return rights.union(rightsOfToken(in: fields))
+    return rights.union(rightsOfToken(in: authorization))
   }
 
-  /// What the token in these fields allows; nothing if there is none, or the node does not know it.
-  private func rightsOfToken(in fields: [String]) -> AccessRights {
-    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return [] }
+  /// The rights of the token in these Authorization values; none for a missing or unknown token.
+  private func rightsOfToken(in authorization: [String]) -> AccessRights {
+    guard authorization.count == 1, let token = AccessRules.token(in: authorization[0]) else { return [] }
     // Compare every byte of every token, or the timing would reveal how much of a guess is right.
     var rights: AccessRights = []
-    for candidate in tokens where AccessRules.isEqual(candidate.bytes, token) {
+    for candidate in tokens where AccessRules.constantTimeEquals(candidate.bytes, token) {
       rights.formUnion(candidate.scope.rights)
     }
     return rights
   }
 
-  /// The name of the token in these fields, if it has one. The search does not take constant time, so use it only for
-  /// clients that are already authorized.
-  func nameOfToken(in fields: [String]) -> String? {
-    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return nil }
-    return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name
+  /// The name of the token in these Authorization values, if it has one. The search does not take constant time, so use
+  /// it only for clients that are already authorized.
+  func nameOfToken(in authorization: [String]) -> String? {
+    guard authorization.count == 1, let token = AccessRules.token(in: authorization[0]) else { return nil }
+    return tokens.first { $0.name != nil && AccessRules.constantTimeEquals($0.bytes, token) }?.name
   }
 
   /// The error for a client with these Authorization values that lacks a right.
-  func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> RouteError {
+  func problem(for needed: AccessRights, _ authorization: [String], hasKeys: Bool) -> RouteError {
     let narrowestScope = AccessScope.allCases.first { $0.rights.contains(needed) }
     let scope = (narrowestScope ?? .admin).rawValue
-    let hasToken = fields.contains { Self.token(in: $0) != nil }
+    let hasToken = authorization.contains { Self.token(in: $0) != nil }
     let example = hasToken ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
     var problem = RouteError(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
@@ -77,12 +77,12 @@ struct AccessRules: Equatable, Sendable {
       problem.settings = [.opensNotify]
     }
     var challenge = "Bearer realm=\"unum\""
-    let isTokenKnown = !rightsOfToken(in: fields).isEmpty
+    let isTokenKnown = !rightsOfToken(in: authorization).isEmpty
     if isTokenKnown {
       problem.status = .forbidden
       problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
-    } else if !fields.isEmpty {
+    } else if !authorization.isEmpty {
       problem.detail = "This node does not know the token that came with this request. " + problem.detail
       challenge += ", error=\"invalid_token\""
     }
@@ -98,7 +98,7 @@ struct AccessRules: Equatable, Sendable {
   }
 
   /// Compares in a time that depends only on the lengths.
-  private static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+  private static func constantTimeEquals(_ one: [UInt8], _ other: [UInt8]) -> Bool {
     guard one.count == other.count else { return false }
     var differingBits: UInt8 = 0
     for (byte, otherByte) in zip(one, other) { differingBits |= byte ^ otherByte }

@@ -68,7 +68,8 @@ public struct AccessTokens: Sendable {
     for (number, words) in SecretFileParser.lines(in: text) {
       let scopeName = String(decoding: words[0], as: UTF8.self)
       let hasName = words.count == 3
-      guard let scope = AccessScope(rawValue: scopeName), words.count == 2 || hasName else {
+      let hasValidWordCount = words.count == 2 || hasName
+      guard let scope = AccessScope(rawValue: scopeName), hasValidWordCount else {
         throw SecretError(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
       let token = Array(words[1])

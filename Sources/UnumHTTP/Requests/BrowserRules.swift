@@ -2,6 +2,7 @@
 //
 // A browser sends whatever a page tells it to: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
 // prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
+//
 // Browsers say where a request comes from, in fields that no page can forge, but only to addresses that they trust:
 // `localhost`, 127.0.0.1, and anything over HTTPS. To other addresses they send a GET without those fields, whether a
 // user typed it or another site's image asked for it. At such addresses we recognise a browser by its User-Agent, and
@@ -49,8 +50,8 @@ private struct BrowserFields {
 
   var isBrowser: Bool { hasBrowserOnlyField || hasBrowserUserAgent }
 
-  /// Whether this may be a browser, even one with a false User-Agent, which Accept-Language gives away. Node.js sends
-  /// Accept-Language too, so we exempt requests with its Sec-Fetch-Mode. That is safe: a browser that sends
+  /// Whether this may be a browser. Accept-Language reveals even a browser with a false User-Agent. Node.js sends that
+  /// field too, but together with Sec-Fetch-Mode, so we exempt that pair. This is safe: a browser that sends
   /// Sec-Fetch-Mode also sends Sec-Fetch-Site, and so counts as `isBrowser`.
   var mayBeBrowser: Bool { isBrowser || hasLanguageButNoMode }
 }

@@ -30,24 +30,24 @@ extension RouteRequest {
       let isUnconditionalSet = route == .set && fields["if-match"] == nil
       guard isUnconditionalSet else { throw RouteError(.noVoters) }
     }
-    var write = Write(try change(), ifCurrent: try condition())
+    var write = Write(try parseChange(), ifCurrent: try parseCondition())
     write.timeout = try timeout(hasVoters: hasVoters)
     write.copies = try parameter("wait", is: "majority, all or a number of members") { CopyGoal(text: $0) }
     write.isForced = try isOn("force")
     return write
   }
 
-  private func change() throws(RouteError) -> Write.Change {
-    guard route == .set else { return .add(try value()) }
-    let (duration, then) = try timer()
+  private func parseChange() throws(RouteError) -> Write.Change {
+    guard route == .set else { return .add(try parseValue()) }
+    let (duration, then) = try parseTimer()
     if namesSingleBit {
       guard duration == nil else {
         throw .badRequest("Nothing was written: only a whole value can be timed, so a single bit takes no for=.")
       }
-      let (bit, isOn) = try bitState()
+      let (bit, isOn) = try parseBitState()
       return .setBit(bit, to: isOn)
     }
-    let value = try value()
+    let value = try parseValue()
     guard let duration else { return .set(value) }
     return .setTimed(value, for: duration, then: then)
   }
@@ -55,18 +55,18 @@ extension RouteRequest {
   /// The condition that `/check` tests.
   func expectation() throws(RouteError) -> @Sendable (Int64) -> Bool {
     if namesSingleBit {
-      let (bit, isOn) = try bitState()
+      let (bit, isOn) = try parseBitState()
       return { value in value.isBitSet(bit) == isOn }
     }
     guard !arguments.isEmpty else { throw .badRequest("Say what to check, as in /check/0 or /check/bit-3/on.") }
-    let expected = try value()
+    let expected = try parseValue()
     return { $0 == expected }
   }
 
   private var namesSingleBit: Bool { arguments.first?.hasPrefix("bit-") == true }
 
   /// Parses `bit-3/on` or `bit-3/off`. Bits are named as their flags are.
-  private func bitState() throws(RouteError) -> (bit: Int, isOn: Bool) {
+  private func parseBitState() throws(RouteError) -> (bit: Int, isOn: Bool) {
     guard arguments.count == 2, case .bit(let bit) = FeatureFlag.named(arguments[0]),
       ["on", "off"].contains(arguments[1])
     else {
@@ -78,7 +78,7 @@ extension RouteRequest {
   }
 
   /// Parses `for=` and `then=`. `then=` is valid only together with `for=`.
-  private func timer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
+  private func parseTimer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
     let duration = try self.duration("for", allowed: Stamp.Timer.durations)
     let then = try parameter("then", is: Self.valueDescription) { Int64(valueText: $0) }
     if then != nil, duration == nil {
@@ -88,7 +88,7 @@ extension RouteRequest {
   }
 
   /// The value to write or to add, from the path, or else from the body.
-  private func value() throws(RouteError) -> Int64 {
+  private func parseValue() throws(RouteError) -> Int64 {
     let text =
       switch arguments.count {
       case 0: try bodyText()
@@ -120,7 +120,7 @@ extension RouteRequest {
   }
 
   /// The stamp that If-Match requires; nil if any will do.
-  private func condition() throws(RouteError) -> Stamp? {
+  private func parseCondition() throws(RouteError) -> Stamp? {
     guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
       throw .badRequest(
@@ -134,8 +134,8 @@ extension RouteRequest {
     return arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
   }
 
-  /// Decrypts the body. We check the cluster before the key. The sender takes a 401 as a sign that its member is alive,
-  /// so a node of another cluster must never respond with 401.
+  /// Decrypts the body. We check the cluster before the key. The sender takes a 401 as a sign that the member it
+  /// meant to reach is alive, so a node of another cluster must never respond with 401.
   func parseNotify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
     let bytes = Array(buffer: body ?? ByteBuffer())
     guard NotifyBody.isFor(cluster: cluster, bytes) else {
@@ -171,7 +171,7 @@ extension RouteRequest {
   /// The timer of a notify. Unlike `/set`, a notify must give `then=` with `for=`, because it describes an existing
   /// stamp exactly.
   private func notifiedTimer() throws(RouteError) -> Stamp.Timer? {
-    let (duration, then) = try timer()
+    let (duration, then) = try parseTimer()
     guard let duration else { return nil }
     guard let then else { throw .badRequest("Nothing was merged: a notify with for= needs then= too.") }
     return Stamp.Timer(duration: duration, then: then)
@@ -181,7 +181,8 @@ extension RouteRequest {
   func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
     let allowedTimes = hasVoters ? WaitTime.consensusTimeoutRange : WaitTime.waitRange
     guard let time = try duration("timeout", allowed: allowedTimes) else { return nil }
-    guard try isLinearizable() || isWrite else {
+    let acceptsTimeout = try isLinearizable() || isWrite
+    guard acceptsTimeout else {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
     }

@@ -50,7 +50,7 @@ final class RouteRequest: Sendable {
   /// The value of a query parameter.
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
-  /// Whether the client is on the node's machine, and is not a proxy that says that it forwards the request.
+  /// Whether the client is on the node's machine, and no header shows that a proxy has forwarded the request.
   var isFromThisMachine: Bool {
     let isForwarded = fields.all.contains { name, _ in Self.isProxyField(name) }
     return client.isLocal && !isForwarded
@@ -75,9 +75,11 @@ final class RouteRequest: Sendable {
     return ResponseFormat.isAccepted(anyOf: ["text/html"], by: fields["accept"])
   }
 
-  /// Refuses a request that is meant for another cluster. This comes before any check of tokens: the sender of a notify
-  /// takes a 401 as a sign that its member is alive, so a node of another cluster must not send one. Clients without a
-  /// token can thus get this error, so it omits our cluster's name.
+  /// Refuses a request that is meant for another cluster. Clients without a token can get this error, so it omits our
+  /// cluster's name.
+  ///
+  /// The check comes before any check of tokens. The sender of a notify takes a 401 as a sign that the member it meant
+  /// to reach is alive, so a node of another cluster must never respond with 401.
   func checkCluster(_ cluster: String) throws(RouteError) {
     // Compare bytes, as the hash of the cluster's name in a datagram does. `==` would ignore differences in Unicode
     // normalisation.

@@ -27,8 +27,8 @@ final class PreparedResponses: Sendable {
     var responses: [Entry] = []
   }
 
-  /// The size of the cache. There are some 80 kinds; there are more only if an application mounts the routes under a
-  /// wildcard, which varies the stream's path.
+  /// The size of the cache. There are normally some 80 kinds of response. But if an application mounts the routes under
+  /// a wildcard, each prefix has its own event stream path, and so adds kinds.
   private static let maximumResponses = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
@@ -56,8 +56,8 @@ final class PreparedResponses: Sendable {
   /// requires the date. `nosniff` keeps browsers from running a response as a script, and `same-origin` from giving it
   /// to another site.
   ///
-  /// No cache may store a response. One ETag stands for several bodies: text or JSON, with any time left on a timer.
-  /// After a `304`, a cache could therefore reuse the wrong body.
+  /// `no-store` is needed because one ETag stands for several bodies: text or JSON, with any time left on a timer.
+  /// After a `304`, an HTTP cache could reuse the wrong body.
   func commonFields(in state: Readiness) -> ResponseFields {
     let now = Now.timeOfDay
     let second = now / 1_000_000

@@ -96,12 +96,15 @@ struct RouteError: Error, Sendable {
 }
 
 extension StoreError.Code {
+  /// False if the write took effect, and also if its result is unknown.
+  private var isKnownNotWritten: Bool { wasWritten == false }
+
   /// The status of a code that is not retryable.
   fileprivate var status: HTTPResponse.Status {
     switch self {
     case .conditionFailed: .preconditionFailed
     case .overflow, .timerRunning, .notAgreed, .overwritten: .conflict
-    case _ where wasWritten == false: .badRequest
+    case _ where isKnownNotWritten: .badRequest
     // The write took effect, or may have.
     default: .gatewayTimeout
     }
@@ -111,7 +114,7 @@ extension StoreError.Code {
 extension RouteError: Encodable {
   private enum CodingKeys: CodingKey { case type, title, status, detail, reason, shortfalls }
 
-  /// Encodes problem details. The type `about:blank` adds nothing to the status (RFC 9457, section 4.2.1).
+  /// Encodes problem details. The type `about:blank` means "see the status code" (RFC 9457, section 4.2.1).
   func encode(to encoder: any Encoder) throws {
     try receipt?.encode(to: encoder)
     try current?.encode(to: encoder)

@@ -68,7 +68,7 @@ package struct RouteResponse: Sendable {
     bytes += commonFields.bytes
     // No Content and Not Modified have no body, and so no length (RFC 9110, section 8.6).
     let statusAllowsBody = status.code != 204 && status.code != 304
-    if statusAllowsBody, stream == nil { bytes.add("Content-Length", String(body.utf8.count)) }
+    if statusAllowsBody, stream == nil { bytes.addField("Content-Length", String(body.utf8.count)) }
     bytes.add(pair: "\r", "\n")
     if !isHead { bytes.add(body) }
   }
@@ -78,7 +78,7 @@ extension [UInt8] {
   /// Appends UTF-8 text. Appending `text.utf8`, or writing to a `ByteBuffer`, takes several times as long.
   fileprivate mutating func add(_ text: consuming String) { text.withUTF8 { unsafe append(contentsOf: $0) } }
 
-  fileprivate mutating func add(_ name: String, _ value: String) {
+  fileprivate mutating func addField(_ name: String, _ value: String) {
     add(name)
     add(pair: ":", " ")
     add(value)
@@ -102,7 +102,7 @@ struct ResponseFields: Sendable {
   /// Appends a field. The value must not contain CR or LF; values taken from a request never do.
   mutating func add(_ name: String, _ value: String) {
     if bytes.capacity < Self.usualSize { bytes.reserveCapacity(Self.usualSize) }
-    bytes.add(name, value)
+    bytes.addField(name, value)
   }
 
   /// Appends a stamp's ETag.

@@ -23,10 +23,11 @@ extension UnumRoutes {
   func flags(_ request: RouteRequest) -> RouteResponse {
     let key = request.arguments.isEmpty ? nil : request.arguments.joined(separator: "/")
     func failure(_ status: HTTPResponse.Status, _ code: String, _ details: String) -> RouteResponse {
-      response(FlagEvaluation(key.map(Self.redactedKey), error: code, details), status)
+      jsonResponse(FlagEvaluation(key.map(Self.redactedKey), error: code, details), status)
     }
     let flag = key.flatMap(FeatureFlag.named)
-    if key != nil, flag == nil {
+    let isUnknownKey = key != nil && flag == nil
+    if isUnknownKey {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
     }
     guard node.knowsValue else {
@@ -40,8 +41,9 @@ extension UnumRoutes {
     guard let flag else { return allFlags(request, of: stamp, metadata) }
     let evaluation = flag.evaluate(stamp.value, for: request.body).with(metadata)
     return prepared.response(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
-      let status: HTTPResponse.Status = evaluation.value == nil ? .badRequest : .ok
-      return response(evaluation, status)
+      let hasFailed = evaluation.value == nil
+      let status: HTTPResponse.Status = hasFailed ? .badRequest : .ok
+      return jsonResponse(evaluation, status)
     }
   }
 
@@ -70,7 +72,7 @@ extension UnumRoutes {
         return flag.evaluate(stamp.value, for: nil).with(metadata)
       }
       let streams = streamPath.map { path in [Evaluations.Stream(endpoint: ["requestUri": path])] }
-      return response(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
+      return jsonResponse(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
     }
     fullResponse.fields.add("ETag", tag)
     return fullResponse
@@ -82,7 +84,7 @@ extension UnumRoutes {
     return request.prefix + "/watch?flags"
   }
 
-  private func response(_ body: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {
+  private func jsonResponse(_ body: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {
     RouteResponse(JSON.text(body, keepsNames: true) + "\n", status: status, type: "application/json")
   }
 }

@@ -30,6 +30,7 @@ extension UnumRoutes {
     case .metrics: .task { [self] () async throws(RouteError) in .ready(try await metrics()) }
     case .summary where request.wantsPage: report { [self] status in PageText.page(status, node.recentLines) }
     case .summary where request.format == .text: .ready(summary(of: node.current))
+    // As JSON, the overview is the OpenAPI document.
     case .summary, .openapi: .ready(openAPI(under: request.prefix))
     }
   }
@@ -162,8 +163,8 @@ extension UnumRoutes {
       // A placeholder, which makes the head omit Content-Length. The `EventStream` below supplies the body.
       response.stream = { _ in }
       guard !request.isHead else { return .ready(response) }
-      // The stream ends when the tokens change. Remember them before `takeWatcherSlot` authorizes the client: in the
-      // other order, we would miss a revocation between the two steps.
+      // The stream ends when the access tokens change. Remember them before `takeWatcherSlot` authorizes the client: in
+      // the other order, we would miss a revocation between the two steps.
       let areTokensUnchanged = makeTokensUnchangedCheck()
       let slot = try takeWatcherSlot(for: request)
       return .events(
@@ -182,8 +183,8 @@ extension UnumRoutes {
 
     var seen = try request.stamp("after")
     // A browser that reconnects repeats its old `after=`, and says in Last-Event-ID how far it got. We ignore
-    // Last-Event-ID for an OpenFeature provider. If the cluster has started over with lower generations, the provider's
-    // old stamp would hide all changes from it.
+    // Last-Event-ID for an OpenFeature provider: if the cluster has started over with lower generations, the provider
+    // would otherwise get no events, because its old stamp is higher than all new ones.
     if !isForFlags, let lastEventID = request.fields["last-event-id"] {
       seen = Stamp(text: lastEventID) ?? seen
     }

@@ -101,8 +101,8 @@ extension UnumRoutes {
 
   /// The new value, with the write's warning if it has one. After a wait for copies, the JSON also counts the copies.
   private func writeResponse(to request: RouteRequest, _ result: WriteResult, waitedForCopies: Bool) -> RouteResponse {
-    // The client's access token may have been revoked while the write waited. We then hide the new value, which the
-    // client does not know if it only added a number or changed a bit.
+    // The client's access token may have been revoked while the write waited. We then hide the new value: after `/add`
+    // or a change of one bit, the value would tell the client more than it has sent.
     guard allows(.read, in: request) else { return redactedWriteResponse(result, request.format) }
 
     return response(about: result.stamp) { timeLeft in
@@ -137,6 +137,7 @@ extension UnumRoutes {
       node.merge(notify.stamp, notify.lineage, from: notify.notifier, via: writer(of: request), completion: completion)
     }
     return perform(startMerge) { [self, generation = notify.stamp.generation] result throws(RouteError) in
+      // An error that must stay hidden is reported as success.
       if case .failure(let error) = result, mayReveal(error, to: request) {
         throw mergeError(error, generation: generation)
       }
@@ -162,8 +163,8 @@ extension UnumRoutes {
     return allows(.read, in: request)
   }
 
-  /// Explains why a notify failed. Generations have a ceiling, because no write could follow the highest possible
-  /// generation. The ceiling rises with the clock, so there is always room for more writes (see `GenerationCeiling`).
+  /// Explains why a notify failed. Generations have a ceiling, because a generation of `UInt64.max` would block all
+  /// later writes. The ceiling rises with the clock, so there is always room for more (see `GenerationCeiling`).
   private func mergeError(_ error: StoreError, generation: UInt64) -> RouteError {
     guard let ceiling = error.ceiling else { return RouteError(error) }
     return RouteError(

@@ -9,7 +9,7 @@ import UnumText
 extension UnumRoutes {
   /// The rest of a handler's work, given the stamp to respond with.
   typealias StampStep = @Sendable (Stamp) throws(RouteError) -> ResponseOrWait
-  /// The rest of a handler's work, given the result of a linearizable read, if there was one.
+  /// The rest of a handler's work, after `catchUp`. `agreedStamp` is what the voters hold; nil if they were not asked.
   typealias CaughtUpStep = @Sendable (_ agreedStamp: Stamp?) throws(RouteError) -> ResponseOrWait
 
   /// Starts an operation on the node, and continues with its result. An application starts its server and its node at
@@ -84,6 +84,7 @@ extension UnumRoutes {
     of stamp: Stamp, for request: RouteRequest, then next: @escaping CaughtUpStep
   ) throws(RouteError) -> ResponseOrWait {
     let registry = request.isWrite ? waitingWrites : waitingReads
+    // Without a free slot the request cannot wait, so it gets the same error as after a wait in vain.
     guard let slot = try? registry.enter(request.client) else { throw .behind }
     return .task { [node] () async throws(RouteError) in
       let changes = node.changes(of: .value)
@@ -98,8 +99,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Takes a watcher's slot, and authorizes the request again. A change of the tokens cancels all existing slots, but
-  /// would miss this request if it came between the first authorization and now.
+  /// Takes a watcher's slot, and authorizes the request again. A change of the access tokens cancels all existing
+  /// slots. So a change since the first authorization would have missed this request, which had no slot yet.
   func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, named: request["name"], failingAs: request["failing"])
     try authorize(request)

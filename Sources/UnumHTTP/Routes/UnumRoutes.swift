@@ -33,8 +33,8 @@ public final class UnumRoutes: Sendable {
     var connections = HTTPLimits.defaultConnections
     /// The names (`/watch?name=`) of the watchers that must be connected. The node raises an alarm if one is missing.
     package var expectedWatches: [String] = []
-    /// How long a request waits in an application's router before we start to detect a disconnect. After that, its
-    /// connection cannot be reused (see `DisconnectDetector`). A second is enough for most writes that wait for copies.
+    /// How long a request waits in an application's router before we start to detect a disconnect. Detection prevents
+    /// reuse of the connection (see `DisconnectDetector`), and most writes that wait for copies end within a second.
     /// A longer delay would let clients that are gone fill the slots.
     package var disconnectDetectionDelay: Duration = .seconds(1)
     /// More series for `/metrics`.
@@ -133,7 +133,7 @@ extension UnumRoutes {
       try request.refuseCleartextToken()
       try request.checkMethod()
       try browsers.check(request)
-      // OPTIONS gets only the headers that `finished` adds. Health probes are the exception: they treat it as GET.
+      // OPTIONS gets only the headers that `finalize` adds. Health probes are the exception: they treat it as GET.
       if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
       // A browser without read access gets an empty page, whose script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
@@ -234,8 +234,8 @@ extension UnumRoutes {
     if request.isEncryptedNotify { return statusOnlyResponse(response.status, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.corsFields(for: request))
-    let hasWaited = response.stream != nil || request["wait"] != nil
-    let latency = hasWaited ? nil : request.age
+    let isLongRunning = response.stream != nil || request["wait"] != nil
+    let latency = isLongRunning ? nil : request.age
     return finished(response, of: request.route, after: latency)
   }
 
@@ -270,6 +270,7 @@ extension UnumRoutes {
 // MARK: Access
 
 extension UnumRoutes {
+  /// Whether a client with these Authorization values has the rights. Without any, whether anybody has them.
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
     let requiresSignedNotifies = needed.contains(.notify) && node.notifyKeys?.areRequired == true
     let granted = access.withLockedValue { $0.rights(authorization, requiresSignedNotifies: requiresSignedNotifies) }
@@ -313,10 +314,11 @@ extension UnumRoutes {
     let authorization = request.fields.values("authorization")
     if authorization.isEmpty { return (request.client.address, nil) }
     let name = access.withLockedValue { $0.nameOfToken(in: authorization) }
+    // "admin" is not a person, but a name that `unum keygen` gives.
+    let namesPerson = name != nil && name != "admin"
     // The CLI may borrow a token from the node's own token file, and then sends Unum-Shared-Token. That token may be
     // another person's, so the history omits its name. We believe the header only from local clients, or a thief could
-    // hide the name of a stolen token. "admin" is not a person, but a name that `unum keygen` gives.
-    let namesPerson = name != nil && name != "admin"
+    // hide the name of a stolen token.
     if namesPerson, request.fields["unum-shared-token"] == "true", request.isFromThisMachine {
       return (request.client.address, "a shared file")
     }

@@ -21,8 +21,8 @@ final class Broadcaster {
   /// The usual duration of a slice. Other clients wait this long at each step of their requests. With shorter slices,
   /// the pauses would be a large part of a pass.
   static let sliceTime: TimeAmount = .microseconds(500)
-  /// The maximum duration of a slice on a busy loop. There a slice gets a quarter of the time that other work took
-  /// since the previous slice. Otherwise a flood of requests would delay a pass for minutes.
+  /// The maximum duration of a slice on a busy loop. A slice grows to a quarter of the time that other work took since
+  /// the previous slice. Without that growth, a flood of requests would delay a pass for minutes.
   static let maximumSliceTime: TimeAmount = .milliseconds(20)
   /// The minimum time between two slices. NIO runs all timers that are due before it reads any socket. If the next
   /// slice were due at once, NIO would never get to the sockets.
@@ -36,7 +36,7 @@ final class Broadcaster {
   private var watchers: [any Watcher] = []
   private var indices: [ObjectIdentifier: Int] = [:]
   /// The watchers that the present pass has yet to visit. The next one is at the end of the array.
-  private var pass: [any Watcher] = []
+  private var unvisited: [any Watcher] = []
   /// Whether the next pass visits all watchers, or only those in `requestedVisits`.
   private var isFullPassRequested = false
   private var requestedVisits: [ObjectIdentifier: any Watcher] = [:]
@@ -106,17 +106,17 @@ final class Broadcaster {
   }
 
   private func runSlice() {
-    if pass.isEmpty { beginPass() }
+    if unvisited.isEmpty { beginPass() }
     var now = clock()
     let timeOfOtherWork = now - endOfPause
     let fairSliceTime = max(.nanoseconds(timeOfOtherWork.nanoseconds / 4), Self.sliceTime)
     let deadline = now + min(fairSliceTime, Self.maximumSliceTime)
-    while now < deadline, let watcher = pass.popLast() {
+    while now < deadline, let watcher = unvisited.popLast() {
       watcher.visit(at: now)
       now = clock()
     }
-    // The visits may have queued tasks on the loop. Begin the pause after those tasks, so that it is free for reading
-    // sockets.
+    // The visits may have queued tasks on the loop. Begin the pause after those tasks, so that the loop can spend the
+    // whole pause reading sockets.
     loop.assumeIsolated().execute { self.beginPause() }
   }
 
@@ -124,9 +124,9 @@ final class Broadcaster {
     if isFullPassRequested {
       // The listener fires only once, so arm it again before the watchers read the state.
       listener?.listen(to: topics)
-      pass = watchers.reversed()
+      unvisited = watchers.reversed()
     } else {
-      pass = Array(requestedVisits.values)
+      unvisited = Array(requestedVisits.values)
     }
     isFullPassRequested = false
     requestedVisits = [:]
@@ -134,8 +134,8 @@ final class Broadcaster {
 
   private func beginPause() {
     let needsNextPass = isFullPassRequested || !requestedVisits.isEmpty
-    if !pass.isEmpty || needsNextPass { return scheduleSlice(in: pause) }
-    pass = []  // Releases the capacity.
+    if !unvisited.isEmpty || needsNextPass { return scheduleSlice(in: pause) }
+    unvisited = []  // Releases the capacity.
     isRunning = false
     endOfPause = clock() + pause
   }

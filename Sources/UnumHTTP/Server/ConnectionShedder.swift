@@ -2,9 +2,10 @@
 //
 // At the connection limit, each new connection evicts another, and clients that connect meanwhile wait in the listen
 // backlog. 10,000 clients that all retry after a second would keep the backlog full. So we rate-limit machines that
-// have more than their share, and close their excess connections at once, which costs less. An orchestrator's health
-// probes may come through the same gateway as the flood, and so from the same address. We therefore peek at a
-// connection's first bytes, and admit it if it asks for /livez or /readyz.
+// have more than their share, and close their excess connections at once, which is cheaper than an eviction.
+//
+// An orchestrator's health probes may come through the same gateway as the flood, and so from the same address. We
+// therefore peek at a connection's first bytes, and admit it if it asks for /livez or /readyz.
 
 import NIOCore
 import NIOPosix
@@ -26,14 +27,14 @@ final class ConnectionShedder: ChannelInboundHandler {
   private var freeWaitingSlots: Int
 
   /// How the request line of a health probe begins.
-  private static let probes = ["GET", "HEAD", "OPTIONS"].flatMap { method in
+  private static let probePrefixes = ["GET", "HEAD", "OPTIONS"].flatMap { method in
     [Route.livez, .readyz].map { Array("\(method) \($0.specification.path)".utf8) }
   }
   /// How long to wait for the first bytes, which a real client sends at once. Longer waits use up the slots, and then
   /// probes are refused. With 10,000 clients, a third of them silent, that happened to 0.5 % of probes at 50 ms, to
   /// 0.1 % at 20 ms, and to none of 5,800 at 5 ms.
   private static let firstBytesTimeout: TimeAmount = .milliseconds(5)
-  /// Enough bytes for the longest of `probes`.
+  /// Enough bytes for the longest of `probePrefixes`.
   private static let peekSize = 16
   /// How long to pause after a failed accept.
   private static let acceptBackoff: TimeAmount = .milliseconds(100)
@@ -89,10 +90,11 @@ final class ConnectionShedder: ChannelInboundHandler {
   }
 
   private static func firstBytes(of connection: any Channel) -> FirstBytes {
-    // The outer optional is nil without a socket, and the inner one without any bytes.
-    guard let peeked = connection.withSocket({ SocketCalls.peek(peekSize, on: $0) }) else { return .other }
-    guard let bytes = peeked else { return .notArrived }
-    let isProbe = probes.contains { bytes.starts(with: $0) }
-    return isProbe ? .healthProbe : .other
+    let firstBytes = connection.withSocket { socket -> FirstBytes in
+      guard let bytes = SocketCalls.peek(peekSize, on: socket) else { return .notArrived }
+      let isProbe = probePrefixes.contains { bytes.starts(with: $0) }
+      return isProbe ? .healthProbe : .other
+    }
+    return firstBytes ?? .other  // The channel has no socket.
   }
 }

@@ -12,7 +12,7 @@
 import NIOCore
 import NIOHTTP1
 
-/// How far a server's stop has come. Each phase includes those before it.
+/// The progress of a server's shutdown. Each phase includes those before it.
 enum ServerPhase: Comparable, CaseIterable {
   case serving
   /// Every response closes its connection.
@@ -95,6 +95,7 @@ struct ConnectionStateMachine {
     case closed
   }
 
+  /// What `HTTPConnection` must do. To "pass in" an event means to call `handle` with it.
   enum Action {
     case read
     case decode(ByteBuffer)
@@ -125,7 +126,7 @@ struct ConnectionStateMachine {
     case close
   }
 
-  /// What a connection is doing, and since which sweep. The cases are in the order of eviction: `responded` goes first,
+  /// What a connection is doing, and since which sweep. The cases are in the order of eviction: `closing` goes first,
   /// and `busy` last.
   enum Activity: Comparable {
     /// The last response is written, and the client has not closed the connection yet.
@@ -212,10 +213,10 @@ struct ConnectionStateMachine {
     return nil
   }
 
-  /// Adds to the backlog. It is usually empty, because we ask for more input only when it is. But when a client closes
-  /// its sending side, NIO reads all that the kernel holds, up to `HTTPLimits.receiveBuffer`.
+  /// Adds to the backlog, which is usually empty: we use it up before we ask for more input. The exception is a client
+  /// that closes its sending side. NIO then reads all that the kernel holds, up to `HTTPLimits.receiveBuffer`.
   private mutating func appendToBacklog(_ bytes: ByteBuffer) {
-    guard takesRequests else { return }
+    guard acceptsInput else { return }
     if backlog.readableBytes == 0 {
       backlog = bytes
     } else {
@@ -224,7 +225,7 @@ struct ConnectionStateMachine {
     }
   }
 
-  private var takesRequests: Bool {
+  private var acceptsInput: Bool {
     switch state {
     case .idle, .receiving, .held, .responding, .polling, .watching, .streaming: true
     case .responded, .flushing, .lingering, .aborted, .closed: false
@@ -341,7 +342,7 @@ struct ConnectionStateMachine {
   private mutating func enter(_ new: State, at sweep: Int) {
     state = new
     since = sweep
-    if !takesRequests { backlog = ByteBuffer() }
+    if !acceptsInput { backlog = ByteBuffer() }
   }
 
   // MARK: The next action
@@ -358,16 +359,16 @@ struct ConnectionStateMachine {
       if backlog.readableBytes > 0 { enter(.receiving(RequestFramer()), at: sweep) }
       return nextAction(at: sweep)
     case .idle(let isNew):
-      if input == .closed { return flush(at: sweep) }
-      // A stop spares a new connection. Its first request is on its way, perhaps behind a TLS handshake, and may be a
-      // write, which the client cannot safely repeat.
-      if serverPhase == .finishing, !isNew { return flush(at: sweep) }
-      return read()
+      if input == .closed { return beginClosing(at: sweep) }
+      // A shutdown leaves a new connection open. Its first request is on its way, perhaps behind a TLS handshake, and
+      // may be a write, which the client cannot safely repeat.
+      if serverPhase == .finishing, !isNew { return beginClosing(at: sweep) }
+      return readIfNeeded()
     case .receiving(let framer): return receive(framer, at: sweep)
-    case .responded: return flush(at: sweep)
+    case .responded: return beginClosing(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
-    case .held, .responding, .polling, .watching, .streaming, .flushing: return read()
-    case .lingering where input != .closed: return read()
+    case .held, .responding, .polling, .watching, .streaming, .flushing: return readIfNeeded()
+    case .lingering where input != .closed: return readIfNeeded()
     case .lingering, .aborted:
       enter(.closed, at: sweep)
       return .close
@@ -388,20 +389,20 @@ struct ConnectionStateMachine {
       let error = isInHead ? RouteError(.headerOverflow) : .bodyTooLong
       return refuse(error, isHead: framer.isHead, at: sweep)
     }
-    guard input != .closed else { return flush(at: sweep) }
-    guard framer.summary?.awaitsContinue == true else { return read() }
+    guard input != .closed else { return beginClosing(at: sweep) }
+    guard framer.summary?.awaitsContinue == true else { return readIfNeeded() }
     framer.summary?.awaitsContinue = false
     state = .receiving(framer)
     return .sendContinue
   }
 
-  private mutating func read() -> Action? {
+  private mutating func readIfNeeded() -> Action? {
     guard input == .paused, backlog.readableBytes == 0 else { return nil }
     input = .reading
     return .read
   }
 
-  private mutating func flush(at sweep: Int) -> Action {
+  private mutating func beginClosing(at sweep: Int) -> Action {
     enter(.flushing, at: sweep)
     return .flush
   }

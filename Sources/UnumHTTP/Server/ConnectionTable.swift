@@ -52,7 +52,8 @@ final class ConnectionTable {
   /// The last Host field that was found valid. Most clients send the same one, also on a new connection.
   var knownHost = ""
   private var listeners: [any Channel] = []
-  /// The connections that have a write to start, or output to flush, at the end of the loop's turn.
+  /// The connections that have a write to start, or output to flush, at the end of the loop's turn: once the loop has
+  /// read all sockets that were ready.
   private var writers = CircularBuffer<HTTPConnection>()
   private var unflushed = CircularBuffer<HTTPConnection>()
   private var isEndOfTurnScheduled = false
@@ -63,9 +64,9 @@ final class ConnectionTable {
   /// The connections that are not subscribed to the broadcaster. Sweeps and evictions search only these.
   private var unsubscribed: [ObjectIdentifier: Entry] = [:]
   private var machines: [Address: MachineUsage] = [:]
-  /// The memory of each large body, from its arrival until its response, and the sum.
+  /// The memory that each connection's large request or response body takes, in bytes.
   private var bodies: [ObjectIdentifier: Int] = [:]
-  private var bodyBytes = 0
+  private var totalBodyBytes = 0
   private var lastNumber = 0
   /// The clock that detects stalls. Unlike the loop's, it also runs while the machine sleeps.
   private let clock: () -> Instant
@@ -181,11 +182,12 @@ final class ConnectionTable {
 
   func remove(_ connection: HTTPConnection) {
     releaseBody(of: connection)
-    guard let usage = connections.removeValue(forKey: ObjectIdentifier(connection))?.usage else { return }
+    guard let removed = connections.removeValue(forKey: ObjectIdentifier(connection)) else { return }
+    let usage = removed.usage
     unsubscribed[ObjectIdentifier(connection)] = nil
     usage.connections -= 1
     if usage.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
-    finishIfClosed()
+    finishJobsIfAllClosed()
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
@@ -199,9 +201,8 @@ final class ConnectionTable {
     broadcaster.remove(connection)
   }
 
-  /// Evicts the idlest connection, preferring those of machines that have more than their share. If that connection is
-  /// busy, or its machine is within its share, we evict it only when the `limits.spare` extra connections are in use
-  /// too.
+  /// Evicts the idlest connection, preferring those of machines that have more than their share. A connection that is
+  /// busy, or whose machine is within its share, is evicted only once the `limits.spare` extra places are full too.
   private func makeRoom() {
     var lowest: (rank: EvictionRank, connection: HTTPConnection)?
     for entry in unsubscribed.values {
@@ -228,8 +229,8 @@ final class ConnectionTable {
     guard let usage = connections[ObjectIdentifier(connection)]?.usage else { return }
     bodies[ObjectIdentifier(connection)] = bytes
     usage.bodyBytes += bytes
-    bodyBytes += bytes
-    while bodyBytes > HTTPLimits.maximumLargeBodyMemory {
+    totalBodyBytes += bytes
+    while totalBodyBytes > HTTPLimits.maximumLargeBodyMemory {
       guard let victim = nextBodyToEvict, let event = victim.bodyEvictionEvent else { return }
       releaseBody(of: victim)
       victim.handle(event)
@@ -240,7 +241,7 @@ final class ConnectionTable {
     if bodies.isEmpty { return }
     guard let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
     connections[ObjectIdentifier(connection)]?.usage.bodyBytes -= bytes
-    bodyBytes -= bytes
+    totalBodyBytes -= bytes
   }
 
   /// The connection whose body to drop first: by the memory of its machine, then the body's size, then its age.
@@ -266,7 +267,7 @@ extension ConnectionTable {
     listeners.append(listener)
     listener.closeFuture.assumeIsolated().whenComplete { [self] _ in
       if phase == .finishing {
-        finishIfClosed()
+        finishJobsIfAllClosed()
       } else {
         jobs.finish(throwing: ChannelError.alreadyClosed)
       }
@@ -281,17 +282,18 @@ extension ConnectionTable {
       if phase == .finishing { closeWhenEmpty(listener) }
     }
     for entry in Array(connections.values) { entry.connection.handle(.serverEntered(phase)) }
-    finishIfClosed()
+    finishJobsIfAllClosed()
   }
 
   /// Closes a listener once its accept queue is empty, because the close would reset the connections that a busy node
   /// has not yet accepted.
   private func closeWhenEmpty(_ listener: any Channel) {
-    guard listener.withSocket(SocketCalls.hasQueuedConnections) == true else { return listener.close(promise: nil) }
+    let hasQueuedConnections = listener.withSocket(SocketCalls.hasQueuedConnections) ?? false
+    guard hasQueuedConnections else { return listener.close(promise: nil) }
     loop.assumeIsolated().scheduleTask(in: Self.queueCheckInterval) { self.closeWhenEmpty(listener) }
   }
 
-  private func finishIfClosed() {
+  private func finishJobsIfAllClosed() {
     guard phase == .finishing, connections.isEmpty else { return }
     let isListening = listeners.contains(where: \.isActive)
     if !isListening { jobs.finish() }

@@ -20,19 +20,19 @@ final class HTTPConnection: ChannelInboundHandler {
   private var request: IncomingRequest?
   /// The response to that request, until it is sent.
   private var response: RouteResponse?
-  /// The buffer of the last response, which the next one reuses once it is sent.
+  /// The output buffer, which is reused from one response to the next.
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
   private var writablePromise: EventLoopPromise<Void>?
   /// The present long poll or stream of events, while the machine is polling or watching.
-  private var poll: (wait: LongPoll, deadline: NIODeadline)?
+  private var waiting: (longPoll: LongPoll, deadline: NIODeadline)?
   private var events: EventStream?
   /// When the last timer for a poll fires. A later poll uses that timer too, unless it needs an earlier one.
   private var timerDeadline = NIODeadline.distantPast
   private var isFlushDue = false
   /// Whether `handle` is running. An action may call `handle` again. Only the outermost call asks for further actions,
   /// so that the next request cannot begin in the middle of an action.
-  private var isAdvancing = false
+  private var isHandlingEvent = false
 
   /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
   private static let maximumReusedBufferSize = 1024
@@ -75,12 +75,12 @@ final class HTTPConnection: ChannelInboundHandler {
 
   func handle(_ event: ConnectionStateMachine.Event) {
     let sweep = table.sweepCount
-    let isNestedCall = isAdvancing
-    isAdvancing = true
+    let isNestedCall = isHandlingEvent
+    isHandlingEvent = true
     if let action = machine.handle(event, at: sweep) { perform(action) }
     if isNestedCall { return }
     while let action = machine.nextAction(at: sweep) { perform(action) }
-    isAdvancing = false
+    isHandlingEvent = false
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
@@ -110,7 +110,7 @@ final class HTTPConnection: ChannelInboundHandler {
         let request = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &table.knownHost)
         self.request = request
         handle(.headDecoded(request.summary))
-      case .body(let bytes): try add(bytes)
+      case .body(let bytes): try appendToBody(bytes)
       case .end: handle(.requestDecoded)
       }
     } catch {
@@ -118,10 +118,11 @@ final class HTTPConnection: ChannelInboundHandler {
     }
   }
 
-  private func add(_ bytes: ByteBuffer) throws(RouteError) {
+  private func appendToBody(_ bytes: ByteBuffer) throws(RouteError) {
     try request?.add(bytes)
-    guard let body = request?.body, body.readableBytes > HTTPLimits.maximumBodySize else { return }
-    table.charge(self, forBody: body.capacity)
+    guard let body = request?.body else { return }
+    let isLargeBody = body.readableBytes > HTTPLimits.maximumBodySize
+    if isLargeBody { table.charge(self, forBody: body.capacity) }
   }
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -133,8 +134,9 @@ final class HTTPConnection: ChannelInboundHandler {
   func channelWritabilityChanged(context: ChannelHandlerContext) {
     if context.channel.isWritable {
       writablePromise.take()?.succeed()
-      // Between requests, any charge is for the last response, which the client is now reading.
-      if request == nil { table.releaseBody(of: self) }
+      // The client is reading the last response, so that response no longer counts towards the memory limit.
+      let isBetweenRequests = request == nil
+      if isBetweenRequests { table.releaseBody(of: self) }
     }
     handle(.writabilityChanged(context.channel.isWritable))
   }
@@ -182,6 +184,7 @@ final class HTTPConnection: ChannelInboundHandler {
       if isChunked { send(ByteBuffer(string: lastChunk)) }
     case .endWatch: client.watchCancellation.cancel()
     case .flush:
+      // An empty write completes once all earlier writes have.
       let written = table.loop.makePromise(of: Void.self)
       written.futureResult.assumeIsolated().whenSuccess { self.handle(.flushed) }
       send(ByteBuffer(), promise: written)
@@ -205,10 +208,10 @@ final class HTTPConnection: ChannelInboundHandler {
       let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
       return responseReady(table.routes.finished(response, of: nil, after: .zero))
     }
-    let request = RouteRequest(
+    let routeRequest = RouteRequest(
       route, request.method, request.target, argumentCount: request.argumentCount, fields: request.fields,
       body: request.body, client: client)
-    proceed(request, with: table.routes.handle(request))
+    proceed(routeRequest, with: table.routes.handle(routeRequest))
   }
 
   /// Sends a handler's response, or starts what the handler waits for and comes back here afterwards.
@@ -227,8 +230,8 @@ final class HTTPConnection: ChannelInboundHandler {
         let result = await routes.resume(request, after: work)
         loopBoundSelf.run { $0.proceed(request, with: result) }
       }
-    case .poll(let wait):
-      poll = (wait, table.loop.now + TimeAmount(wait.time))
+    case .poll(let longPoll):
+      waiting = (longPoll, table.loop.now + TimeAmount(longPoll.time))
       handle(.pollBegan)
     case .events(let head, let stream):
       events = stream
@@ -321,12 +324,12 @@ final class HTTPConnection: ChannelInboundHandler {
 // MARK: Long polls and streams of events
 
 extension HTTPConnection: Watcher {
-  private var slot: WatcherRegistry.Slot? { events?.slot ?? poll?.wait.slot }
+  private var slot: WatcherRegistry.Slot? { events?.slot ?? waiting?.longPoll.slot }
 
   func visit(at now: NIODeadline) {
     guard let slot else { return }
     var isPollOver = false
-    if let poll { isPollOver = now >= poll.deadline || poll.wait.hasUpdate(at: table.routes.node) }
+    if let waiting { isPollOver = now >= waiting.deadline || waiting.longPoll.hasUpdate(at: table.routes.node) }
     handle(.visited(isOver: isPollOver || slot.cancellation.isCancelled))
     // Flush now, and not at the end of the loop's turn. Sending is most of a visit's cost, and must count towards the
     // broadcaster's time slice.
@@ -355,20 +358,20 @@ extension HTTPConnection: Watcher {
   private func unsubscribe() {
     guard let slot else { return }
     slot.leave()
-    poll = nil
+    waiting = nil
     events = nil
     table.unsubscribe(self)
   }
 
   private func respondToPoll() {
-    guard let wait = poll?.wait else { return }
+    guard let longPoll = waiting?.longPoll else { return }
     unsubscribe()
-    proceed(wait.request, with: table.routes.resume(wait))
+    proceed(longPoll.request, with: table.routes.resume(longPoll))
   }
 
   private func setTimer() {
     let now = table.loop.now
-    guard let deadline = poll?.deadline, deadline < now + Self.timerHorizon else { return }
+    guard let deadline = waiting?.deadline, deadline < now + Self.timerHorizon else { return }
     let isTimerPending = timerDeadline > now
     if isTimerPending, timerDeadline <= deadline { return }
     timerDeadline = deadline

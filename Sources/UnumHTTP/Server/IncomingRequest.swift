@@ -23,7 +23,7 @@ final class IncomingRequest {
     let isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
     // Several Host fields are joined by commas, so they never equal `knownHost`, and are always checked.
-    if fields.host != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
+    if fields.host != knownHost { knownHost = try IncomingRequest.validatedHost(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
     if let expect, !expect.matches("100-continue") {
       throw RouteError(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
@@ -60,7 +60,7 @@ final class IncomingRequest {
     return Int(text) ?? .max
   }
 
-  private static func host(in fields: RequestFields, isHTTP10: Bool) throws(RouteError) -> String {
+  private static func validatedHost(in fields: RequestFields, isHTTP10: Bool) throws(RouteError) -> String {
     let hosts = fields.values("host")
     if isHTTP10, hosts.isEmpty { return "" }
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
@@ -90,6 +90,7 @@ final class IncomingRequest {
     if case .CONNECT = head.method { throw .noSuchPath }
     let isASCII = target.withUTF8 { bytes in unsafe bytes.allSatisfy { $0.isASCII } }
     guard isASCII else { throw .noSuchPath }
+    // This byte scan spares the usual request the slower search for an index.
     let hasFragment = target.withUTF8 { bytes in unsafe bytes.contains(UInt8(ascii: "#")) }
     // No client should send a fragment, and it is not part of the path or the query.
     if hasFragment, let fragment = target.utf8.firstIndex(of: UInt8(ascii: "#")) { target.removeSubrange(fragment...) }

@@ -1,9 +1,10 @@
 // Cuts a connection's bytes into pieces for NIO's decoder, so that the decoder never gets beyond one request.
 //
-// The decoder takes all that it is given, and a decoded request needs 25 times the memory of its bytes. It also does
-// not report a partial head, skips padding without a limit, and reads `RTSP/1.0` as `HTTP/1.0`. The framer makes up for
-// this without parsing HTTP. It cuts after each empty line, which ends both a head and a chunked body. It cuts any
-// other body at the Content-Length that the decoder has reported.
+// The decoder takes all that it is given, and a decoded request needs 25 times the memory of its bytes. The decoder
+// also does not report a partial head, skips padding without a limit, and reads `RTSP/1.0` as `HTTP/1.0`.
+//
+// The framer makes up for this without parsing HTTP. It cuts after each empty line, which ends both a head and a
+// chunked body. It cuts any other body at the Content-Length that the decoder has reported.
 
 import NIOCore
 import Unum

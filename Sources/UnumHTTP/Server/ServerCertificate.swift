@@ -41,7 +41,7 @@ public struct ServerCertificate: Sendable {
     }
     validFrom = leaf.notValidBefore
     validUntil = leaf.notValidAfter
-    expiry = Self.text(seconds: validUntil)
+    expiry = Self.dateText(seconds: validUntil)
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
     // RFC 8996 forbids the older versions.
@@ -83,7 +83,7 @@ extension ServerCertificate {
 
   /// Whether the certificate is valid now, as the rest of a sentence that begins with "the certificate".
   package var validity: String {
-    if Self.now < validFrom { return "is not valid before \(Self.text(seconds: validFrom))" }
+    if Self.now < validFrom { return "is not valid before \(Self.dateText(seconds: validFrom))" }
     return isValid ? "is valid until \(expiry)" : "expired at \(expiry)"
   }
 
@@ -110,7 +110,7 @@ extension ServerCertificate {
 
   private static var now: Int { Int(Now.timeOfDay / 1_000_000) }
 
-  private static func text(seconds: Int) -> String {
+  private static func dateText(seconds: Int) -> String {
     Timestamp.text(microseconds: UInt64(clamping: seconds) * 1_000_000)
   }
 }

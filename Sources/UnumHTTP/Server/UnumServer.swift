@@ -23,7 +23,7 @@ public final class UnumServer: Service {
   /// Where and how to serve.
   public struct Configuration: Sendable {
     /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback the
-    /// server serves only this machine, and members elsewhere learn no port.
+    /// server serves only this machine, and its port is not announced to members on other machines.
     public var address: String
     /// A second address, in the same form, that serves TLS and needs a ``certificate``. Both addresses share the
     /// limits. With a secure address, the plain ``address`` refuses tokens from other machines.
@@ -65,13 +65,13 @@ public final class UnumServer: Service {
   private let limits: HTTPLimits
   private let loop: any EventLoop
   /// The real addresses of the listeners, once all are open.
-  private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
+  private let listenerAddresses = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
   private static let defaultSecurePort: UInt16 = 8443
   /// How long a stop waits for connections and requests that are already in flight: a round trip around the world. If
   /// we closed a connection while a write was in flight, the client could not know that the write was never read.
-  private static let arrivalTime: Duration = .milliseconds(250)
+  private static let inFlightGracePeriod: Duration = .milliseconds(250)
 
   /// Makes a server, without any I/O.
   /// - Parameters:
@@ -105,10 +105,10 @@ public final class UnumServer: Service {
   }
 
   /// The address at which the server listens, with the real port; nil until the node has started.
-  public var address: Address? { bound.withLockedValue { $0[.address] } }
+  public var address: Address? { listenerAddresses.withLockedValue { $0[.address] } }
 
   /// The address at which the server listens for TLS; nil until the node has started, and without TLS.
-  public var secureAddress: Address? { bound.withLockedValue { $0[.secureAddress] } }
+  public var secureAddress: Address? { listenerAddresses.withLockedValue { $0[.secureAddress] } }
 
   /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
   /// - Throws: if the new certificate is expired or not yet valid, while the present one is still valid.
@@ -142,7 +142,7 @@ public final class UnumServer: Service {
     }
   }
 
-  /// Returns once the server's loop and the node's have run, for a watchdog. If either hangs, it never returns.
+  /// A check for a watchdog. It returns once the server's loop and the node's have both run, and never if one hangs.
   /// Unlike a request to `/livez`, it does not queue behind clients.
   /// - Throws: a loop's error if it has been shut down.
   public func checkLiveness() async throws {
@@ -169,7 +169,7 @@ public final class UnumServer: Service {
           throw StartError.binding(setting, to: address, error)
         }
       }
-      bound.withLockedValue { $0 = boundAddresses }
+      listenerAddresses.withLockedValue { $0 = boundAddresses }
       startNode()
       for try await job in jobs {
         tasks.addTask { await job() }
@@ -233,7 +233,7 @@ public final class UnumServer: Service {
       loop.execute { table.value.enter(.draining) }
       await node.beginDraining(for: configuration.drainTime)
       loop.execute { table.value.enter(.stopping) }
-      try? await Task.sleep(for: UnumServer.arrivalTime)
+      try? await Task.sleep(for: UnumServer.inFlightGracePeriod)
       loop.execute { table.value.enter(.finishing) }
       try? await Task.sleep(for: HTTPLimits.finishingTime)
     }
@@ -242,14 +242,14 @@ public final class UnumServer: Service {
 
   /// Starts the node. Called once all listeners are open, so that a node that cannot bind its ports never joins.
   private func startNode() {
-    let isOpen = routes.allows(.write) || routes.allows(.notify)
+    let anyoneCanWrite = routes.allows(.write) || routes.allows(.notify)
     let securePort = secureAddress?.port
     routes.securePort.withLockedValue { $0 = securePort }
-    node.begin(http: address, isOpen: isOpen)
+    node.begin(http: address, isOpen: anyoneCanWrite)
     guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
-    if isOpen, !secureAddress.isLoopback { routes.warn(thatAnyoneCanWriteAt: "HTTPS at \(secureAddress)") }
+    if anyoneCanWrite, !secureAddress.isLoopback { routes.warn(thatAnyoneCanWriteAt: "HTTPS at \(secureAddress)") }
   }
 }

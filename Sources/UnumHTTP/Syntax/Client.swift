@@ -8,7 +8,7 @@ package final class Client: Sendable {
   let address: Address?
   /// Ends the client's stream or long poll, once the client has closed its sending side, or the server stops.
   package let watchCancellation = RequestCancellation()
-  /// Ends the client's wait for copies of its write, or for `/status`, when the connection has to close.
+  /// Ends the client's other waits (for copies, `seen=` or `/status`) when the connection has to close.
   let writeCancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
@@ -23,6 +23,7 @@ package final class Client: Sendable {
   /// server's own IP address.
   package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
     if let address {
+      // Giving both addresses the same port compares only their IP addresses.
       isLocal = address.isLoopback || address == server?.with(port: address.port)
     } else {
       isLocal = false
@@ -39,7 +40,7 @@ package final class Client: Sendable {
     writeCancellation.cancel()
   }
 
-  /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
+  /// A key for the machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   static func machine(at address: Address?) -> Address {
     // All clients with unknown addresses count as one machine.
     guard let address else { return Address(high: 0, low: 0, port: 0) }

@@ -17,7 +17,8 @@ enum FormBody {
     // Any other type may be a form or prose. A form has no literal spaces, so we look only at the first word. Later
     // words of prose may quote a link, whose query is not meant for this node.
     let firstWord = String(text.prefix { $0 != " " })
-    let looksLikeForm = firstWord == text || firstWord.contains("=")
+    let isSingleWord = firstWord == text
+    let looksLikeForm = isSingleWord || firstWord.contains("=")
     guard looksLikeForm else { return [] }
     return names(inQuery: firstWord)
   }

@@ -9,7 +9,7 @@ package struct HTTPLimits: Sendable {
   static let maximumHeadSize = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   static let maximumFieldCount = 100
-  /// Bytes of a body. `/set` needs twenty. Every route tolerates a body, but a larger body is a mistake.
+  /// Bytes of a body. `/set` needs twenty. Routes that need no body ignore one of up to this size.
   static let maximumBodySize = 4096
   /// Bytes of a flag evaluation's body. An application sends the same description of its user for every flag, and it
   /// may list hundreds of groups.
@@ -20,8 +20,8 @@ package struct HTTPLimits: Sendable {
   static let maximumLargeBodyMemory = 16 * 1024 * 1024
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let maximumRequestOverhead = 32_768
-  /// Bytes of one read, after which other connections get their turn. A read holds at most 70 requests, which take the
-  /// loop less than a millisecond.
+  /// Bytes of one socket read, after which other connections get their turn. They hold at most 70 requests, which take
+  /// the loop less than a millisecond.
   static let maximumReadSize = 2048
   /// Bytes of responses that may wait for the kernel: about sixty responses to `/get`. Above this, the connection's
   /// next request waits.

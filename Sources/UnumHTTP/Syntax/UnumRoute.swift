@@ -60,13 +60,13 @@ package final class RouteSpecification: Sendable {
   package let arguments: String?
   let effect: Effect
   let rights: AccessRights
-  /// The methods besides OPTIONS, without arguments and with them.
+  /// The allowed methods besides OPTIONS: for the bare path, and for a path with arguments.
   private let methods: (bare: [HTTPMethod], withArguments: [HTTPMethod])
   /// The parameters of the query: the route's own, and `format` and `cluster`.
   let parameters: [String]
   let ignoresOtherParameters: Bool
-  /// Whether this is a health check, whose status is its result. OPTIONS then acts as GET, because HAProxy checks
-  /// health with OPTIONS.
+  /// Whether this is a health check, whose callers look only at the status code. OPTIONS then acts as GET, because
+  /// HAProxy checks health with OPTIONS.
   let isProbe: Bool
   /// Whether the pages of allowed origins may read the route.
   let isCrossOrigin: Bool
@@ -111,7 +111,7 @@ extension UnumRoute {
   private static let unlistedArguments = ""
 
   /// Describes the route. HEAD never writes, because crawlers and monitors assume that it is harmless.
-  private func specify() -> RouteSpecification {
+  private func makeSpecification() -> RouteSpecification {
     switch self {
     case .get:
       .init(
@@ -193,7 +193,7 @@ extension UnumRoute {
   /// The routes that are searched first. That they appear in the table twice does no harm.
   private static let frequentRoutes: [Route] = [.get, .set, .flags]
   /// Each route with its specification, which is made only once.
-  private static let table = (frequentRoutes + allCases).map { (route: $0, specification: $0.specify()) }
+  private static let table = (frequentRoutes + allCases).map { (route: $0, specification: $0.makeSpecification()) }
 
   init?(matching segments: [String]) {
     let match = Route.table.firstIndex { $0.specification.matches(segments) }
@@ -203,7 +203,7 @@ extension UnumRoute {
 
   package var specification: RouteSpecification {
     let entry = Route.table.first { $0.route == self }
-    return entry?.specification ?? specify()
+    return entry?.specification ?? makeSpecification()
   }
 
   var name: String { String(describing: self) }
