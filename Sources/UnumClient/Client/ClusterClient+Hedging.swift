@@ -33,9 +33,8 @@ extension ClusterClient {
   /// Several nodes may get the request, so it must be a read, or a conditional write with the same condition in every
   /// attempt.
   /// - Parameters:
-  ///   - interval: all nodes are asked within this time or 2 s, whichever is less. A slow node is asked again after
-  ///     this time, and one that has failed after this time or 1 s, whichever is less. A node with too many open
-  ///     attempts is asked again only when one of them has ended.
+  ///   - interval: the time between two attempts at the same node. After a failure, the pause is at most 1 s. Every
+  ///     node gets its first attempt within one interval, and within 2 s. `HedgeSchedule` has the details.
   ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
   ///   - onFailure: gets one error that combines each node's last error, and whether every node has failed. It throws
   ///     to give up.
@@ -66,8 +65,8 @@ extension ClusterClient {
             return .tick
           }
         }
-        // If an earlier attempt was slow or has failed, the names may have new addresses.
-        if schedule.hasBegun { resolver.refresh(afterTrouble: true) }
+        // Any earlier attempt has been slow or has failed, so check whether the DNS names have new addresses.
+        if schedule.hasAttempts { resolver.refresh(afterTrouble: true) }
         if let node = schedule.next(among: nodes, at: .now) {
           let client = ClusterClient(of: node, like: self)
           tasks.addTask {
@@ -108,7 +107,8 @@ extension ClusterClient {
       }
     }
     if let firstReadyNode { selector.updatePreferredNode(from: .ready, of: firstReadyNode) }
-    if failures.count == resolver.nodes.count { throw .unavailable(failures) }
+    let haveAllFailed = failures.count == resolver.nodes.count
+    if haveAllFailed { throw .unavailable(failures) }
   }
 
   /// Probes all nodes at once. Once one node has responded, nodes that take too long are left `pending`.
@@ -138,6 +138,7 @@ extension ClusterClient {
     }
     for await _ in changes {
       let resultsSoFar = results.withLockedValue { $0 }
+      // Stop if every probe has ended. Otherwise wait for a first response, and then for the time limit.
       guard let firstPending = resultsSoFar.firstIndex(of: .pending) else { break }
       guard let firstResponse = resultsSoFar.firstIndex(where: \.isResponse) else { continue }
       let awaitsEarlierAddress = firstPending < firstResponse

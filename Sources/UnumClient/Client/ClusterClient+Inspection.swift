@@ -16,22 +16,22 @@ extension ClusterClient {
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
   }
 
-  /// Lets one node ask all members whether they hold the value, and which alarms they have.
+  /// Has one node ask all members whether they hold the value, and which alarms they have.
   ///
   /// That takes about two seconds if a member is silent, and up to a minute among 10,000 members. The client also
   /// probes its other addresses, because they may lead to nodes that the members do not know. If one of those nodes is
   /// cut off or not ready, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
-    let source = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+    let queried = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
       let response = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.maximumStatusTime)
       let status: ClusterStatus = try response.decoded()
       return (result: (name: node.name, status: status), state: response.head.state)
     }
-    var status = source.status
-    for problem in await problems(ofNodesBesides: source.name) { status.add(problem: problem) }
+    var status = queried.status
+    for problem in await problems(ofNodesBesides: queried.name) { status.add(problem: problem) }
     guard !Task.isCancelled else { throw .cancelled }
     return status
   }
@@ -88,7 +88,7 @@ extension ClusterClient {
   /// there are tokens, and throws as ``members()`` does.
   package func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
 
-  /// The best ready node's reason for being ready, in one line.
+  /// Checks that some node is ready, and returns that node's one-line response to `/readyz`.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
   package func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
@@ -124,6 +124,7 @@ extension ClusterClient {
       let (head, parts) = try await open(node, request, within: tuning.traceTimeout)
       return (parts, head.state)
     }
+    // The stream calls this closure once for each line, until it returns nil.
     return AsyncThrowingStream<String, any Error> {
       try await cancelWhenGracefulShutdown {
         do {
@@ -141,7 +142,7 @@ extension ClusterClient {
 extension ClientRequest {
   /// How long a status may take among 10,000 members: the node may have to finish polling for an older stamp first.
   static let maximumStatusTime: Duration = .seconds(120)
-  /// How often a stream from a cut-off or unready node looks for a better node. Looking more often would not help,
+  /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
   /// because nodes need that long to notice a fault.
   static let probeInterval: Duration = .seconds(2)
 }

@@ -1,9 +1,11 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
 // The client adds three things to plain HTTP. It trusts only a complete response from a node. It fails over to the next
-// address when that is safe. And it asks each node for at least the greatest stamp that it has seen, so that its reads
-// are monotonic for as long as the cluster has that stamp. Rejected: repeating a write whose response was lost. The
-// original may have arrived, and the repetition would then undo whatever others wrote in between, or add twice.
+// address when that is safe. And it keeps reads monotonic: each request carries the greatest stamp seen so far, and a
+// node must have reached that stamp to serve the request.
+//
+// Rejected: repeating a write whose response was lost. The original may have arrived, and the repetition would then
+// undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 public import Logging
@@ -37,10 +39,11 @@ public final class ClusterClient: ValueStore, Service {
     public var authorities: String?
     /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first response decides.
     public var cluster: String?
-    /// How long one node may take to respond, an hour at most, in addition to a call's own timeout. Connecting may take
-    /// two fifths of this time, or 2 s if that is more. The default allows for a node that has just started, which
-    /// defers writes for up to 4 s. A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two
-    /// minutes.
+    /// How long one node may take to respond, in addition to a call's own timeout. The maximum is an hour. The default
+    /// allows for a node that has just started, which defers writes for up to 4 s.
+    ///
+    /// Connecting may take 40 % of this time, or 2 s if that is more. The TLS handshake of a watch has its own timeout:
+    /// 15 s at first, which doubles each time it expires, up to two minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
     /// read timeouts, never retries a failed connection, and never follows a redirect.
@@ -77,7 +80,7 @@ public final class ClusterClient: ValueStore, Service {
   /// The cluster's value, from memory; nil until ``run()`` has begun and a node has sent the value. It includes this
   /// client's own writes, and keeps its last value through an outage.
   public var current: Stamp? {
-    guard hasRun.withLockedValue({ $0 }) else { return nil }
+    guard hasStarted.withLockedValue({ $0 }) else { return nil }
     return seen.withLockedValue { $0.stamp }
   }
 
@@ -96,7 +99,7 @@ public final class ClusterClient: ValueStore, Service {
   private let credentials: NIOLockedValueBox<Credentials>
   private let identity: NIOLockedValueBox<ClusterIdentity>
   let seen = NIOLockedValueBox(SeenStamp())
-  private let hasRun = NIOLockedValueBox(false)
+  private let hasStarted = NIOLockedValueBox(false)
   let logger: Logger
 
   /// The pause before nodes that were behind are asked again. A node usually holds a request while it waits for the
@@ -143,7 +146,8 @@ public final class ClusterClient: ValueStore, Service {
 
   /// A client of a listed member, with the token, the TLS settings and the connections of another client.
   ///
-  /// Another service may have the member's port. So without TLS, the token is sent only after a node has asked for it.
+  /// A program other than Unum may be listening on the member's port. So without TLS, the token is sent only after a
+  /// node has asked for it.
   /// - Parameters:
   ///   - address: the node's address, in any form of ``addresses``.
   ///   - ip: the IP address of the node's host, in place of a look-up.
@@ -162,7 +166,7 @@ public final class ClusterClient: ValueStore, Service {
   /// It keeps running through outages and refused tokens, also at its start, and logs a warning about them. A service
   /// group stops its services from last to first, so list the client before those that use it.
   public func run() async {
-    hasRun.withLockedValue { $0 = true }
+    hasStarted.withLockedValue { $0 = true }
     await followValue()
     await connections.close()
   }
@@ -291,7 +295,7 @@ public final class ClusterClient: ValueStore, Service {
       return (result, response.head.state)
     } finalError: { failure in
       // An error response may carry a stamp too (see `NodeHeaders.tag`).
-      if let head = failure.refusal?.head, let tag = head.tag { recordStamp(tag, fromCluster: head.cluster) }
+      if let head = failure.refusal?.head, let stamp = head.tag { recordStamp(stamp, fromCluster: head.cluster) }
       guard let error = StoreError(endingWrite: failure) else { return nil }
       if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
       return error
@@ -304,7 +308,7 @@ public final class ClusterClient: ValueStore, Service {
   func learnCluster(named name: String?, of node: Endpoint) {
     guard let name else { return }
     identity.withLockedValue { identity in
-      identity.name = identity.name ?? name
+      if identity.name == nil { identity.name = name }
       if identity.name != name { identity.addressInOtherCluster = node.name }
     }
   }
@@ -320,7 +324,7 @@ public final class ClusterClient: ValueStore, Service {
         return try await request(stamp)
       } catch {
         guard error.code.isRetryable else { throw error }
-        if isForced, error.failures.contains(where: \.isBehind) { break }
+        if isForced, error.failures.contains(where: \.isBehind) { return try await request(nil) }
         let isBehind = error.failures.contains(where: \.isConnectedButBehind)
         let isLost = seen.withLockedValue { $0.record(isBehind: isBehind, at: .now) }
         guard isBehind else { throw error }
@@ -331,14 +335,16 @@ public final class ClusterClient: ValueStore, Service {
         }
       }
     }
-    // No stamp is required: we have seen none, the cluster has lost it, or the write is forced.
+    // No stamp is required: we have seen none, or the cluster has lost it.
     return try await request(nil)
   }
 
   /// Records a stamp that a node has sent, unless the node belongs to another cluster.
   /// - Parameter earlier: the stamp that we had seen before. If `stamp` is lower, the cluster has lost `earlier`.
   func recordStamp(_ stamp: Stamp, fromCluster name: String?, after earlier: Stamp? = nil) {
-    identity.withLockedValue { $0.name = $0.name ?? name }
+    identity.withLockedValue { identity in
+      if identity.name == nil { identity.name = name }
+    }
     guard name == cluster else { return }
     if let earlier, stamp < earlier { forget(earlier) }
     seen.withLockedValue { $0.record(stamp) }
@@ -364,27 +370,30 @@ public final class ClusterClient: ValueStore, Service {
   {
     let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
     // The caller's task wakes only once, when the response is complete.
-    let (completions, sink) = AsyncStream.makeStream(of: NodeError?.self)
+    let (completions, sink) = AsyncStream.makeStream(of: Result<Void, NodeError>.self)
     let cancel = start(node, request, within: time ?? timeout) { part in
       switch part {
       case .head(let head): collected.withLockedValue { $0.head = head }
       case .line(let line): collected.withLockedValue { $0.lines.append(line) }
       }
-    } onEnd: {
-      sink.yield($0)
+    } onEnd: { failure in
+      if let failure {
+        sink.yield(.failure(failure))
+      } else {
+        sink.yield(.success(()))
+      }
     }
     var iterator = completions.makeAsyncIterator()
-    // A double optional: the outer nil means that the task was cancelled, and the inner nil means success.
     let completion = await iterator.next(isolation: #isolation)
     let isCancelled = completion == nil
     if isCancelled { cancel() }
     let (head, lines) = collected.withLockedValue { $0 }
     if let head { learnClusterAndState(from: head, of: node) }
-    if let completion, let failure = completion {
+    if case .failure(let failure) = completion {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
       if case .silence = failure.cause { selector.recordTimeout(of: node) }
-      // A 401 with `Unum-State` shows that this is a node of our cluster, so we can safely send it the token. A node of
-      // another cluster would send 409.
+      // If we withheld the token and the node demands it, ask again with the token. That is safe: only nodes of our
+      // cluster refuse with 401 and `Unum-State`. A node of another cluster would send 409.
       let isTokenDemanded = failure.refusal?.status == 401
       guard isTokenDemanded, node.withholdsToken, hasToken else { throw failure }
       var verifiedNode = node
@@ -422,7 +431,7 @@ public final class ClusterClient: ValueStore, Service {
     do {
       return try await state(of: node, at: "readyz")
     } catch {
-      // An application may have mounted only some of the routes.
+      // An application may have mounted only some of the routes. If `/readyz` is missing, use `/get`.
       guard error.cause == .notANode(status: 404) else { throw error }
       return try await state(of: node, at: "get")
     }
@@ -459,11 +468,11 @@ public final class ClusterClient: ValueStore, Service {
   /// Opens a plain TCP connection, and returns an error only if that times out. Other failures are left for the request
   /// that follows to report.
   func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
-    var failure = NodeError(node, .silence(connectTime))
-    failure.wasSent = false
-    failure.addHint(about: node)
-    let attempt = pool(of: node).isSilent(node, for: connectTime, on: loop)
-    return attempt.map { [failure] didTimeOut in didTimeOut ? failure : nil }
+    var timeoutError = NodeError(node, .silence(connectTime))
+    timeoutError.wasSent = false
+    timeoutError.addHint(about: node)
+    let attempt = pool(of: node).connectionTimesOut(to: node, after: connectTime, on: loop)
+    return attempt.map { [timeoutError] didTimeOut in didTimeOut ? timeoutError : nil }
   }
 
   /// Begins an exchange, and returns a function that cancels it.
@@ -511,8 +520,9 @@ extension ClientRequest {
     case .setBit(let bit, to: false): self.init("set/bit-\(bit)/off", isWrite: true)
     case .setTimed(let value, let duration, let then):
       self.init("set/\(value)", isWrite: true)
-      // Round up, so that the timer never ends early.
-      self.query["for"] = (duration + .nanoseconds(999_999)).asParameter
+      // `asParameter` rounds down. Round up instead, so that the timer never ends early.
+      let almostOneMillisecond = Duration.nanoseconds(999_999)
+      self.query["for"] = (duration + almostOneMillisecond).asParameter
       self.query["then"] = then.map { "\($0)" }
     }
   }

@@ -23,7 +23,7 @@ struct HedgeSchedule {
 
   init(interval: Duration) { self.interval = interval }
 
-  var hasBegun: Bool { !attempts.isEmpty }
+  var hasAttempts: Bool { !attempts.isEmpty }
 
   /// The time between two attempts, unless one fails.
   func pause(among nodes: [Endpoint]) -> Duration {
@@ -32,13 +32,16 @@ struct HedgeSchedule {
     return min(timePerNode, Self.maximumPause)
   }
 
-  /// The first node that has not been asked, or else the most overdue one; nil if none is due.
+  /// Records a new attempt, and returns its node: the first that has not been asked, or else the most overdue one.
+  /// Returns nil if no node is due.
   mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
     let unasked = usable.first { attempts[$0.name] == nil }
     guard let node = unasked ?? earliestDue(among: usable, at: now) else { return nil }
-    attempts[node.name, default: Attempts(lastStartedAt: now)].lastStartedAt = now
-    attempts[node.name]?.openCount += 1
+    var nodeAttempts = attempts[node.name] ?? Attempts(lastStartedAt: now)
+    nodeAttempts.lastStartedAt = now
+    nodeAttempts.openCount += 1
+    attempts[node.name] = nodeAttempts
     return node
   }
 
@@ -70,9 +73,9 @@ struct HedgeSchedule {
     let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
     guard !failures.isEmpty else { return nil }
     let haveAllFailed = failures.count == nodes.count
-    let refusalsByCluster = failures.filter { $0.refusal != nil && !$0.isInOtherCluster }
-    let areAllFinal = refusalsByCluster.allSatisfy { $0.refusal?.isFinal == true }
-    if areAllFinal, let refusal = refusalsByCluster.first { return (.refused(refusal), haveAllFailed) }
+    let refusalsFromOurCluster = failures.filter { $0.refusal != nil && !$0.isInOtherCluster }
+    let areAllFinal = refusalsFromOurCluster.allSatisfy(\.isFinalRefusal)
+    if areAllFinal, let refusal = refusalsFromOurCluster.first { return (.refused(refusal), haveAllFailed) }
     return (StoreError(afterAll: failures), haveAllFailed)
   }
 }

@@ -3,8 +3,8 @@
 //
 // Every response reports its node's state. So a read is sent directly, and is repeated at the next node if the response
 // is not from a connected one. A request that must not be repeated probes `/readyz` first, unless there is only one
-// node or it has just responded. The probe also detects a hung node, or a proxy in front of a dead node. A write that
-// was sent there would have an unknown outcome.
+// node, or the chosen node has just responded. The probe also detects a hung node, or a proxy in front of a dead node.
+// A write that was sent there would have an unknown outcome.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -23,7 +23,7 @@ final class NodeSelector: Sendable {
   /// Whether the client has warned of a cut-off node since a connected node last responded.
   private let hasWarned = NIOLockedValueBox(false)
   private let preferred = NIOLockedValueBox<Preferred?>(nil)
-  /// The nodes that have not responded since they timed out, the latest last.
+  /// The nodes that have not responded since they timed out, in the order of their timeouts.
   private let timedOutNames = NIOLockedValueBox<[String]>([])
 
   init(among resolver: EndpointResolver, tuning: ClientTuning, logger: Logger?) {
@@ -42,14 +42,15 @@ final class NodeSelector: Sendable {
     var cutOffRefusal: StoreError?
     var fallback: (node: Endpoint, state: Readiness, result: Result)?
     var triedNames: [String] = []
-    while let node = await nextNode(after: &triedNames) {
+    while let node = await takeNextNode(triedNames: &triedNames) {
       do {
         let (result, state) = try await attempt(node)
         if state == .ready { return result }
+        // Keep the best of the other results, in case no connected node responds.
         if let fallback, fallback.state.isAtLeastAsGood(as: state) { continue }
         fallback = (node, state, result)
       } catch {
-        if error.refusal?.isFinal == true {
+        if error.isFinalRefusal {
           guard error.state == .alone else { throw .refused(error) }
           cutOffRefusal = .refused(error)
         }
@@ -78,13 +79,13 @@ final class NodeSelector: Sendable {
     var lastResorts: [(node: Endpoint, state: Readiness)] = []
     while !Task.isCancelled {
       let node: Endpoint
-      if let next = await nextNode(after: &triedNames) {
+      if let next = await takeNextNode(triedNames: &triedNames) {
         node = next
         do throws(NodeError) {
           let needsProbe = resolver.nodes.count != 1 && !wasRecentlyReady(node)
           let state = needsProbe ? try await probe(node) : .ready
           guard state == .ready else {
-            // A node that is not ready may have just started, and may still accept a write. Keep the best nodes first.
+            // Keep the node as a last resort, best first. Even an unready node may accept a write once it has started.
             let position = lastResorts.count { $0.state.isAtLeastAsGood(as: state) }
             lastResorts.insert((node, state), at: position)
             continue
@@ -95,10 +96,9 @@ final class NodeSelector: Sendable {
         }
       } else {
         // Only the last resorts are left, and a write to a cut-off node may be lost later. So if a connected node has
-        // refused only temporarily, we fail and let the caller retry. A `notReady` refusal is not temporary: that node
-        // is stopping, or its disk has failed.
-        let isWorthRetrying = failures.contains { $0.state == .ready && $0.refusal?.code != .notReady }
-        if lastResorts.isEmpty || isWorthRetrying { break }
+        // refused only temporarily, we fail and let the caller retry.
+        let shouldCallerRetry = failures.contains(where: \.isTemporaryRefusalByConnectedNode)
+        if lastResorts.isEmpty || shouldCallerRetry { break }
         node = lastResorts.removeFirst().node
       }
       do throws(NodeError) {
@@ -115,7 +115,7 @@ final class NodeSelector: Sendable {
   }
 
   private static func errorIfRequestIsWrong(_ failure: NodeError) -> StoreError? {
-    guard let refusal = failure.refusal, refusal.isFinal else { return nil }
+    guard failure.isFinalRefusal else { return nil }
     return .refused(failure)
   }
 
@@ -144,8 +144,8 @@ final class NodeSelector: Sendable {
 
   /// Warns that a call has used a cut-off node. It warns once for each outage, because callers may poll at any rate.
   func warn(ofCutOff address: String) {
-    let hadWarned = hasWarned.withLockedValue { exchange(&$0, with: true) }
-    if hadWarned { return }
+    let wasAlreadyWarned = hasWarned.withLockedValue { exchange(&$0, with: true) }
+    if wasAlreadyWarned { return }
     let risks = "its value may be stale, and a write there may be undone"
     logger?.warning("\(address) is cut off from the majority, and no better node answers; \(risks)")
   }
@@ -166,19 +166,10 @@ final class NodeSelector: Sendable {
     return rotated.sorted { rank(of: $0) < rank(of: $1) }
   }
 
-  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. If the next
-  /// address is a name that is still being looked up, we wait for it until `precedenceTimeout`. After that we skip the
-  /// name, unless no other node is left.
-  private func nextNode(after triedNames: inout [String]) async -> Endpoint? {
+  /// Returns the next node to ask, and adds it to `triedNames`; nil if none is left, or if the task is cancelled.
+  private func takeNextNode(triedNames: inout [String]) async -> Endpoint? {
     resolver.refresh(afterTrouble: !triedNames.isEmpty)
-    await resolver.wait { nodes in
-      let candidates = untried(among: nodes, after: triedNames)
-      // If all nodes have been tried, keep waiting only for a look-up that may bring new ones.
-      guard let next = candidates.first else { return !resolver.expectsLookupResult }
-      if next.lookup != .pending { return true }
-      if resolver.pendingNamesHavePrecedence { return false }
-      return candidates.contains { $0.lookup != .pending }
-    }
+    await resolver.wait(until: { nodes in canChooseNow(among: untried(among: nodes, after: triedNames)) })
     guard !Task.isCancelled else { return nil }
     let candidates = untried(among: resolver.nodes, after: triedNames)
     guard let node = candidates.first(where: { $0.lookup != .pending }) else { return nil }
@@ -186,8 +177,25 @@ final class NodeSelector: Sendable {
     return node
   }
 
+  /// Whether there is no DNS look-up to wait for. If the first candidate is still being looked up, we wait for it until
+  /// `precedenceTimeout`. After that we skip it, unless no other candidate is left.
+  private func canChooseNow(among candidates: [Endpoint]) -> Bool {
+    // If all nodes have been tried, keep waiting only for a look-up that may bring new ones.
+    guard let first = candidates.first else { return !resolver.expectsLookupResult }
+    if first.lookup != .pending { return true }
+    if resolver.pendingNamesHavePrecedence { return false }
+    return candidates.contains { $0.lookup != .pending }
+  }
+
   private func untried(among nodes: [Endpoint], after triedNames: [String]) -> [Endpoint] {
     inPreferredOrder(nodes).filter { !triedNames.contains($0.name) }
+  }
+}
+
+extension NodeError {
+  fileprivate var isTemporaryRefusalByConnectedNode: Bool {
+    let isStoppingOrHasFailedDisk = refusal?.code == .notReady
+    return state == .ready && !isStoppingOrHasFailedDisk
   }
 }
 

@@ -5,14 +5,14 @@ struct SeenStamp {
   static let resetDelay: Duration = .seconds(5)
 
   private(set) var stamp: Stamp?
-  /// Whether the next stamp replaces ours, even if it is lower.
+  /// Whether the cluster has lost `stamp`. If so, the next stamp replaces it, even a lower one.
   private var isLost = false
   private var behindSince: ContinuousClock.Instant?
 
   /// The stamp that a node must have reached to serve us; nil if any stamp will do. A stamp of generation 0 is never
   /// required, because it is an initial value, which may differ between nodes.
   var requiredStamp: Stamp? {
-    guard !isLost, let stamp, stamp.generation > 0 else { return nil }
+    guard !isLost, let stamp, stamp.isFromWrite else { return nil }
     return stamp
   }
 
@@ -40,4 +40,9 @@ struct SeenStamp {
     isLost = true
     return true
   }
+}
+
+extension Stamp {
+  /// Whether somebody wrote this stamp. If not, it holds a node's initial value.
+  var isFromWrite: Bool { generation > 0 }
 }

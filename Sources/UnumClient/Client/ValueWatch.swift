@@ -1,6 +1,6 @@
 // The cluster's value as it changes.
 //
-// A watch follows all addresses at once, and shows the greatest stamp that a node connected to its cluster holds. So a
+// A watch follows all addresses at once, and shows the greatest stamp among the nodes that are not cut off. So a
 // node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
 // That needs a rule for each way of being stale, and each rule takes seconds.
 //
@@ -38,11 +38,11 @@ extension ClusterClient {
 
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
-  /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
+  /// Each loop over the watch opens one connection to each address, or two for a DNS name with several nodes, and
   /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node responds.
   ///
-  /// The watch goes back to an older stamp if, for five seconds, connected nodes respond but no node holds the stamp
-  /// that it last reported. That happens when a write is lost, or the cluster has started over.
+  /// If a write is lost or the cluster starts over, no node holds the watch's last stamp any more. Once connected nodes
+  /// have responded with older stamps for five seconds, the watch goes back to their stamp.
   ///
   /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
   public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
@@ -210,13 +210,13 @@ private final class WatchConnections: Sendable {
     if tracksSeenStamp, let seen = client.seen.withLockedValue({ $0.stamp }) {
       state.withLockedValue { $0.machine.resume(from: seen) }
     }
-    let (lastStamp, result, cluster) = state.withLockedValue { state in
-      let lastStamp = state.machine.lastStamp
+    let (previousStamp, result, cluster) = state.withLockedValue { state in
+      let previousStamp = state.machine.lastStamp
       let result = Result { () throws(StoreError) in try state.machine.nextEvent(at: .now) }
-      return (lastStamp, result, state.machine.cluster)
+      return (previousStamp, result, state.machine.cluster)
     }
     guard let event = try result.get() else { return nil }
-    if case .value(let stamp) = event { client.recordStamp(stamp, fromCluster: cluster, after: lastStamp) }
+    if case .value(let stamp) = event { client.recordStamp(stamp, fromCluster: cluster, after: previousStamp) }
     // Another event may be due already.
     wake.yield()
     return event
@@ -250,8 +250,8 @@ private final class WatchConnections: Sendable {
     cancel?()
   }
 
-  /// Reopens the streams whose failure report no longer holds. A stream begins with the present value, so we cannot
-  /// miss a write.
+  /// Reopens the streams that were opened with another `failureReport` than the current one. A stream begins with the
+  /// present value, so we cannot miss a write.
   private func reopenOutdatedStreams() {
     let currentReport = failureReport()
     let streams = state.withLockedValue { $0.reports.values }
@@ -265,19 +265,20 @@ private final class WatchConnections: Sendable {
     }
   }
 
-  /// Opens a stream to the node, unless there is one. A spare node gets no stream now, and is checked again later.
+  /// Opens a stream to the node, unless there is one. If we already follow enough nodes behind the same DNS name, this
+  /// node is spare, and we only check it again later.
   private func follow(_ node: Endpoint) {
     let (needsStream, isSpare) = state.withLockedValue { state in
       (state.needsStream(to: node), state.machine.isSpare(node))
     }
     guard needsStream else { return }
-    guard !isSpare else { return scheduleReconnect(to: node, after: nil) }
+    if isSpare { return scheduleReconnect(to: node, after: nil) }
     guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
     let backoff = state.withLockedValue { $0.machine.backoff(of: node) }
     // Register the stream now, so that no second attempt starts during the TCP probe. The probe cannot be cancelled.
     state.withLockedValue { $0.addStream(to: node, cancel: {}) }
-    // Try TCP alone first. The HTTP client has one timeout for TCP and TLS together. During a long timeout, the kernel
-    // resends its SYN ever more rarely, so we would be slow to notice that a host is back.
+    // Try TCP alone first, with a short timeout. The HTTP client would apply the long TLS timeout to TCP too. The
+    // kernel would then resend its SYN ever more rarely, and we would be slow to notice that a host is back.
     client.probeTCP(of: node).whenSuccess { [self] failure in
       guard failure == nil, isOpen else { return scheduleReconnect(to: node, after: failure) }
       openStream(to: node, handshakeTime: backoff.handshakeTime)

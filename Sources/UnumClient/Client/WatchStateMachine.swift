@@ -16,9 +16,9 @@ struct WatchStateMachine {
     /// Whether we are ending the stream only to open it with other parameters.
     var isReopening = false
     var backoff = WatchBackoff()
-    /// Whether the node has sent any line, even a heartbeat, at least `warningDelay` after `lostSince`. If so, the node
-    /// does not hang, and really lacks `lastStamp`.
-    var hasShownLife = false
+    /// Whether the node has sent anything, even a heartbeat, since `lastStamp` began to look lost. If so, the node does
+    /// not hang, and really lacks that stamp. Lines in the first `warningDelay` of the loss do not count.
+    var hasSentSinceLoss = false
 
     var isOpen: Bool { head != nil }
     /// Whether the first attempt to open a stream is still under way.
@@ -37,8 +37,8 @@ struct WatchStateMachine {
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
   static let warningDelay: Duration = .seconds(2)
-  /// How many nodes of one name to follow. If one of the two hangs, the other still delivers. More streams would only
-  /// add load.
+  /// How many nodes behind one DNS name to follow. If one of the two hangs, the other still delivers. More streams
+  /// would only add load.
   private static let streamsPerName = 2
 
   private var sources: [Source] = []
@@ -64,12 +64,13 @@ struct WatchStateMachine {
 
   /// Sets the current nodes, and returns the new ones. A node that is gone stays for as long as its stream is open.
   mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
-    // The wait for slow nodes begins only when the first name is resolved.
+    // Restart the clock if no DNS name had been resolved yet, so that look-ups do not shorten the wait for slow nodes.
     if sources.allSatisfy(\.isPlaceholder) { startedAt = now }
     sources.removeAll { source in
       if source.isPlaceholder { return true }
       if source.isOpen || source.isConnecting { return false }
-      return !nodes.contains { $0.name == source.node.name }
+      let isStillListed = nodes.contains { $0.name == source.node.name }
+      return !isStillListed
     }
     let newNodes = nodes.filter { !has($0) }
     sources += newNodes.map { Source(node: $0, failure: $0.lookupFailure) }
@@ -115,7 +116,7 @@ struct WatchStateMachine {
   /// Takes a part of a node's stream, and throws if the stream should end.
   mutating func partReceived(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
     guard let index = index(of: node), !isSpare(node) else {
-      // End the stream here, so that it no longer makes another node look spare.
+      // Record the end at once. While this stream counts as open, the other nodes of its DNS name look spare too.
       _ = streamEnded(from: node, with: nil)
       throw NodeError(node, .broken("it is not needed"))
     }
@@ -123,17 +124,19 @@ struct WatchStateMachine {
     case .head(let head):
       // A reopened stream goes on with the old one's stamp until its own arrives.
       var source = Source(node: node, head: head)
-      if sources[index].head == head { source.stamp = sources[index].stamp }
+      let isReopened = sources[index].head == head
+      if isReopened { source.stamp = sources[index].stamp }
       sources[index] = source
       hasHadResponse = true
     case .line(let line):
-      sources[index].hasShownLife = true
+      sources[index].hasSentSinceLoss = true
       guard let event = sources[index].event.add(line) else { return }
       if let stamp = event.stamp { sources[index].stamp = stamp }
       guard let state = event.state else { return }
       // The node is no longer unready. The stamp that it sent earlier cannot be trusted, and this stream may never
       // bring another. So we reconnect, because a new stream begins with the current stamp.
-      if sources[index].head?.state == .unready, state != .unready {
+      let wasUnready = sources[index].head?.state == .unready
+      if wasUnready, state != .unready {
         sources[index].reconnectsAtOnce = true
         throw NodeError(node, .unready)
       }
@@ -186,8 +189,10 @@ struct WatchStateMachine {
     if cluster == nil { chooseCluster(at: now) }
     let ourSources = sources.filter { $0.isOpen && $0.head?.cluster == cluster }
     trackLoss(among: ourSources, at: now)
-    let candidates = stamps(of: ourSources, at: now)
-    guard let stamp = newStamp(among: candidates, at: now) else { return report(warning(among: ourSources), at: now) }
+    let candidates = reportableStamps(of: ourSources, at: now)
+    guard let stamp = newStamp(among: candidates, at: now) else {
+      return updateProblem(to: warning(among: ourSources), at: now)
+    }
     lastStamp = stamp
     hasReportedStamp = true
     lostSince = nil
@@ -217,7 +222,7 @@ struct WatchStateMachine {
     now - startedAt < EndpointResolver.precedenceTimeout
   }
 
-  /// Updates `lostSince`, and discards signs of life until the loss has lasted `warningDelay`.
+  /// Updates `lostSince`, and keeps `hasSentSinceLoss` false until the loss has lasted `warningDelay`.
   private mutating func trackLoss(among ourSources: [Source], at now: ContinuousClock.Instant) {
     let seemsLost = areBehind(ourSources) && hasConnectedStamp
     if !seemsLost {
@@ -226,7 +231,7 @@ struct WatchStateMachine {
       lostSince = now
     }
     if timeSinceLoss(at: now) < Self.warningDelay {
-      for index in sources.indices { sources[index].hasShownLife = false }
+      for index in sources.indices { sources[index].hasSentSinceLoss = false }
     }
   }
 
@@ -238,28 +243,28 @@ struct WatchStateMachine {
   /// Whether the cluster has lost `lastStamp`, so that the watch should go back to an older stamp.
   private func isLastStampLost(at now: ContinuousClock.Instant) -> Bool {
     guard timeSinceLoss(at: now) >= SeenStamp.resetDelay else { return false }
-    // Require a sign of life. A hung node's stream stays open for longer than we wait, and its stamp may be outdated.
-    return sources.contains { isConnected($0) && $0.hasShownLife }
+    // Trust only a node that still sends. A hung node's stamp may be outdated, and its stream outlasts `resetDelay`.
+    return sources.contains { isConnected($0) && $0.hasSentSinceLoss }
   }
 
   /// Whether all of these nodes hold an older stamp than `lastStamp`. It is false if `lastStamp` is only an initial
   /// value (generation 0).
   private func areBehind(_ sources: [Source]) -> Bool {
-    guard let lastStamp, lastStamp.generation > 0 else { return false }
+    guard let lastStamp, lastStamp.isFromWrite else { return false }
     return sources.compactMap(\.stamp).allSatisfy { $0 < lastStamp }
   }
 
   /// The stamp to report; nil if there is no news.
   private func newStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
     guard let greatest = stamps.max() else { return nil }
-    if let lastStamp, lastStamp.generation > 0, !isLastStampLost(at: now) {
+    if let lastStamp, lastStamp.isFromWrite, !isLastStampLost(at: now) {
       if greatest > lastStamp { return greatest }
       // A watch begins with the current stamp, even if the client has seen it before.
       if greatest == lastStamp, !hasReportedStamp { return greatest }
       return nil
     }
     // We have seen no write yet, or the cluster has lost it, so even a lower stamp is news.
-    guard greatest.generation > 0 else { return initialStamp(among: stamps, at: now) }
+    guard greatest.isFromWrite else { return initialStamp(among: stamps, at: now) }
     return greatest
   }
 
@@ -276,7 +281,7 @@ struct WatchStateMachine {
 
   /// The stamps that the watch may report: normally those of the connected nodes. If no node is connected, and we no
   /// longer wait for one at the start, they are the stamps of the cut-off nodes.
-  private func stamps(of ourSources: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
+  private func reportableStamps(of ourSources: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
     let hasJustStarted = now - startedAt < Self.warningDelay
     let mayFindConnected = hasJustStarted && sources.contains(where: \.isConnecting)
     let ignoresCutOff = mayFindConnected || ourSources.contains(where: isConnected)
@@ -301,6 +306,7 @@ struct WatchStateMachine {
       guard hasHadResponse || hasFailedAtStart else { return nil }
       let failures = sources.compactMap { source -> NodeError? in
         guard source.isOpen else { return source.failure }
+        // The stream is open but is not one of `ourSources`.
         return NodeError(source.node, .broken("it is in another cluster"))
       }
       let wasRefused = failures.contains { $0.refusal != nil }
@@ -314,7 +320,9 @@ struct WatchStateMachine {
   }
 
   /// Records the current problem or its end, and returns an event if there is something new to report.
-  private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
+  private mutating func updateProblem(to warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch
+    .Event?
+  {
     guard let warning else {
       problem = nil
       guard hasWarned, hasConnectedStamp else { return nil }
@@ -322,8 +330,12 @@ struct WatchStateMachine {
       return .recovered
     }
     // A problem of the same kind as before keeps its start time and its reported causes.
-    var current = Problem(warning: warning, since: now)
-    if let problem, problem.warning.isSameKind(as: warning) { current = problem }
+    let current: Problem
+    if let problem, problem.warning.isSameKind(as: warning) {
+      current = problem
+    } else {
+      current = Problem(warning: warning, since: now)
+    }
     problem = current
 
     if let reported = current.reportedCauses, reported.isSuperset(of: warning.causes) { return nil }

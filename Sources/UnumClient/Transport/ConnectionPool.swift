@@ -11,7 +11,7 @@ import NIOPosix
 import NIOSSL
 
 final class ConnectionPool: Sendable {
-  /// The HTTP clients that are not shut down yet. A pool shares this list with the pools that its `pinning` makes.
+  /// The HTTP clients that are not shut down yet. A pool shares this list with its copies from `pinning(_:to:)`.
   typealias OpenClients = NIOLockedValueBox<[ObjectIdentifier: HTTPClient]>
 
   /// An HTTP client that closes its connections when it is released, unless the pool has closed them.
@@ -92,7 +92,7 @@ final class ConnectionPool: Sendable {
 
   /// Whether a plain TCP connection to the node times out. If the configuration has a proxy or a `localAddress`, we
   /// make no such test, and return false.
-  func isSilent(_ node: Endpoint, for time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+  func connectionTimesOut(to node: Endpoint, after time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     let connectsDirectly = configuration.proxy == nil && configuration.localAddress == nil
     let ip = configuration.dnsOverride[node.host] ?? node.host
     guard connectsDirectly, let address = try? SocketAddress(ipAddress: ip, port: node.port),
@@ -113,5 +113,5 @@ final class ConnectionPool: Sendable {
   }
 
   /// Whether we must look this host up ourselves. With a proxy or a `dnsOverride`, we need not.
-  func resolves(_ host: String) -> Bool { configuration.proxy == nil && configuration.dnsOverride[host] == nil }
+  func needsLookup(of host: String) -> Bool { configuration.proxy == nil && configuration.dnsOverride[host] == nil }
 }

@@ -8,7 +8,7 @@ import NIOCore
 
 /// The base URL of a node's routes.
 struct Endpoint: Sendable {
-  /// Why a name has no address.
+  /// Why a DNS name has no IP address yet.
   enum Lookup: Equatable {
     case pending
     case failed(String)
@@ -18,17 +18,17 @@ struct Endpoint: Sendable {
   private(set) var name: String
   /// The address that the client was given. It differs from `name` once a host name is resolved.
   let given: String
-  /// The host, unless it is an IP literal or has been resolved.
+  /// The DNS name to look up; nil if the host is an IP literal, or has been resolved.
   private(set) var hostToResolve: String?
   /// The state of the look-up, if this is a placeholder for an unresolved name.
   var lookup: Lookup?
   /// Whether this endpoint stands for a name that has not been resolved.
   var isPlaceholder: Bool { lookup != nil }
-  /// The host's IP address that this endpoint uses, and the connections to it.
+  /// For a resolved DNS name: the one IP address that this endpoint uses, and the connections to that address.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
   /// Whether connections stay on this machine. That includes connections to `0.0.0.0` and `::`.
   let isLoopback: Bool
-  /// Whether requests go without the token, because another service may have this address.
+  /// Whether requests go without the token, because a program other than Unum may be listening at this address.
   var withholdsToken = false
   private let base: URLComponents
   /// The base URL as text, without a trailing slash.
@@ -42,7 +42,8 @@ struct Endpoint: Sendable {
   init(_ text: String) throws(StoreError) {
     let isURL = text.contains("://")
     // The resolver would take a bare number for an IPv4 address.
-    guard UInt32(text) == nil else { throw .invalid("'\(text)' is not an address; for that port here, write :\(text)") }
+    let isBareNumber = UInt32(text) != nil
+    if isBareNumber { throw .invalid("'\(text)' is not an address; for that port here, write :\(text)") }
     let url = isURL ? text : Self.url(ofHostAndPort: text)
     guard var base = URLComponents(string: url, encodingInvalidCharacters: false), let host = base.host,
       Self.isValidBase(base)
@@ -149,8 +150,8 @@ struct Endpoint: Sendable {
     return character.isLetter || character.isNumber || character == "." || character == "-"
   }
 
-  /// Encodes a query value. Most values need no encoding and skip `URLComponents`. It is slow: it takes about as long
-  /// as a node needs to serve the whole request.
+  /// Encodes a query value. Most values need no encoding and skip `URLComponents`, which takes about as long as
+  /// a node needs to serve the whole request.
   private static func percentEncoded(_ value: String) -> String {
     if value.allSatisfy(isSafeInQuery) { return value }
     var url = URLComponents()

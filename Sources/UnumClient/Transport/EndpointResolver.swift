@@ -16,11 +16,11 @@ final class EndpointResolver: Sendable {
     var nodes: [Endpoint]
     var isLookingUp = false
     /// When the present look-up began, or the last one ended.
-    var since: ContinuousClock.Instant?
+    var changedAt: ContinuousClock.Instant?
 
     func isYounger(than age: Duration) -> Bool {
-      guard let since else { return false }
-      return .now - since < age
+      guard let changedAt else { return false }
+      return .now - changedAt < age
     }
   }
 
@@ -47,7 +47,9 @@ final class EndpointResolver: Sendable {
     entries = NIOLockedValueBox(
       given.map { address in
         var node = address
-        if let host = node.hostToResolve, connections.resolves(host) { node.lookup = node.lookup ?? .pending }
+        if let host = node.hostToResolve, connections.needsLookup(of: host) {
+          if node.lookup == nil { node.lookup = .pending }
+        }
         return Entry(nodes: [node])
       })
   }
@@ -68,12 +70,14 @@ final class EndpointResolver: Sendable {
   /// Starts the look-ups that are due, without waiting. After a slow or failed request they are due sooner.
   func refresh(afterTrouble: Bool) {
     for (index, address) in given.enumerated() {
-      guard let host = address.hostToResolve, !address.isPlaceholder, connections.resolves(host) else { continue }
-      let age = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
+      guard let host = address.hostToResolve, !address.isPlaceholder, connections.needsLookup(of: host) else {
+        continue
+      }
+      let maximumAge = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
       let isDue = entries.withLockedValue { entries in
-        if entries[index].isLookingUp || entries[index].isYounger(than: age) { return false }
+        if entries[index].isLookingUp || entries[index].isYounger(than: maximumAge) { return false }
         entries[index].isLookingUp = true
-        entries[index].since = .now
+        entries[index].changedAt = .now
         return true
       }
       if isDue { lookUp(host, at: index) }
@@ -116,10 +120,13 @@ final class EndpointResolver: Sendable {
           return given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
         }
       case .failure(let failure):
-        let isUnresolved = previousNodes.first?.lookup != nil
+        let isUnresolved = previousNodes.first?.isPlaceholder == true
         if isUnresolved { entries[index].nodes[0].lookup = .failed(failure.reason) }
       }
-      if endsLookup { entries[index] = Entry(nodes: entries[index].nodes, since: .now) }
+      if endsLookup {
+        entries[index].isLookingUp = false
+        entries[index].changedAt = .now
+      }
     }
     notifyObservers()
   }
@@ -148,10 +155,10 @@ final class EndpointResolver: Sendable {
   /// ``precedenceTimeout``.
   func settledNodes() async -> [Endpoint] {
     await waitForFirstNode()
-    await wait { nodes in
+    await wait(until: { nodes in
       guard pendingNamesHavePrecedence else { return true }
       return nodes.allSatisfy { $0.lookup != .pending }
-    }
+    })
     return nodes.filter { $0.lookup != .pending }
   }
 
@@ -167,6 +174,8 @@ final class EndpointResolver: Sendable {
     defer { removeObserver(waiter) }
     // Check once more, in case the nodes changed before the observer was added.
     changed.yield()
-    for await _ in changes where condition(nodes) { return }
+    for await _ in changes {
+      if condition(nodes) { return }
+    }
   }
 }

@@ -113,6 +113,7 @@ final class Exchange: HTTPClientResponseDelegate {
     self.timeout = timeout
   }
 
+  /// Sends the request, and returns a function that cancels it.
   func start(token: String?, with client: ConnectionPool.Client, on loop: any EventLoop) -> @Sendable () -> Void {
     var fields: HTTPHeaders = ["Accept": request.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
@@ -120,7 +121,7 @@ final class Exchange: HTTPClientResponseDelegate {
     if request.closesConnection { fields.add(name: "Connection", value: "close") }
     if let condition = request.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {
-      // Writes use POST, because proxies repeat GET and PUT.
+      // Writes use POST, because proxies may retry a GET or a PUT.
       let method: HTTPMethod = request.isWrite ? .POST : .GET
       let request = try HTTPClient.Request(url: node.url(of: request), method: method, headers: fields, body: nil)
       // The connection shares the timer's loop, so a request cannot be sent while we report it as not sent.
@@ -137,15 +138,16 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   /// How long the request may wait for its connection.
-  private var timeToSend: Duration { request.handshakeTime ?? min(timeout, connectTime) }
+  private var connectTimeLimit: Duration { request.handshakeTime ?? min(timeout, connectTime) }
 
   private func checkTimeout(of task: HTTPClient.Task<Void>) {
     let (isOver, isSent, timeoutStart) = state.withLockedValue { ($0.isOver, $0.isSent, $0.timeoutStart) }
     guard !isOver else { return }
-    let timeLimit = isSent ? timeout : timeToSend
+    let timeLimit = isSent ? timeout : connectTimeLimit
     let deadline = timeoutStart + TimeAmount(timeLimit)
     guard deadline > .now() else { return abort(task, NodeError(node, .silence(timeLimit))) }
-    // Check again within `timeout`. Once the handshake ends, `timeout` applies, and may expire before this deadline.
+    // A long handshake limit gives way to the shorter `timeout` once the request is sent. So never sleep for longer
+    // than `timeout`.
     let nextCheck = min(deadline, .now() + TimeAmount(timeout))
     let timer = task.eventLoop.scheduleTask(deadline: nextCheck) { self.checkTimeout(of: task) }
     state.withLockedValue { $0.timer = timer }
@@ -173,7 +175,7 @@ final class Exchange: HTTPClientResponseDelegate {
 
   private func nodeError(for error: any Error) -> NodeError {
     if let error = error as? HTTPClientError, Self.connectTimeouts.contains(error) {
-      return NodeError(node, .silence(timeToSend))
+      return NodeError(node, .silence(connectTimeLimit))
     }
     return NodeError(node, error)
   }
@@ -205,7 +207,7 @@ final class Exchange: HTTPClientResponseDelegate {
 
   func didReceiveBodyPart(task: HTTPClient.Task<Void>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
     do {
-      let completedLines = try state.withLockedValue { state in try lines(completedBy: buffer, &state) }
+      let completedLines = try state.withLockedValue { state in try consume(buffer, into: &state) }
       for line in completedLines { try onPart(.line(line)) }
     } catch {
       abort(task, error)
@@ -213,7 +215,8 @@ final class Exchange: HTTPClientResponseDelegate {
     return task.eventLoop.makeSucceededVoidFuture()
   }
 
-  private func lines(completedBy buffer: ByteBuffer, _ state: inout State) throws -> [String] {
+  /// Adds the bytes to the pending ones, and returns the lines that are now complete.
+  private func consume(_ buffer: ByteBuffer, into state: inout State) throws -> [String] {
     guard !state.isOver else { return [] }
     // The body of an error is collected whole, not split into lines.
     let isErrorBody = state.refusal != nil

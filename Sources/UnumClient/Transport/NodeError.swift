@@ -43,10 +43,10 @@ extension StoreError {
     let reportedShortfalls = ShortfallReport(json: refusal.body)?.knownShortfalls ?? []
     let isOutcomeCertain =
       if code.wasWritten == true {
-        // The node must back its claim with a receipt or a shortfall.
+        // Believe "written" only if a receipt or a shortfall comes with it.
         receipt != nil || !reportedShortfalls.isEmpty
       } else {
-        // The node must have rejected the request itself, with a reason. A server error may come after the write.
+        // Believe "not written" only from a 4xx status with a reason. A 5xx error may have occurred after the write.
         refusal.isFinal && refusal.reason != nil
       }
     if !isOutcomeCertain { self = .unknownOutcome(of: failure, receipt: receipt) }
@@ -55,7 +55,7 @@ extension StoreError {
 
   private static func unknownOutcome(of failure: NodeError, receipt: Receipt?) -> StoreError {
     var message = "the outcome of the write is unknown (\(failure))"
-    // A node's own `unknown` message already ends with the advice.
+    // A node's own `unknown` message already says when a retry is safe.
     let hasAdvice = failure.refusal?.code == .unknown
     if !hasAdvice { message += "; sending it again is safe only if it has a condition, and keeps the same one" }
     return StoreError(.unknown, message, receipt: receipt, causes: [failure])
@@ -71,7 +71,7 @@ extension StoreError {
       self = .unavailable(failures)
     }
     let codes = Set(failures.compactMap(\.refusal?.code))
-    if let common = codes.first, codes.count == 1, common.isRetryable { code = common }
+    if codes.count == 1, let common = codes.first, common.isRetryable { code = common }
   }
 }
 
@@ -217,6 +217,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   }
   /// Whether the node refused because its stamp is older than the one that we sent as `seen=`.
   var isBehind: Bool { refusal?.reason == "behind" }
+  /// Whether the node refused because the request itself is wrong.
+  var isFinalRefusal: Bool { refusal?.isFinal == true }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node responded at this address, with an error or as not ready.
