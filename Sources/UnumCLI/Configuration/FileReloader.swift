@@ -22,9 +22,9 @@ struct FileReloader: Sendable {
   private let choose: Choice
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
-  private var previous: Reading
+  private var previousReading: Reading
   /// The reading that the last error message was about.
-  private var refused: Reading?
+  private var refusedReading: Reading?
 
   /// The poll interval. A change takes effect only once two readings agree. That keeps half-written files out, because
   /// no writer of a small file pauses for a whole interval.
@@ -49,7 +49,7 @@ struct FileReloader: Sendable {
     self.choose = choose
     self.apply = apply
     self.inUse = inUse
-    previous = .success(inUse)
+    previousReading = .success(inUse)
   }
 
   /// Makes a reloader for one file.
@@ -80,36 +80,37 @@ struct FileReloader: Sendable {
       for await readingCount in requests {
         for _ in 0..<readingCount {
           guard await Task.sleepUnlessCancelled(for: minimumInterval) else { break }
-          for index in reloaders.indices { await reloaders[index].check(report) }
+          for index in reloaders.indices { await reloaders[index].reloadIfChanged(report) }
         }
       }
     }
   }
 
   /// Reads the files, and applies a change once two reads in a row agree.
-  private mutating func check(_ report: Report) async {
+  private mutating func reloadIfChanged(_ report: Report) async {
     let reading = try? await Self.thread.runIfActive { [inUse, choose] in
       let files = choose(inUse.map(\.file))
       return Self.read(files)
     }
     guard let reading else { return }
     defer {
-      previous = reading
-      isRefused.withLockedValue { $0 = refused != nil }
+      previousReading = reading
+      isRefused.withLockedValue { $0 = refusedReading != nil }
     }
-    guard reading == previous else { return }
-    let isUpToDate = reading == .success(inUse) && refused == nil
+    let isStable = reading == previousReading
+    guard isStable else { return }
+    let isUpToDate = reading == .success(inUse) && refusedReading == nil
     guard !isUpToDate else { return }
     do throws(ConfigurationError) {
       // Even content that was refused before is tried again, because a certificate may have become valid meanwhile.
       let contents = try reading.get()
       if contents != inUse { try apply(contents) }
       inUse = contents
-      refused = nil
+      refusedReading = nil
       report(.notice, "Reloaded the \(name)")
     } catch {
-      if reading != refused { report(.error, "Keeping the old \(name): \(error)") }
-      refused = reading
+      if reading != refusedReading { report(.error, "Keeping the old \(name): \(error)") }
+      refusedReading = reading
     }
   }
 

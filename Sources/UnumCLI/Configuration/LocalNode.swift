@@ -30,7 +30,8 @@ struct LocalNode {
     let units = all
     if let cluster, let named = units.first(where: { $0.knownCluster == cluster }) { return named }
     if let node = LocalNode(variables: .ofProcess([:])), node.mayBelong(to: cluster) { return node }
-    guard cluster == nil else { return nil }
+    // No local node belongs to the cluster that the user has named.
+    if cluster != nil { return nil }
     // Without `--cluster`, a unit is chosen only if all units belong to one cluster.
     guard Set(units.map(\.cluster)).count == 1 else { return nil }
     return units.first { $0.knownCluster != nil }
@@ -72,9 +73,9 @@ struct LocalNode {
 
   var cluster: String { explicitCluster ?? Setting.clusterName.defaultText }
 
-  /// The node's cluster name, if we can be sure of it. Without CLUSTER_NAME, the node may have got its name from a flag
-  /// that we cannot see. We then assume the default name only if a unit's file sets other variables, which shows that
-  /// the node is configured there. The file that the package installs sets none.
+  /// The node's cluster name, if we can be sure of it. Without CLUSTER_NAME, the node may have a `--cluster` flag that
+  /// we cannot see. But if a unit's file sets any variable, we take that file for the whole configuration, so the
+  /// default name applies. (As the package installs it, the file sets no variable.)
   var knownCluster: String? {
     let isConfiguredUnit = path != nil && !options.environment.isEmpty
     return isConfiguredUnit ? cluster : explicitCluster

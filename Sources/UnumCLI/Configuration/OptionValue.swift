@@ -66,9 +66,9 @@ struct OptionValue {
   /// only commas is an error: `--join "$SEEDS"` with `SEEDS` unset would start a cluster of one beside the real one.
   func hosts() throws(ConfigurationError) -> [String] {
     if try isNone() { return [] }
-    let hosts = OptionValue.items(text)
     // Unlike a flag, a variable may be blank, which means an empty list.
     if case .variable = source, trimmedText.isEmpty { return [] }
+    let hosts = OptionValue.items(text)
     guard !hosts.isEmpty else {
       throw error("names no host", remedy: "give host or host:port, separated by commas, or the word none")
     }
@@ -113,7 +113,7 @@ struct OptionValue {
     return text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
   }
 
-  /// Parses the names of watches. An empty name, as from an unset shell variable, must not turn an alarm off.
+  /// Parses the names of watches. Refuses an empty name, or an unset shell variable could silently disable an alarm.
   func watchNames() throws(ConfigurationError) -> [String] {
     guard !names.contains("") else { throw error("a name is empty", remedy: "give the name of a watch") }
     guard UntrustedText.isVisible(text) else {

@@ -84,12 +84,12 @@ struct SecretFile: Equatable, Sendable {
 
   func read() throws(ConfigurationError) -> Content {
     let status: Stat
-    var text: [UInt8] = []
+    var bytes: [UInt8] = []
     do {
       let descriptor = try FileDescriptor.reading(path)
       defer { try? descriptor.close() }
       status = try descriptor.stat()
-      if status.type == .regular { text = try descriptor.content(limit: maximumSize) }
+      if status.type == .regular { bytes = try descriptor.content(limit: maximumSize) }
     } catch {
       throw readError(error)
     }
@@ -103,12 +103,12 @@ struct SecretFile: Equatable, Sendable {
         given: given, problem: "every user of this machine may read or change it",
         remedy: "take that away with chmod o= and make new \(kind.rawValue)")
     }
-    guard text.count < maximumSize else {
+    guard bytes.count < maximumSize else {
       throw ConfigurationError(
         given: given, problem: "has \(maximumSize) bytes or more",
         remedy: "leave out \(kind.rawValue) that nobody uses")
     }
-    return Content(file: self, text: String(decoding: text, as: UTF8.self))
+    return Content(file: self, text: String(decoding: bytes, as: UTF8.self))
   }
 }
 

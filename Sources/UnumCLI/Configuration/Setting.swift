@@ -1,8 +1,8 @@
 // The definition of a node's option, and how flags and environment become a configuration.
 //
 // Nothing here does I/O, so all options are tested as a table. The libraries validate their own settings, and we add
-// the option's name to their errors. We read the environment ourselves. If it supplied ArgumentParser's default values,
-// a bad value would be swallowed silently, and a flag that repeats the default could not override the environment.
+// the option's name to their errors. We read the variables ourselves, and do not pass them to ArgumentParser as
+// defaults. That would hide bad values, and a flag with the built-in default could not override its variable.
 
 import Unum
 import UnumHTTP

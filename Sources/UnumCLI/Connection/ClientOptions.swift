@@ -41,10 +41,12 @@ struct ClientOptions: ParsableArguments {
 extension ClusterClient {
   /// The addresses that the user has given: those in the arguments, or else those of `UNUM_ADDR`.
   static func explicitAddresses(_ arguments: [String]) -> [String] {
-    var lists = arguments
-    if lists.isEmpty, let variable = CurrentProcess.variable("UNUM_ADDR") { lists = [variable] }
-    return lists.flatMap { $0.split(separator: ",") }.map(String.init)
+    arguments.isEmpty ? addressesInEnvironment : arguments.flatMap(splitAtCommas)
   }
+
+  static var addressesInEnvironment: [String] { splitAtCommas(CurrentProcess.variable("UNUM_ADDR") ?? "") }
+
+  private static func splitAtCommas(_ list: String) -> [String] { list.split(separator: ",").map(String.init) }
 
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   static func run(
@@ -64,7 +66,7 @@ extension ClusterClient {
     }
   }
 
-  /// Makes a client for a command, which prints its warnings as it prints errors.
+  /// Makes a client whose warnings are printed with `Terminal.printError`.
   convenience init(_ configuration: Configuration) throws {
     try self.init(
       configuration: configuration, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),

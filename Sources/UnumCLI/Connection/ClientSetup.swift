@@ -9,19 +9,19 @@ struct ClientSetup: Sendable {
   let client: ClusterClient
   /// The cluster's name, if it is known before a node responds.
   let cluster: String?
-  private let files: [FileReloader]
+  private let reloaders: [FileReloader]
   /// Why the client may ask the wrong node.
   private(set) var warning: String?
 
   init(_ given: [String], trust: TrustOptions) throws {
-    // Use the local node's secrets only if the user names no address, which might belong to another cluster.
+    // An address that the user names might belong to another cluster, so it must not get the local node's secrets.
     let isLocal = ClusterClient.explicitAddresses(given).isEmpty
     let node = isLocal ? trust.localNode : nil
     cluster = trust.cluster ?? node?.knownCluster
     var addresses = given
     if let node { addresses = ["\(try node.address())"] }
     client = try Self.client(of: addresses, cluster: cluster)
-    files = try trust.load(into: client, defaultsOf: node)
+    reloaders = try trust.load(into: client, defaultsOf: node)
     if isLocal, node == nil, let cause = LocalNode.unitFileProblem {
       warning = "warning: \(cause), so the default port is asked, without that node's token"
     }
@@ -45,13 +45,13 @@ struct ClientSetup: Sendable {
   }
 
   /// The addresses and the files' paths, for comparing two setups.
-  var sources: [String] { client.addresses + files.flatMap(\.paths) }
+  var sources: [String] { client.addresses + reloaders.flatMap(\.paths) }
 
   /// Runs a command, and meanwhile reloads the client's token and certificates when their files change.
   func run(_ command: (ClusterClient) async throws -> Void) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        await FileReloader.follow(files) { _, message in Terminal.printError(message) }
+        await FileReloader.follow(reloaders) { _, message in Terminal.printError(message) }
       }
       defer { tasks.cancelAll() }
       try await command(client)

@@ -3,7 +3,7 @@
 import UnumClient
 
 extension Member {
-  /// Clients that may reach this member as safely as `client` reaches its own nodes, the most likely first.
+  /// Clients that may reach this member with the token and TLS settings of `client`, the most likely first.
   ///
   /// Over TLS, the member's certificate may have its IP address or its name. We try the name only if the user has given
   /// a CA. With the system's CAs, a rogue member could name itself after a domain that it owns, and present a valid
@@ -17,7 +17,8 @@ extension Member {
       // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
       // would bypass the proxy, and send the token in cleartext.
       let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
-      if httpPort == 0 || expectsTLS { return [] }
+      let servesHTTP = httpPort != 0
+      guard servesHTTP, !expectsTLS else { return [] }
       guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }
       return [plainClient]
     }

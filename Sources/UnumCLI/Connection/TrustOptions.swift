@@ -56,9 +56,9 @@ struct TrustOptions: ParsableArguments {
   func load(into client: ClusterClient, defaultsOf node: LocalNode? = nil) throws(ConfigurationError) -> [FileReloader]
   {
     let directory = try givenDirectory.map(SecretsDirectory.init)
-    let trusted = directory?.trustedFile()
+    let directoryAuthorities = directory?.trustedFile()
     let (tokens, authorities) = try namedFiles(for: client)
-    if let trusted { try Self.requireTLS(of: client, given: trusted.given) }
+    if let directoryAuthorities { try Self.requireTLS(of: client, given: directoryAuthorities.given) }
     var reloaders: [FileReloader] = []
     let explicitTokens = tokens ?? directory?.file(.tokens)
     if let file = explicitTokens ?? node?.accessibleTokens {
@@ -67,7 +67,7 @@ struct TrustOptions: ParsableArguments {
     if let authorities {
       reloaders.append(try Self.load(authorities, with: client.useAuthorities))
     } else if let directory {
-      reloaders.append(try Self.load(trusted, of: directory, into: client))
+      reloaders.append(try Self.loadAuthorities(directoryAuthorities, of: directory, into: client))
     }
     if !client.hasAuthorities, let content = try? node?.authorities?.read() {
       try? client.useAuthorities(in: content)
@@ -75,9 +75,11 @@ struct TrustOptions: ParsableArguments {
     return reloaders
   }
 
-  /// The files of `--token-file` and `--ca-file`, or of their variables. It checks the options, and reads no file.
-  @discardableResult
-  func namedFiles(for client: ClusterClient) throws(ConfigurationError) -> (
+  /// Throws if `--token-file` or `--ca-file` is unusable. Reads no file.
+  func checkFileOptions(for client: ClusterClient) throws(ConfigurationError) { _ = try namedFiles(for: client) }
+
+  /// The files of `--token-file` and `--ca-file`, or of their variables.
+  private func namedFiles(for client: ClusterClient) throws(ConfigurationError) -> (
     tokens: SecretFile?, authorities: SecretFile?
   ) {
     let tokens = try fileOption(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
@@ -86,7 +88,7 @@ struct TrustOptions: ParsableArguments {
     return (tokens, authorities)
   }
 
-  /// The flag or variable for one file. The flag `--secrets-dir` overrides the variable, which may be a leftover.
+  /// The flag or variable for one file. The flag `--secrets-dir` overrides the variable, which may be outdated.
   private func fileOption(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
     if path == nil, secretsDir != nil { return nil }
     return Self.optionValue(path, flag, or: variable)
@@ -117,7 +119,9 @@ struct TrustOptions: ParsableArguments {
 
   /// Loads the directory's trusted file, if it has one. At each poll the reloader chooses between `ca.crt` and
   /// `tls.crt` again, as a new process would.
-  private static func load(_ trusted: SecretFile?, of directory: SecretsDirectory, into client: ClusterClient)
+  private static func loadAuthorities(
+    _ trusted: SecretFile?, of directory: SecretsDirectory, into client: ClusterClient
+  )
     throws(ConfigurationError) -> FileReloader
   {
     var inUse: [SecretFile.Content] = []

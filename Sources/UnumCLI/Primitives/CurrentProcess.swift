@@ -20,8 +20,8 @@ enum CurrentProcess {
 
   static var identifier: Int { Int(getpid()) }
 
-  /// Releases glibc's cached free memory to the system. That blocks all allocations for about a millisecond, so only
-  /// the program does it, and not the libraries. Swift's Glibc module lacks `malloc_trim`, so we look it up.
+  /// Releases glibc's cached free memory to the system. That blocks all allocations for about a millisecond, which a
+  /// library must not impose on its application. Swift's Glibc module lacks `malloc_trim`, so we look it up.
   static func releaseFreeMemory() {
     guard let symbol = unsafe dlsym(nil, "malloc_trim") else { return }
     let mallocTrim = unsafe unsafeBitCast(symbol, to: (@convention(c) (Int) -> CInt).self)
@@ -66,7 +66,8 @@ enum CurrentProcess {
 
   private static func bytes(of strings: CStringArray) -> [[UInt8]] {
     var copies: [[UInt8]] = []
-    while let string = unsafe strings[copies.count] {
+    for index in 0... {
+      guard let string = unsafe strings[index] else { break }
       unsafe copies.append(Array(UnsafeRawBufferPointer(start: string, count: strlen(string))))
     }
     return copies

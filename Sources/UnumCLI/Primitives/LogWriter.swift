@@ -42,13 +42,13 @@ final class LogWriter: Sendable {
       for line in batch {
         lineEnd += line.text.utf8.count
         pendingBytes -= line.text.utf8.count
-        if lineEnd > written { recordLoss(of: line, because: error) }
+        if lineEnd > written { recordLoss(of: line, writeError: error) }
         if lineEnd == written { stoppedAtLineEnd = true }
       }
       isTorn = !stoppedAtLineEnd
     }
 
-    mutating func recordLoss(of line: Line, because error: Errno?) {
+    mutating func recordLoss(of line: Line, writeError error: Errno?) {
       // A lost report does not count as a dropped line. Instead, the loss that it reported becomes unreported again.
       if line.reportedLoss == nil { dropped += 1 }
       let loss = line.reportedLoss ?? Loss(lines: 1, error: error)
@@ -96,7 +96,7 @@ final class LogWriter: Sendable {
     let line = Line(text: text, reportedLoss: reportedLoss)
     let mustStartWriting = state.withLockedValue { state -> Bool in
       guard state.pendingBytes + text.utf8.count <= capacity else {
-        state.recordLoss(of: line, because: nil)
+        state.recordLoss(of: line, writeError: nil)
         return false
       }
       state.queue.append(line)

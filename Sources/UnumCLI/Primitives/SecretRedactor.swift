@@ -19,7 +19,7 @@ enum SecretRedactor {
     }
   }
 
-  /// The node's default name, with a line feed.
+  /// The host name, which is the node's default name, with the line feed that /proc adds.
   private static let hostName = String(decoding: CurrentProcess.bytes(in: "/proc/sys/kernel/hostname"), as: UTF8.self)
 
   /// The options and variables whose value is a name that messages must show whole.

@@ -48,8 +48,8 @@ struct StandardErrorLogHandler: LogHandler {
     write(event.level, SecretRedactor.redacted(event.message.description), fields)
   }
 
-  /// In text format, drops an event's fields, because its message already says the same. Only the client and its
-  /// token's name are kept.
+  /// In text format, a line with an `event` field loses its fields, because the message repeats them. Only the client
+  /// and its token's name are kept.
   private func withoutRedundantFields(_ fields: Logger.Metadata) -> Logger.Metadata {
     guard format == .text, fields["event"] != nil else { return fields }
     return fields.filter { $0.key == "client" || $0.key == "token_name" }

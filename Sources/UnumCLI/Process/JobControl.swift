@@ -1,6 +1,6 @@
 // Lets the command of `unum lock` use the terminal from its own process group, as a shell does for a job.
 //
-// Ctrl-Z has no lasting effect. If `unum lock` stayed stopped, it could not end its command when the lease runs out. If
+// We ignore or undo Ctrl-Z. If `unum lock` stayed stopped, it could not end its command when the lease runs out. If
 // only the command stayed stopped, it would keep both the lock and the terminal.
 
 import Glibc
@@ -28,7 +28,8 @@ struct JobControl {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
     guard terminal >= 0 else { return nil }
     isAloneInGroup = Self.ownGroup.count == 1
-    if isAloneInGroup, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
+    let isInForeground = tcgetpgrp(terminal) == getpgrp()
+    if isAloneInGroup, isInForeground { tcsetpgrp(terminal, group) }
   }
 
   /// Gives the terminal to the command when the command needs it, as for a prompt. The kernel stops a background
@@ -37,9 +38,10 @@ struct JobControl {
   /// - Parameter pause: how long this process may be stopped to ask for the terminal; less than a second.
   func lendWhenNeeded(to run: Run, stoppingFor pause: Duration) async throws {
     var pollsInBackground = 0
-    // Asking for the terminal stops the rest of our pipeline too, so continue it at the end.
+    // `askForTerminal` stops the other processes of our pipeline too, so we must send them SIGCONT afterwards.
+    var hasAskedForTerminal: Bool { pollsInBackground > 0 }
     defer {
-      if pollsInBackground > 0 { Self.signalOwnGroup(SIGCONT) }
+      if hasAskedForTerminal { Self.signalOwnGroup(SIGCONT) }
     }
     while true {
       try await Task.sleep(for: Self.interval)
@@ -47,29 +49,30 @@ struct JobControl {
       let isInForeground = foreground == getpgrp() || run.groups.contains(foreground)
       if isInForeground {
         pollsInBackground = 0
-        lend(to: run)
-      } else if let stopped = run.job.first(where: \.isStopped) {
+        passTerminalToWhoeverNeedsIt(run)
+      } else if let stopped = run.jobMembers.first(where: \.isStopped) {
         // The command wants the terminal, but we are in the background ourselves and cannot lend it.
         pollsInBackground += 1
         if pollsInBackground == 1 { try await Self.askForTerminal(stoppingFor: pause) }
-        guard pollsInBackground == Self.pollsBeforeWarning else { continue }
-        Terminal.printError(
-          "\(stopped) is stopped, and keeps the lock; if it needs the terminal, bring it to the foreground")
-      } else if pollsInBackground > 0 {
+        if pollsInBackground == Self.pollsBeforeWarning {
+          Terminal.printError(
+            "\(stopped) is stopped, and keeps the lock; if it needs the terminal, bring it to the foreground")
+        }
+      } else if hasAskedForTerminal {
         pollsInBackground = 0
         Self.signalOwnGroup(SIGCONT)
       }
     }
   }
 
-  private func lend(to run: Run) {
+  private func passTerminalToWhoeverNeedsIt(_ run: Run) {
     if !isAloneInGroup, Self.ownGroup.contains(where: \.isStopped) {
       // The enclosing script or pipeline needs the terminal back.
       tcsetpgrp(terminal, getpgrp())
       Self.signalOwnGroup(SIGCONT)
       return
     }
-    let job = run.job
+    let job = run.jobMembers
     if let stopped = job.first(where: \.isStopped) {
       bringToForeground(stopped.group)
       run.continueJob()
@@ -84,8 +87,8 @@ struct JobControl {
     if hasFailed { tcsetpgrp(terminal, getpgrp()) }
   }
 
-  /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. This
-  /// stops us too, but we must go on guarding the lease. So a kernel timer wakes us with SIGCONT after `pause`.
+  /// Stops our process group with SIGTTIN. If we run under `sudo`, that makes it hand us the terminal. We must go on
+  /// guarding the lease, though, so a kernel timer wakes us with SIGCONT after `pause`.
   private static func askForTerminal(stoppingFor pause: Duration) async throws {
     var event = unsafe sigevent()
     unsafe event.sigev_signo = SIGCONT
@@ -104,7 +107,8 @@ struct JobControl {
 
   /// Takes the terminal back. If the command got Ctrl-C, passes it on to the script around us, which missed it.
   func takeBack(from run: Run, isInterrupted: Bool) {
-    guard run.groups.contains(tcgetpgrp(terminal)) else { return }
+    let commandHasTerminal = run.groups.contains(tcgetpgrp(terminal))
+    guard commandHasTerminal else { return }
     tcsetpgrp(terminal, getpgrp())
     Self.signalOwnGroup(SIGCONT)
     if isInterrupted { Self.signalOwnGroup(SIGINT) }

@@ -207,6 +207,7 @@ final class ProcessSpawner: Sendable {
       kept = []
     }
     let open = CurrentProcess.openDescriptors
+    // New descriptors get the lowest free numbers, so those opened during the spawn will be below this bound.
     let spareEnd = Int32(open.count) + Self.spareDescriptors
     let descriptorsToClose = open.union(0..<spareEnd).subtracting(kept)
     for descriptor in descriptorsToClose where descriptor > STDERR_FILENO {
@@ -222,13 +223,13 @@ final class ProcessSpawner: Sendable {
 
   /// Sets the child's process group and signals. No signal is blocked, and none is ignored except SIGHUP under `nohup`.
   private static func chooseGroupAndSignals(for placement: Placement, _ attributes: inout posix_spawnattr_t) {
-    var blocked = sigset_t()
-    var reset = sigset_t()
-    // Fill the set by hand. `sigfillset` leaves out two of glibc's internal signals, which the child would then ignore.
-    unsafe memset(&reset, 0xFF, MemoryLayout<sigset_t>.size)
-    unsafe sigdelset(&reset, SIGHUP)
-    unsafe posix_spawnattr_setsigmask(&attributes, &blocked)
-    unsafe posix_spawnattr_setsigdefault(&attributes, &reset)
+    var noSignals = sigset_t()
+    var resetToDefault = sigset_t()
+    // Fill the set by hand. `sigfillset` omits two glibc-internal signals, which would stay ignored in the child.
+    unsafe memset(&resetToDefault, 0xFF, MemoryLayout<sigset_t>.size)
+    unsafe sigdelset(&resetToDefault, SIGHUP)
+    unsafe posix_spawnattr_setsigmask(&attributes, &noSignals)
+    unsafe posix_spawnattr_setsigdefault(&attributes, &resetToDefault)
     if case .group(let group) = placement { unsafe posix_spawnattr_setpgroup(&attributes, group) }
     var groupFlag = POSIX_SPAWN_SETPGROUP
     if case .ownSession = placement { groupFlag = newSessionFlag }

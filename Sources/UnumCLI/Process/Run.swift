@@ -85,10 +85,10 @@ final class Run: Sendable, CustomStringConvertible {
   }
 
   /// Tells the watchdog which of our children belong to the run. The watchdog also searches for the environment
-  /// variable `Watchdog.marker`, but a process that sets its title overwrites its environment.
+  /// variable `Watchdog.marker`, but would miss a process that has overwritten its environment to set its title.
   func updateWatchdog() {
     watchdog?.follow {
-      ProcessStatus.liveChildren(of: getpid()).filter(belongsToRun).map(\.identifier)
+      ProcessStatus.liveChildren(of: getpid()).filter(admitToRun).map(\.identifier)
     }
   }
 
@@ -99,17 +99,20 @@ final class Run: Sendable, CustomStringConvertible {
       recordEnding(.interrupted)
     case .exited:
       recordEnding(.byItself)
-      // The ending may still be another one, because an earlier interrupt or kill outranks `.byItself`.
-      state.withLockedValue { state in state.commandEndedByItself = state.ending == .byItself }
+      // After an earlier interrupt or kill, `recordEnding` has changed nothing.
+      state.withLockedValue { state in
+        let wasUninterrupted = state.ending == .byItself
+        state.commandEndedByItself = wasUninterrupted
+      }
     }
   }
 
   /// Records that somebody has asked the run to stop, after which no further process is spared as a daemon.
-  func interrupt() { recordEnding(.interrupted) }
+  func markInterrupted() { recordEnding(.interrupted) }
 
   /// Counts the daemons as part of the run again, once the run turns out to have been interrupted.
   func reclaimDaemons() {
-    interrupt()
+    markInterrupted()
     state.withLockedValue {
       $0.daemons = []
       $0.commandEndedByItself = false
@@ -143,7 +146,7 @@ final class Run: Sendable, CustomStringConvertible {
   private func processes(where isIncluded: (ProcessStatus) -> Bool) -> [ProcessStatus] {
     var children = ProcessStatus.children(of: getpid())
     while true {
-      let childrenInRun = children.compactMap(ProcessStatus.init).filter(belongsToRun)
+      let childrenInRun = children.compactMap(ProcessStatus.init).filter(admitToRun)
       let members = childrenInRun.flatMap(\.tree).filter(isIncluded)
       if !members.isEmpty { return members }
       // If a child has ended during the scan, we have adopted its children and missed them. So trust an empty result
@@ -154,8 +157,8 @@ final class Run: Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether a child of ours is part of this run. If the child has become a daemon that may stay, this records it.
-  private func belongsToRun(_ child: ProcessStatus) -> Bool {
+  /// Returns whether a child of ours is part of this run. A new daemon that may stay is not, and is added to `daemons`.
+  private func admitToRun(_ child: ProcessStatus) -> Bool {
     state.withLockedValue { state in
       for outsider in earlierProcesses + state.daemons {
         let isSameProcess = outsider.identifier == child.identifier && outsider.startTime == child.startTime
@@ -163,8 +166,8 @@ final class Run: Sendable, CustomStringConvertible {
         let isInDaemonSession = outsider.session == child.session && outsider.session != Self.ownSession
         if isInDaemonSession { return false }
       }
-      // Commands never run in our own process group. This child stems from a program that became `unum` through `exec`,
-      // such as a wrapper script.
+      // Commands never run in our own process group. So a child in that group was inherited: a wrapper script, for
+      // example, started it and then called `exec unum`.
       if child.group == getpgrp() { return false }
       // Under a lock, the command shares our session. Otherwise it leads a session, whose ID is its process ID.
       let commandSession = isUnderLock ? Self.ownSession : state.commandID
@@ -191,8 +194,8 @@ final class Run: Sendable, CustomStringConvertible {
 
   // MARK: Signals
 
-  /// The processes in the command's groups.
-  var job: [ProcessStatus] {
+  /// The members in the command's `groups`, which a shell would call its job.
+  var jobMembers: [ProcessStatus] {
     let members = members
     let groups = groups
     return members.filter { groups.contains($0.group) }
@@ -202,14 +205,14 @@ final class Run: Sendable, CustomStringConvertible {
   /// on it.
   func forward(_ signal: Int32, onlyTo process: Int32? = nil) {
     if let process { kill(process, signal) } else { sendToJob(signal) }
-    if job.contains(where: \.isStopped) { continueJob() }
+    if jobMembers.contains(where: \.isStopped) { continueJob() }
   }
 
   func continueJob() { sendToJob(SIGCONT) }
 
   /// Sends SIGTERM and then SIGCONT to all processes.
   func terminate() {
-    interrupt()
+    markInterrupted()
     endAll(with: [SIGTERM, SIGCONT])
   }
 
@@ -223,7 +226,9 @@ final class Run: Sendable, CustomStringConvertible {
   private func endAll(with signals: [Int32]) {
     let signalledGroups = sendToGroups(signals)
     let members = members
-    for member in members where member.session != Self.ownSession && !member.refusesSignals {
+    for member in members {
+      let isDaemon = member.session != Self.ownSession
+      guard isDaemon, !member.refusesSignals else { continue }
       state.withLockedValue { $0.endedDaemons[member.identifier] = member }
     }
     send(signals, to: members, outside: signalledGroups)
@@ -231,7 +236,7 @@ final class Run: Sendable, CustomStringConvertible {
 
   private func sendToJob(_ signal: Int32) {
     let signalledGroups = sendToGroups([signal])
-    send([signal], to: job, outside: signalledGroups)
+    send([signal], to: jobMembers, outside: signalledGroups)
   }
 
   /// Signals the command's process groups, and returns their IDs. Call it before listing the processes, because the

@@ -12,7 +12,7 @@ import Unum
 /// How long an orderly stop may take, counted from the end of `--drain`. A node needs 4 s at worst (2 s to drain HTTP,
 /// 1 s to announce that it is leaving, 1 s for the disk), and the help promises less than 5 s.
 private let stopTimeout: Duration = .milliseconds(4500)
-/// The time between two releases of free memory. A release after each closed connection would cost more than the close.
+/// The time between two releases of free memory. Releasing whenever a connection closes would cost too much.
 private let memoryReleaseInterval: Duration = .seconds(10)
 
 /// The signals that ask for a stop. They are trapped from `init` on.

@@ -63,8 +63,8 @@ final class Supervisor: Sendable {
       loop.scheduleTask(in: TimeAmount(timeout)) { continuation.yield() }
     }
     defer { timer?.cancel() }
-    async let hasTimedOut = cleanUp(run, of: command.name, started: started.futureResult, timeouts: timeouts)
-    // Tell `cleanUp` if the command could not be started. After a start, the promise is already fulfilled.
+    async let hasTimedOut = waitAndCleanUp(run, of: command.name, started: started.futureResult, timeouts: timeouts)
+    // Tell `waitAndCleanUp` if the command could not be started. This does nothing after `succeed(true)` below.
     defer { started.succeed(false) }
     let termination = try await ProcessSpawner.shared.run(
       command, in: run.placement, adding: variables, telling: run.watchdog
@@ -81,7 +81,7 @@ final class Supervisor: Sendable {
 
   /// Ends the run once its command has ended or timed out, or the task is cancelled. Returns whether it timed out.
   /// - Parameter timeouts: yields at the timeout, and finishes when the command ends.
-  private func cleanUp(
+  private func waitAndCleanUp(
     _ run: Run, of program: String, started: EventLoopFuture<Bool>, timeouts: AsyncStream<Void>
   ) async -> Bool {
     var iterator = timeouts.makeAsyncIterator()
@@ -98,7 +98,7 @@ final class Supervisor: Sendable {
     // Unless SIGTERM is due at once, first give the processes time to end by themselves.
     if signal != .sigterm {
       if let signal {
-        run.interrupt()
+        run.markInterrupted()
         run.forward(signal.rawValue)
       }
       if await waitForExit(of: run, within: Self.settleTime) { return }
@@ -117,9 +117,10 @@ final class Supervisor: Sendable {
       abandonUnstoppableDaemons(of: run)
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
-    repeat {
-      if await waitForExit(of: run, within: Self.gracePeriod) { return }
-    } while run.isUnderLock
+    var hasExited = await waitForExit(of: run, within: Self.gracePeriod)
+    while run.isUnderLock, !hasExited {
+      hasExited = await waitForExit(of: run, within: Self.gracePeriod)
+    }
   }
 
   /// The signal to send to a run at once; nil if its command has ended by itself.

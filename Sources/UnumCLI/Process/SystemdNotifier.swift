@@ -43,7 +43,7 @@ struct SystemdNotifier: Equatable, Sendable {
       watched: CurrentProcess.variable("WATCHDOG_PID"), process: CurrentProcess.identifier)
   }
 
-  /// The message to send when the node stops. If the node keeps serving for a while, it extends the manager's timeout.
+  /// The message to send when the node stops. With a drain time, the message also extends systemd's timeout.
   static func stoppingMessage(drainTime: Duration) -> String {
     // Clear the status, or `systemctl status` would show a stopped node's last state as if it were current.
     let message = "STOPPING=1\nSTATUS="
@@ -63,13 +63,13 @@ extension SystemdNotifier {
         tasks.addTask { try? await pingWatchdog(every: watchdogInterval, server, logger) }
       }
       tasks.addTask { await reportStatus(of: server, logger) }
-      var hasStarted = false
+      var hasSentReady = false
       for await readiness in server.node.readinessUpdates where readiness != .starting {
         if readiness == .leaving { break }
-        if !hasStarted { await send("READY=1\n" + SystemdNotifier.status(of: server), logger) }
-        hasStarted = true
+        if !hasSentReady { await send("READY=1\n" + SystemdNotifier.status(of: server), logger) }
+        hasSentReady = true
       }
-      // A graceful shutdown ends the updates, perhaps before the node says that it leaves.
+      // Send this after the loop, because a graceful shutdown may end the updates before `.leaving` arrives.
       if !Task.isCancelled { await send(SystemdNotifier.stoppingMessage(drainTime: drainTime), logger) }
     }
   }

@@ -20,7 +20,7 @@ final class ValueFile: Sendable {
     /// The owner and mode to keep: those of the file when it was last seen with the right content, or at the start.
     var original: Stat?
     /// Whether the file lacks the value, because the last attempt failed.
-    var hasFailed = false
+    var isFailing = false
     /// The error or warning that was printed for the last attempt.
     var message: String?
   }
@@ -54,17 +54,18 @@ final class ValueFile: Sendable {
   }
 
   /// Why the file lacks the value; nil unless the last attempt has failed.
-  var problem: String? { state.withLockedValue { $0.hasFailed ? $0.message : nil } }
+  var problem: String? { state.withLockedValue { $0.isFailing ? $0.message : nil } }
 
   /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
   func write(_ value: Int64) -> Bool {
     state.withLockedValue { state in
-      guard value != state.value else { return !state.hasFailed }
+      guard value != state.value else { return !state.isFailing }
       // Adopt the file's present owner and mode, unless somebody else has changed its content.
-      if !differs(from: state.value), let status = regularFileStatus { state.original = status }
+      let wasTamperedWith = differs(from: state.value)
+      if !wasTamperedWith, let status = regularFileStatus { state.original = status }
       state.value = value
-      put(value, &state)
-      return !state.hasFailed
+      storeAndReport(value, &state)
+      return !state.isFailing
     }
   }
 
@@ -73,16 +74,16 @@ final class ValueFile: Sendable {
   func repair() -> Bool {
     state.withLockedValue { state in
       guard let value = state.value else { return false }
-      let hadFailed = state.hasFailed
-      if !hadFailed, let found = regularFileStatus, !differs(from: value) {
+      let wasFailing = state.isFailing
+      if !wasFailing, let found = regularFileStatus, !differs(from: value) {
+        // The file is intact. Remember its owner and mode, which an administrator may have changed.
         state.original = found
         return false
       }
-      put(value, &state)
-      if state.hasFailed { return false }
-      if hadFailed { return true }
-      Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again")
-      return false
+      storeAndReport(value, &state)
+      if state.isFailing { return false }
+      if !wasFailing { Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again") }
+      return wasFailing
     }
   }
 
@@ -99,20 +100,20 @@ final class ValueFile: Sendable {
     return content != Array("\(value)\n".utf8)
   }
 
-  private func put(_ value: Int64, _ state: inout State) {
+  private func storeAndReport(_ value: Int64, _ state: inout State) {
     let message: String?
     do {
       let warning = try store("\(value)\n", like: state.original)
       message = warning.map { "--file \(path): \($0)" }
-      if state.hasFailed {
+      if state.isFailing {
         Terminal.printError("--file \(path): can be written again, and holds \(value)", level: .notice)
       }
-      state.hasFailed = false
+      state.isFailing = false
     } catch {
       let error = error as? Errno ?? .ioError
       let failure = OutputError(output: "--file \(path)", reason: explanation(of: error))
       message = "\(failure); trying again"
-      state.hasFailed = true
+      state.isFailing = true
     }
     if let message, message != state.message { Terminal.printError(message) }
     state.message = message
@@ -133,7 +134,7 @@ final class ValueFile: Sendable {
       try replace(with: text, like: original, keepsOwner: true)
       return nil
     } catch Errno.noSuchFileOrDirectory {
-      // Somebody removed the directory in the meantime.
+      // Somebody removed the directory in the meantime. A second try creates it again.
       try replace(with: text, like: original, keepsOwner: true)
       return nil
     } catch let error as Errno {

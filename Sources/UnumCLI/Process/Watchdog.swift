@@ -2,15 +2,18 @@
 //
 // The watchdog waits for EOF on a pipe that only the supervisor writes to. It starts first, in the group that the
 // command joins, so the command never runs unguarded. Process managers kill a process together with its children, so
-// the watchdog is our grandchild. The watchdog and its parent are shells, which start in a millisecond and are not hit
-// by `pkill unum`. Linux's parent-death signal is no alternative, because it would reach the command but not the
-// command's children.
+// the watchdog is the supervisor's grandchild, and survives. The watchdog and its parent are shells, which start in a
+// millisecond and are not hit by `pkill unum`. Linux's parent-death signal is no alternative, because it would reach
+// the command but not the command's children.
 
 import Glibc
 import NIOConcurrencyHelpers
 import SystemPackage
 
 final class Watchdog: Sendable {
+  /// What a dismissed watchdog has to report.
+  enum Report { case nothing, sawInterrupt }
+
   /// `watchdog.sh` without its comments, which `ps` would show and `pkill -f` would match.
   private static let script: String = {
     let source = String(decoding: PackageResources.watchdog_sh, as: UTF8.self)
@@ -44,7 +47,7 @@ final class Watchdog: Sendable {
     let count = try output.readEnd.closeAfter {
       unsafe try digits.withUnsafeMutableBytes { unsafe try output.readEnd.read(into: $0) }
     }
-    // The shell prints nothing if it cannot fork.
+    // The shell prints nothing if it cannot fork. We then throw `EAGAIN`, the usual error of `fork`.
     guard let process = Int32(String(decoding: digits.prefix(count), as: UTF8.self)) else { throw Errno.wouldBlock }
     processID = process
     pipe = input.writeEnd
@@ -54,7 +57,7 @@ final class Watchdog: Sendable {
   var isAlive: Bool { ProcessStatus(processID)?.parent == groupID }
 
   /// Sends the watchdog the IDs of our children, from which it finds the run's other processes. `children` is called
-  /// under the lock that `forget` takes, so that no child is reaped before its ID is sent.
+  /// under the mutex that `forget` takes, so that no child is reaped before its ID is sent.
   func follow(_ children: () -> [Int32]) {
     update { followedIDs in followedIDs.union(children()) }
   }
@@ -79,17 +82,17 @@ final class Watchdog: Sendable {
     }
   }
 
-  /// Ends the watchdog and its parent, and reaps them. Returns whether their group has got SIGINT.
+  /// Ends the watchdog and its parent, and reaps them. Reports whether their group has received SIGINT.
   @discardableResult
-  func dismiss() async -> Bool {
+  func dismiss() async -> Report {
     let wasDismissed = followedIDs.exchange(nil) == nil
-    guard !wasDismissed else { return false }
+    guard !wasDismissed else { return .nothing }
     let terminations = await ProcessSpawner.shared.reap([groupID, processID]) { [pipe, groupID] in
       try? pipe.put("end\n")
       // A stopped watchdog could not read the line.
       kill(-groupID, SIGCONT)
     }
     let parentTermination = terminations.first
-    return parentTermination == .exited(Self.interruptedStatus)
+    return parentTermination == .exited(Self.interruptedStatus) ? .sawInterrupt : .nothing
   }
 }

@@ -44,7 +44,8 @@ enum Program {
     } catch {
       // Print the log before the error that ended the process, to keep their order.
       flushLog()
-      CurrentProcess.end(status(after: error))
+      let status = report(error)
+      CurrentProcess.end(status)
     }
   }
 
@@ -82,7 +83,8 @@ enum Program {
     }
   }
 
-  private static func status(after error: any Error) -> Int32 {
+  /// Prints the error, and returns its exit status.
+  private static func report(_ error: any Error) -> Int32 {
     switch error {
     case let error as ConfigurationError:
       Terminal.printError(error.description)
@@ -97,13 +99,13 @@ enum Program {
       // Code that throws a bare status has already printed the reason.
       return code.rawValue
     default:
-      return status(afterParsing: error)
+      return reportParserError(error)
     }
   }
 
   /// Prints ArgumentParser's error and returns its status. ArgumentParser also throws for `--help` and `--version`,
   /// whose texts go to standard output.
-  private static func status(afterParsing error: any Error) -> Int32 {
+  private static func reportParserError(_ error: any Error) -> Int32 {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
     if code == .success {

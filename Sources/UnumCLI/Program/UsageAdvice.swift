@@ -26,7 +26,7 @@ enum UsageAdvice {
     return "\(text) (see unum help \(command))"
   }
 
-  /// Replaces ArgumentParser's message about an unknown option, unless its suggestion is the best that we have.
+  /// For an unknown option, gives our own advice, or else ArgumentParser's suggestion if that is plausible.
   private static func improved(_ message: String, arguments: some Collection<String>, command: String) -> String {
     let options = arguments.map { argument in argument.prefix { $0 != "=" } }
     guard let unknown = options.first(where: { message.hasPrefix("Unknown option '\($0)'") }) else { return message }

@@ -73,12 +73,12 @@ struct HealthCommand: AsyncParsableCommand {
       let client = try ClientSetup.client(of: nodeAddresses, cluster: cluster, timeout: HealthCommand.timeLimit)
       let asksLocalNode = addresses.isEmpty
       if asksLocalNode {
-        // The local node reports its readiness without secrets, so a broken file must not fail the check.
+        // The local node reports its readiness without secrets, so a broken secret file must not fail the check.
         try trust.loadIfNamedByFlag(into: client)
       } else {
         _ = try trust.load(into: client)
       }
-      let isReady = try await report(on: client, node: node)
+      let isReady = try await printReadiness(of: client, node: node)
       if isReady { return }
     } catch is ExitCode {
       // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
@@ -92,7 +92,7 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   /// Prints the node's readiness and its alarms, and returns whether it is ready.
-  private func report(on client: ClusterClient, node: LocalNode?) async throws -> Bool {
+  private func printReadiness(of client: ClusterClient, node: LocalNode?) async throws -> Bool {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
       Self.printEscaped(try await client.readiness())
@@ -110,8 +110,9 @@ struct HealthCommand: AsyncParsableCommand {
   /// Prints the alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.
   private func printAlarms(of client: ClusterClient, node: LocalNode?, until deadline: ContinuousClock.Instant) async {
     // If UNUM_ADDR is set, the token in the environment is meant for other nodes.
-    let hasAddressVariable = !ClusterClient.explicitAddresses([]).isEmpty
-    if !client.hasToken, !hasAddressVariable { _ = try? trust.load(into: client, defaultsOf: node) }
+    let hasAddressVariable = !ClusterClient.addressesInEnvironment.isEmpty
+    let mayLoadToken = !client.hasToken && !hasAddressVariable
+    if mayLoadToken { _ = try? trust.load(into: client, defaultsOf: node) }
     guard let status = try? await client.localStatus(within: deadline - .now) else { return }
     for alarm in status.alarms {
       Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))

@@ -84,12 +84,13 @@ struct HistoryCommand: AsyncParsableCommand {
   private func reportMissing(_ member: Member, errors: [any Error]) -> Bool {
     let name = UntrustedText.name(member.name)
     let heading = "the list lacks what \(name) knows"
-    let nobodyListens = errors.allSatisfy { error in
+    // This is also true of a member that was never asked.
+    let foundNoServer = errors.allSatisfy { error in
       guard let error = error as? StoreError else { return false }
       return error.failures.first?.cause == .nobodyListens
     }
     let advertisesHTTP = member.httpPort != 0
-    if !advertisesHTTP, nobodyListens {
+    if !advertisesHTTP, foundNoServer {
       Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
       return false
     }

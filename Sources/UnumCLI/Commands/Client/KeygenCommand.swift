@@ -41,7 +41,7 @@ struct KeygenCommand: ParsableCommand {
       (path: secrets.path(of: .tokens), text: tokenLines.joined()),
     ]
     var created: [String] = []
-    var currentPath = secrets.path
+    var pathBeingWritten = secrets.path
     do {
       try Directory.createParents(of: FilePath(secrets.path))
       _ = try Directory.create(secrets.path)
@@ -50,7 +50,7 @@ struct KeygenCommand: ParsableCommand {
       var permissions = FilePermissions.ownerReadWrite
       if isForGroup { permissions.insert(.groupRead) }
       for (path, text) in files {
-        currentPath = path
+        pathBeingWritten = path
         let file = try FileDescriptor.open(
           FilePath(path), .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
           permissions: permissions)
@@ -64,9 +64,9 @@ struct KeygenCommand: ParsableCommand {
       for path in created { try? Directory.remove(path) }
       if case Errno.fileExists = error {
         throw OutputError(
-          output: currentPath, reason: "it exists, and a cluster may be using it; name another directory")
+          output: pathBeingWritten, reason: "it exists, and a cluster may be using it; name another directory")
       }
-      throw OutputError(output: currentPath, reason: FilePath(currentPath).explanation(of: error).description)
+      throw OutputError(output: pathBeingWritten, reason: FilePath(pathBeingWritten).explanation(of: error).description)
     }
   }
 

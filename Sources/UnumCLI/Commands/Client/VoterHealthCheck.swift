@@ -39,30 +39,35 @@ struct VoterHealthCheck {
       if let status = try? await node.localStatus(), isFromVoter(status) { return node }
     }
     let status = try await client.localStatus()
-    // This throws if the name is not that of exactly one voter.
-    _ = try state(in: status)
+    try requireUniqueVoter(in: status)
     guard let member = status.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVotingError(reason: "\(shownName) is away")
     }
     // The user may have meant the token only for loopback, so we send it to another machine only over TLS.
     let wouldExposeToken = client.hasToken && status.node.httpsPort == nil
-    let candidates = wouldExposeToken ? [] : member.clients(like: client, securePort: status.node.httpsPort)
-    // The last candidate needs no test, because the check itself reports its error.
+    let addressNeeded = NotVotingError(
+      reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
+    if wouldExposeToken { throw addressNeeded }
+    let candidates = member.clients(like: client, securePort: status.node.httpsPort)
+    guard let lastCandidate = candidates.last else { throw addressNeeded }
     for candidate in candidates.dropLast() {
       let response = try? await candidate.localStatus()
       if response != nil { return candidate }
     }
-    guard let last = candidates.last else {
-      throw NotVotingError(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
-    }
-    return last
+    // If this one does not respond either, `check(at:)` will report its error.
+    return lastCandidate
   }
 
   private func check(at voter: ClusterClient) async throws {
-    // Only the check after the read is conclusive. We also check before it, to get a clearer error message.
+    // The voter's report may be stale until after the read. We ask before the read only for a clearer error message.
     try await requireVoting(at: voter)
     _ = try await voter.readLinearizable()
     try await requireVoting(at: voter)
+    try await requireReady(voter)
+  }
+
+  private func requireReady(_ voter: ClusterClient) async throws {
+    // The request throws if the node is not ready.
     _ = try await voter.readiness()
   }
 
@@ -71,7 +76,7 @@ struct VoterHealthCheck {
     guard isFromVoter(status) else {
       throw NotVotingError(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
     }
-    let state = try state(in: status)
+    let state = try requireUniqueVoter(in: status)
     guard state == .voting else {
       throw NotVotingError(reason: "\(shownName) reports its own state as \(state.description)")
     }
@@ -79,7 +84,9 @@ struct VoterHealthCheck {
 
   private func isFromVoter(_ status: ClusterStatus) -> Bool { status.members.contains { $0.isSelf && $0.name == name } }
 
-  private func state(in status: ClusterStatus) throws -> VoterState {
+  /// Throws unless exactly one voter has the name. Returns that voter's state.
+  @discardableResult
+  private func requireUniqueVoter(in status: ClusterStatus) throws -> VoterState {
     guard !status.voters.isEmpty else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
     guard let voter = status.voters.first(where: { $0.name == name }) else {
       throw NotVotingError(

@@ -31,24 +31,25 @@ struct WriteOptions: ParsableArguments {
     return value
   }
 
-  /// Sends the change that `parse` makes of the first word. The other words are addresses.
+  /// Parses the first word into a change, and sends that change. The other words are addresses.
   func run(_ words: [String], isForced: Bool = false, change parse: (String) throws -> Write.Change) async throws {
     let words = words.filter { $0 != "--" }
     let change = try parse(words.first ?? "")
     try options.refuseJSON(withETag: etag)
-    let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time(), isForced: isForced)
+    let write = try Write(
+      change, ifCurrent: parsedCondition(), waitFor: parsedGoal(), timeout: parsedTimeout(), isForced: isForced)
     let addresses = Array(words.dropFirst())
     try options.trust.requireOneCluster(given: addresses)
     try await options.withClient(addresses) { client in
       let result = try await client.write(write)
       warn(about: result, of: write)
       let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result)
-      try finish(write, printing: line)
+      try printResult(line, of: write)
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
   }
 
-  private func stamp() throws(ConfigurationError) -> Stamp? {
+  private func parsedCondition() throws(ConfigurationError) -> Stamp? {
     guard let condition else { return nil }
     guard let stamp = Stamp(text: condition) else {
       throw OptionValue(condition, of: "--if")
@@ -57,7 +58,7 @@ struct WriteOptions: ParsableArguments {
     return stamp
   }
 
-  private func goal() throws(ConfigurationError) -> CopyGoal? {
+  private func parsedGoal() throws(ConfigurationError) -> CopyGoal? {
     guard let wait else { return nil }
     guard let goal = CopyGoal(text: wait) else {
       throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
@@ -65,8 +66,8 @@ struct WriteOptions: ParsableArguments {
     return goal
   }
 
-  /// Parses `--timeout`. The node checks it again, because only the node knows whether there are voters.
-  private func time() throws(ConfigurationError) -> Duration? {
+  /// Parses `--timeout`. Its allowed range also depends on whether there are voters, so the node checks it again.
+  private func parsedTimeout() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
     let allowedTimes = wait == nil ? WaitTime.consensusTimeoutRange : WaitTime.waitRange
     return try OptionValue(timeout, of: "--timeout").time(in: allowedTimes)
@@ -79,7 +80,7 @@ struct WriteOptions: ParsableArguments {
     }
   }
 
-  private func finish(_ write: Write, printing line: String) throws {
+  private func printResult(_ line: String, of write: Write) throws {
     do {
       try Terminal.printResult(line)
     } catch {

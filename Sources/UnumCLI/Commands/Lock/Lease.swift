@@ -43,7 +43,7 @@ final class Lease: Sendable {
     /// When `permission()` was last called. The holder calls it many times in each renewal interval.
     var checkedAt: Instant?
     /// For how long this process was suspended, if the lease ran out during the suspension.
-    var pause: Duration?
+    var suspension: Duration?
 
     var isLost: Bool { killTime != nil }
   }
@@ -75,9 +75,9 @@ final class Lease: Sendable {
     static let kill = 0.8
   }
 
-  /// The fraction of the duration for one round, in which every node gets a copy of a write. A write takes at most one
-  /// round (10% of the lease) plus one node's response time (say 20%). A write and its renewal thus both end by
-  /// `Fraction.stop` (60%).
+  /// The length of a round, as a fraction of the lease. In one round, every node gets a copy of a write. A write takes
+  /// at most one round (10%) plus one node's response time (say 20%). So two writes in a row, the claim and its
+  /// renewal, finish by `Fraction.stop` (60%).
   private static let roundFraction = 0.1
   /// The longest timeout that a node accepts for waiting for the voters.
   private static let maximumTimeout: Duration = .seconds(120)
@@ -95,7 +95,7 @@ final class Lease: Sendable {
   private let report: @Sendable (String) -> Void
   private let state = NIOLockedValueBox(State())
 
-  /// Takes a duration of whole milliseconds, and a clock (`now` and `sleep`) that also runs during suspend.
+  /// Takes a duration of whole milliseconds, and a clock (`now` and `sleep`) that runs on while the machine sleeps.
   init(
     for duration: Duration, in store: any LeaseStore, now: @escaping @Sendable () -> Instant = { .now },
     sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) },
@@ -119,6 +119,7 @@ final class Lease: Sendable {
     let timeout = duration * Fraction.latestStart
     var stamp = free
     var attempt = 0
+    // A slow claim uses up much of its own lease. If so, claim again, so that the command starts with enough time.
     repeat {
       attempt += 1
       if attempt == Self.attemptWithWarning {
@@ -174,7 +175,7 @@ final class Lease: Sendable {
       let timeSinceCheck = time - checkedAt
       // Checks are far more frequent than renewals, so a gap of a whole renewal interval means that we did not run.
       let wasSuspended = timeSinceCheck >= duration * Fraction.renewal
-      if wasSuspended { state.pause = timeSinceCheck }
+      if wasSuspended { state.suspension = timeSinceCheck }
     }
     let gracePeriod = duration * (Fraction.kill - Fraction.stop)
     let latestKillTime = sentAt + duration * Fraction.kill
@@ -184,9 +185,9 @@ final class Lease: Sendable {
   /// Why the lock was lost, for messages.
   var causeOfLoss: String {
     state.withLockedValue { state in
-      if let pause = state.pause {
-        let roundedPause = Duration.milliseconds(Int(pause / .milliseconds(1)))
-        return "this machine slept, or this process was stopped, for \(roundedPause.formatted)"
+      if let suspension = state.suspension {
+        let roundedSuspension = Duration.milliseconds(Int(suspension / .milliseconds(1)))
+        return "this machine slept, or this process was stopped, for \(roundedSuspension.formatted)"
       }
       if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
       let failure = state.lastFailure ?? "no answer"
@@ -194,7 +195,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Frees the lock if it is ours. A pending renewal then either fails its condition, or is released too.
+  /// Frees the lock if it is ours. If a renewal in flight is applied first, the renewed lock is freed instead.
   /// - Parameter minimumHoldTime: the lock stays taken until this time has passed since `take`.
   /// - Returns: the current stamp, if the release proves that we had already lost the lock; otherwise nil.
   @discardableResult
@@ -205,7 +206,7 @@ final class Lease: Sendable {
     var timeToHold = Duration.zero
     if let acquiredAt = snapshot.acquiredAt { timeToHold = acquiredAt + minimumHoldTime - now() }
     var change = Write.Change.set(0)
-    // To hold on, leave a last timer that frees the lock. The shortest possible timer is one second.
+    // To keep the lock for the remaining time, write a final timer. The shortest possible timer is one second.
     if timeToHold > .zero { change = .setTimed(latestStamp.value, for: max(timeToHold, .seconds(1)), then: 0) }
 
     guard let response = await sendRelease(change, on: confirmedStamp, orOn: latestStamp) else {
@@ -213,6 +214,7 @@ final class Lease: Sendable {
       if snapshot.acquiredAt != nil { report("\(failure); its timer of \(duration.formatted) will free it") }
       return nil
     }
+    // A refusal proves a loss only if there was no other copy, which could have freed the lock first.
     let mayHaveReleased = response.outcome != .refused || response.hasOtherCopies
     if mayHaveReleased { return nil }
     return response.stamp
@@ -259,10 +261,13 @@ final class Lease: Sendable {
       .setTimed(value, for: duration, then: 0), on: condition, every: round, retriesAllErrors: retriesAllErrors,
       timeout: timeout)
     var appliedCopySentAt: Instant?
-    if case .applied(let sentAt) = response.outcome { appliedCopySentAt = sentAt }
-    // A refusal that shows our own stamp means that another copy was applied. To be safe, count the lease from the
-    // first copy.
-    if response.outcome == .refused, response.stamp == expectedStamp { appliedCopySentAt = firstSentAt }
+    switch response.outcome {
+    case .applied(let sentAt): appliedCopySentAt = sentAt
+    case .refused where response.stamp == expectedStamp:
+      // The voters hold our stamp, so another copy was applied. To be safe, count the lease from the first copy.
+      appliedCopySentAt = firstSentAt
+    case .refused: break
+    }
     state.withLockedValue { state in
       state.pendingStamp = nil
       if let appliedCopySentAt {
@@ -279,8 +284,8 @@ final class Lease: Sendable {
     return response.stamp
   }
 
-  /// Sends copies of a conditional write until the voters apply or refuse one. Each copy waits for `timeout()`.
-  /// - Parameter retriesAllErrors: whether to retry even permanent errors. A rejected token, for example, may be
+  /// Sends copies of a conditional write until the voters apply or refuse one. Each copy gets a fresh `timeout()`.
+  /// - Parameter retriesAllErrors: whether to retry even permanent errors. A rejected API token, for example, may be
   ///   replaced in its file meanwhile.
   private func send(
     _ change: Write.Change, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,

@@ -70,7 +70,7 @@ struct LockCommand: AsyncParsableCommand {
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
       let outcome = await runUnderLock(command, lease: lease, with: client, within: limit, atLeast: holdTime)
-      // After Ctrl-C a shell continues its script, unless the program that it waits for dies of the signal.
+      // After Ctrl-C a shell continues its script, unless its child dies of SIGINT. So we do not just exit.
       if outcome.isInterrupted { JobControl.endByInterrupt() }
       switch outcome {
       case .ended(let termination):
@@ -106,15 +106,20 @@ struct LockCommand: AsyncParsableCommand {
       do {
         // Start the watchdog before we take the lock, and dismiss it after the release, so that neither step delays the
         // hand-over between two holders.
-        var watchdog = try await startWatchdog(replacing: &watchdogToDismiss)
+        var watchdog = try await startWatchdog()
+        watchdogToDismiss = watchdog
         let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
         let token = try await acquire(with: waiter, within: limit, until: signalsForWait)
-        if !watchdog.isAlive { watchdog = try await startWatchdog(replacing: &watchdogToDismiss) }
+        if !watchdog.isAlive {
+          await watchdog.dismiss()
+          watchdog = try await startWatchdog()
+          watchdogToDismiss = watchdog
+        }
         let holder = LockHolder(command, lease: lease, watchdog: watchdog, keepsDaemons: keepDaemons, on: client.loop)
         let runOutcome = await holder.hold(token: token, forwarding: signalsForCommand)
         outcome = await release(lease, after: runOutcome, atLeast: holdTime)
       } catch {
-        outcome = self.outcome(ofFailedWait: error, of: client)
+        outcome = reportFailedWait(error, of: client)
         await lease.release()
       }
       await watchdogToDismiss?.dismiss()
@@ -157,12 +162,9 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func startWatchdog(replacing old: inout Watchdog?) async throws -> Watchdog {
-    await old?.dismiss()
+  private func startWatchdog() async throws -> Watchdog {
     do {
-      let new = try await Watchdog()
-      old = new
-      return new
+      return try await Watchdog()
     } catch {
       Terminal.printError("cannot run /bin/sh, which ends the command if this process is killed (\(error)); install it")
       throw ExitCode(Status.notStarted)
@@ -173,21 +175,23 @@ struct LockCommand: AsyncParsableCommand {
   private func acquire(with waiter: LockWaiter, within limit: Duration?, until signals: AsyncStream<UnixSignal>)
     async throws -> UInt64
   {
-    try await withThrowingTaskGroup(of: UInt64?.self) { tasks in
-      tasks.addTask { try await waiter.acquire(within: limit) }
+    let notAcquired = ExitCode(Status.notAcquired)
+    return try await withThrowingTaskGroup(of: UInt64.self) { tasks in
+      tasks.addTask {
+        guard let token = try await waiter.acquire(within: limit) else { throw notAcquired }
+        return token
+      }
       tasks.addTask {
         for await signal in signals { throw InterruptionError(signal: signal) }
-        return nil
+        throw notAcquired
       }
       defer { tasks.cancelAll() }
-      guard let firstResult = try await tasks.next(), let token = firstResult else {
-        throw ExitCode(Status.notAcquired)
-      }
+      guard let token = try await tasks.next() else { throw notAcquired }
       return token
     }
   }
 
-  private func outcome(ofFailedWait error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
+  private func reportFailedWait(_ error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
     switch error {
     case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)

@@ -57,7 +57,7 @@ final class LockHolder: Sendable {
       guard let terminal else { return outcome }
       // While the command has the terminal, Ctrl-C does not reach us, and the command may catch it and exit normally.
       // The watchdog shares the command's process group, so it can tell us whether there was a Ctrl-C.
-      isInterrupted = await watchdog.dismiss()
+      isInterrupted = await watchdog.dismiss() == .sawInterrupt
       guard isInterrupted else { return outcome }
       run.reclaimDaemons()
       await supervisor.end(run, of: command.name)
@@ -73,7 +73,8 @@ final class LockHolder: Sendable {
     try? await timerStopped.futureResult.get()
     terminal?.takeBack(from: run, isInterrupted: isInterrupted || outcome.isInterrupted)
     reportEndedDaemons()
-    guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
+    if case .failed = outcome { return outcome }
+    guard isLost.withLockedValue({ $0 }) else { return outcome }
     Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
     return .failed(status: LockCommand.Status.lost)
   }
@@ -89,8 +90,8 @@ final class LockHolder: Sendable {
 
   private func runCommand(token: UInt64) async -> Outcome {
     do {
-      // Only the marker's name matters. Its value is empty because the command may run `unum`, which warns of unknown
-      // `UNUM_` variables unless they are empty.
+      // The watchdog finds the run's processes by the name of its marker variable. We leave the value empty, because
+      // the command may run `unum`, which warns of unknown `UNUM_` variables that have a value.
       let variables = ["UNUM_FENCING_TOKEN": "\(token)", watchdog.marker: ""]
       let result = try await supervisor.run(command, as: run, adding: variables)
       return .ended(result.termination)
@@ -116,7 +117,7 @@ final class LockHolder: Sendable {
     if permission == .mustBeKilled { run.killAll() }
   }
 
-  /// Forwards each signal to where it would go without the lock. SIGINT and SIGQUIT go to the whole process group, as
+  /// Forwards each signal as if the command ran on its own. SIGINT and SIGQUIT go to the whole process group, as
   /// they would from a terminal. Other signals go only to the command, which decides what they mean for its workers.
   private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
     var firstSIGTERMAt: ContinuousClock.Instant?
@@ -126,12 +127,13 @@ final class LockHolder: Sendable {
       if let firstSIGTERMAt, [.sigterm, .sigint].contains(signal) {
         isSecondStopRequest = .now - firstSIGTERMAt >= StopSignals.duplicateWindow
       }
-      if [.sigterm, .sigint, .sigquit].contains(signal) { run.interrupt() }
+      if [.sigterm, .sigint, .sigquit].contains(signal) { run.markInterrupted() }
       if signal == .sigterm {
         if firstSIGTERMAt == nil { firstSIGTERMAt = .now }
         supervisor.waitsInsteadOfKilling = true
       }
       switch (signal, supervisor.phase) {
+      // The command has exited, and the user will no longer wait for the processes that it left behind.
       case (_, .ended) where isSecondStopRequest: run.killAll()
       case (.sigint, _), (.sigquit, _): run.forward(signal.rawValue)
       case (_, .running(let process)): run.forward(signal.rawValue, onlyTo: process)

@@ -9,8 +9,8 @@ import UnumClient
 final class LockWaiter: Sendable {
   /// The longest time between polls of the voters. A free lock is then taken within 15 s, even if a connection hangs.
   private static let maximumPollInterval: Duration = .seconds(5)
-  /// The shortest time between polls. A lock may outlast its timer by a moment, because the voters need a write to free
-  /// it.
+  /// The shortest time between polls. It prevents a busy loop in the moment when a lock's timer has run out, but the
+  /// voters have not yet written the 0.
   private static let minimumPollInterval: Duration = .milliseconds(250)
   /// The time after which a node that has not responded is asked again.
   private static let readRound: Duration = .seconds(3)
@@ -27,6 +27,11 @@ final class LockWaiter: Sendable {
   private let backoff = NIOLockedValueBox(ContentionBackoff())
   /// The last stamp that the watch has reported.
   private let latestHint = NIOLockedValueBox<Stamp?>(nil)
+
+  private enum Outcome {
+    case acquired(token: UInt64)
+    case busy
+  }
 
   /// Why the lock is not free.
   private enum BusyReason: Equatable {
@@ -54,15 +59,18 @@ final class LockWaiter: Sendable {
   /// Takes the lock, and returns the fencing token. Always release the lease afterwards.
   /// - Returns: nil if the time is up, or if the lock is not free and `waits` is false. The reason has been printed.
   func acquire(within limit: Duration?) async throws -> UInt64? {
-    // With `--no-wait`, the limit is meant only for the nodes' responses. So do the first DNS lookup, which has its own
-    // timeout, before the limit starts. Otherwise `contend` does the lookup, within the limit.
-    if !waits { try await client.chooseCluster() }
-    let deadline = limit.map { ContinuousClock.now + $0 }
-    let resultUnlessTimedOut = try await Task.withTimeout(limit) { try await self.contend() }
-    if let result = resultUnlessTimedOut, let token = result {
-      guard let deadline else { return token }
-      if .now < deadline { return token }
+    // `chooseCluster` waits for DNS, among other things. That counts against the limit, except with `--no-wait`.
+    let limitIncludesLookup = waits
+    if !limitIncludesLookup { try await client.chooseCluster() }
+    let startedAt = ContinuousClock.now
+    let result = try await Task.withTimeout(limit) { [self] in
+      if limitIncludesLookup { try await client.chooseCluster() }
+      return try await contend()
     }
+    // A lock that was acquired after the limit must not start the command.
+    var isInTime = true
+    if let limit { isInTime = .now < startedAt + limit }
+    if isInTime, case .acquired(let token) = result { return token }
     reportGivingUp(after: limit)
     return nil
   }
@@ -77,12 +85,11 @@ final class LockWaiter: Sendable {
     Terminal.printError("\(failure), so the command has not run")
   }
 
-  private func contend() async throws -> UInt64? {
-    if waits { try await client.chooseCluster() }
+  private func contend() async throws -> Outcome {
     // If no node responds at the start, do not retry: the address may be wrong.
     let initialStamp = try await read(retryingIf: { error in waits && error.code.isRetryable && error.hasNodeResponse })
-    if let token = try await attempt(on: initialStamp) { return token }
-    guard waits else { return nil }
+    if let token = try await takeIfFree(given: initialStamp) { return .acquired(token: token) }
+    guard waits else { return .busy }
     let (stamps, continuation) = AsyncThrowingStream.makeStream(of: (stamp: Stamp, isHint: Bool).self)
     return try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
@@ -102,7 +109,7 @@ final class LockWaiter: Sendable {
           try await backOff(after: stamp)
           guard isLatestHint(stamp) else { continue }
         }
-        if let token = try await attempt(on: stamp) { return token }
+        if let token = try await takeIfFree(given: stamp) { return .acquired(token: token) }
       }
       throw CancellationError()
     }
@@ -118,8 +125,9 @@ final class LockWaiter: Sendable {
     latestHint.withLockedValue { $0 == stamp }
   }
 
-  /// Takes the lock if this stamp says that it is free. If the stamp is stale, the refusal carries the current one.
-  private func attempt(on stamp: Stamp) async throws -> UInt64? {
+  /// Takes the lock if this stamp says that it is free. If the stamp proves stale, tries the current one.
+  /// - Returns: the fencing token, or nil if the lock is busy.
+  private func takeIfFree(given stamp: Stamp) async throws -> UInt64? {
     if !hasExplicitCluster, let address = client.addressInOtherCluster {
       throw StoreError(
         .refused,
@@ -134,7 +142,7 @@ final class LockWaiter: Sendable {
     let (currentStamp, isOurs) = try await lease.take(on: stamp)
     if isOurs { return currentStamp.generation }
     backoff.withLockedValue { $0.recordLoss(after: ContinuousClock.now - startedAt) }
-    return try await attempt(on: currentStamp)
+    return try await takeIfFree(given: currentStamp)
   }
 
   private func report(_ reason: BusyReason) {
@@ -174,8 +182,8 @@ final class LockWaiter: Sendable {
         delay = min(delay, timeLeft)
       }
       try await Task.sleep(for: max(delay, Self.minimumPollInterval))
-      // Keep trying, because the nodes will come back. Retry a refused token too: when tokens are rotated, the nodes'
-      // file may be updated before ours.
+      // Keep trying, because the nodes will come back. Also retry 401 and 403: during a rotation, the nodes may get the
+      // new API token before we do.
       let currentStamp = try await read(retryingIf: { error in
         let isTokenRefused = [401, 403].contains(error.refusal?.status)
         return error.code.isRetryable || isTokenRefused

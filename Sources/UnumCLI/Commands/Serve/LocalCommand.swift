@@ -103,6 +103,7 @@ private struct LocalCluster: Service {
         } catch let error as StartError where error.cause == .portInUse {
           throw LocalPortInUseError(problem: error.problem)
         } catch is UnumNode.StoppedError {
+          // The cluster is stopping already, so start no more nodes.
           return try await tasks.waitForAll()
         }
         started.append(server)
@@ -128,7 +129,7 @@ private struct LocalCluster: Service {
     server.openFiles = openFiles / nodes
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"
-    return threads.server(node, server, logger: logger)
+    return threads.makeServer(nodeConfiguration: node, serverConfiguration: server, logger: logger)
   }
 
   private static func name(_ index: Int) -> String { "node\(index + 1)" }

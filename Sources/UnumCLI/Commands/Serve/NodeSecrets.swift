@@ -23,9 +23,9 @@ struct NodeSecrets {
   }
 
   /// Raises an alarm while a changed secret file cannot be used. The alarm names the secret, and the log says why.
-  static func alarmSource(for files: [FileReloader]) -> AlarmSource {
-    // The reloaders retain the node, which retains the source. Capturing them would make a reference cycle.
-    let states = files.map { (name: $0.name, isRefused: $0.isRefused) }
+  static func alarmSource(for reloaders: [FileReloader]) -> AlarmSource {
+    // Capturing the reloaders themselves would make a cycle: they retain the node, which retains this closure.
+    let states = reloaders.map { (name: $0.name, isRefused: $0.isRefused) }
     return {
       let refused = states.filter { state in state.isRefused.withLockedValue { $0 } }
       guard !refused.isEmpty else { return nil }

@@ -18,19 +18,22 @@ struct NodeThreads: Sendable {
 
   init() { lookupPool.start() }
 
-  func server(_ node: UnumNode.Configuration, _ server: UnumServer.Configuration, logger: Logger) -> UnumServer {
-    var server = server
+  func makeServer(
+    nodeConfiguration: UnumNode.Configuration, serverConfiguration: UnumServer.Configuration, logger: Logger
+  ) -> UnumServer {
+    var serverConfiguration = serverConfiguration
     // The log belongs to the process, and so does this metric: every node of `unum local` shows it.
-    server.routes.extraMetrics = { [otherMetrics = server.routes.extraMetrics] in
+    let otherMetrics = serverConfiguration.routes.extraMetrics
+    serverConfiguration.routes.extraMetrics = {
       let help = "Log lines that nobody read in time or that could not be written."
       return otherMetrics() + [
         Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))
       ]
     }
-    var configuration = node
-    configuration.nameOfSetting = { Setting.of($0).fullName }
+    var nodeConfiguration = nodeConfiguration
+    nodeConfiguration.nameOfSetting = { Setting.of($0).fullName }
     let node = UnumNode(
-      configuration: configuration, eventLoopGroup: protocolLoop, threadPool: lookupPool, logger: logger)
-    return UnumServer(node: node, configuration: server, eventLoopGroup: httpLoop)
+      configuration: nodeConfiguration, eventLoopGroup: protocolLoop, threadPool: lookupPool, logger: logger)
+    return UnumServer(node: node, configuration: serverConfiguration, eventLoopGroup: httpLoop)
   }
 }

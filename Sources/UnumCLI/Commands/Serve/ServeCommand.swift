@@ -61,16 +61,18 @@ struct ServeCommand: AsyncParsableCommand {
     }
     // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
-    let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    let server = NodeThreads().server(configuration.node, configuration.server, logger: logger)
+    let (hangUps, hangUpContinuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    let server = NodeThreads().makeServer(
+      nodeConfiguration: configuration.node, serverConfiguration: configuration.server, logger: logger)
     let service = ServedNode(
-      server: server, drainTime: configuration.server.drainTime, files: secrets.reloaders(for: server, logger: logger),
+      server: server, drainTime: configuration.server.drainTime,
+      reloaders: secrets.reloaders(for: server, logger: logger),
       hangUps: hangUps, logger: logger)
-    server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.files))
+    server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.reloaders))
     try await supervise(service, until: signals, drainTime: service.drainTime, logger: logger) {
-      let action = service.files.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
+      let action = service.reloaders.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
       logger.info("SIGHUP: \(action)")
-      hangUp.yield()
+      hangUpContinuation.yield()
     }
   }
 }
@@ -79,7 +81,7 @@ struct ServeCommand: AsyncParsableCommand {
 private struct ServedNode: Service {
   let server: UnumServer
   let drainTime: Duration
-  let files: [FileReloader]
+  let reloaders: [FileReloader]
   let hangUps: AsyncStream<Void>
   let logger: Logger
 
@@ -88,7 +90,9 @@ private struct ServedNode: Service {
       tasks.addTask {
         let hasStarted = (try? await server.node.waitUntilStarted()) != nil
         guard hasStarted else { return }
-        await FileReloader.follow(files, hangUps: hangUps) { level, message in logger.log(level: level, "\(message)") }
+        await FileReloader.follow(reloaders, hangUps: hangUps) { level, message in
+          logger.log(level: level, "\(message)")
+        }
       }
       if let manager = SystemdNotifier.current {
         tasks.addTask { await manager.report(on: server, drainTime: drainTime, logger: logger) }

@@ -45,7 +45,7 @@ final class ExecRunner: Sendable {
     wakeups.continuation.yield()
   }
 
-  /// Runs the command once more, because its last run may have read an old value from the file.
+  /// Runs the command once more, because its last run may have read an old value from the `--file`.
   func repeatRun() {
     isRepeatRequested.withLockedValue { $0 = true }
     wakeups.continuation.yield()
@@ -54,13 +54,15 @@ final class ExecRunner: Sendable {
   /// Runs the command as often as needed, until the task is cancelled.
   func run(afterSuccess: () async -> Void) async {
     await withDiscardingTaskGroup { timers in
-      var previous: Int64?
+      var lastAppliedValue: Int64?
       var failure: Failure?
       for await _ in wakeups.stream where !Task.isCancelled {
         guard let stamp = newest.withLockedValue({ $0 }) else { continue }
         let mustRepeat = isRepeatRequested.exchange(false)
-        guard mustRepeat || Self.needsRun(for: stamp.value, previous: previous, failure: failure) else { continue }
-        if let problem = await attempt(stamp, after: previous) {
+        guard mustRepeat || Self.needsRun(for: stamp.value, previous: lastAppliedValue, failure: failure) else {
+          continue
+        }
+        if let problem = await attempt(stamp, after: lastAppliedValue) {
           guard !Task.isCancelled else { break }
           let pause = Self.retryPause(for: stamp.value, after: failure)
           failure = Failure(value: stamp.value, pause: pause, retryAt: .now + pause)
@@ -75,7 +77,7 @@ final class ExecRunner: Sendable {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
           lastProblem.withLockedValue { $0 = nil }
           await afterSuccess()
-          previous = stamp.value
+          lastAppliedValue = stamp.value
           failure = nil
         }
       }

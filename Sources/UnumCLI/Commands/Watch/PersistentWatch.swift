@@ -1,8 +1,8 @@
 // The source of values for `unum watch --file` and `--exec`, which never gives up.
 //
-// If the process exited, the nodes' alarm about the failing watch would clear, and Kubernetes would take the pod out of
-// service. So the watch does in place what a restart would do: while no node serves it, it looks up its node and its
-// secrets again. It replaces its client only if it finds other addresses or files. A needless replacement would discard
+// The process must not exit: nodes raise an alarm about a failing watch only while it is connected, and Kubernetes
+// would take the pod out of service. So during an outage the watch rereads the node's address and the secrets, as a
+// restart would. The client is replaced only if other addresses or files turn up. A needless replacement would discard
 // resolved host names, and might abort a slow handshake.
 
 import Logging
@@ -41,7 +41,7 @@ final class PersistentWatch: Sendable {
           try await setup.run { client in try await self.follow(client, failureReport, onStamp) }
         }
         defer { tasks.cancelAll() }
-        return try await replacement(for: setup)
+        return try await waitForReplacement(of: setup)
       }
       Terminal.printError("now using \(next.sources.joined(separator: ", "))", level: .notice)
       next.client.takeOver(from: setup.client)
@@ -50,23 +50,23 @@ final class PersistentWatch: Sendable {
   }
 
   private func initialSetup() async throws -> ClientSetup {
-    if let setup = search() { return setup }
-    return try await replacement(for: nil)
+    if let setup = findSetup() { return setup }
+    return try await waitForReplacement(of: nil)
   }
 
   /// Waits until the watch is failing and a search finds other addresses or files. Before the first value has arrived,
   /// a changed cluster name also causes a replacement.
-  private func replacement(for setup: ClientSetup?) async throws -> ClientSetup {
+  private func waitForReplacement(of setup: ClientSetup?) async throws -> ClientSetup {
     while true {
       try await Task.sleep(for: Self.searchInterval)
-      guard problem != nil, let found = search() else { continue }
+      guard problem != nil, let found = findSetup() else { continue }
       let hasReceivedValue = followedCluster.withLockedValue { $0 != nil }
       if found.sources != setup?.sources { return found }
       if !hasReceivedValue, found.cluster != setup?.cluster { return found }
     }
   }
 
-  private func search() -> ClientSetup? {
+  private func findSetup() -> ClientSetup? {
     var trust = self.trust
     if trust.cluster == nil { trust.cluster = followedCluster.withLockedValue { $0 } }
     do {
@@ -92,9 +92,11 @@ final class PersistentWatch: Sendable {
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     for try await event in watch {
-      let line = event.print(trust: trust, hasToken: client.hasToken)
+      let warning = event.warningText(trust: trust, hasToken: client.hasToken)
+      if let warning { Terminal.printError(warning) }
+      if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       switch event {
-      case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = line }
+      case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = warning }
       case .warning, .value, .recovered:
         outage.withLockedValue { $0 = nil }
         setupProblem.withLockedValue { $0 = nil }
@@ -107,10 +109,8 @@ final class PersistentWatch: Sendable {
 }
 
 extension ValueWatch.Event {
-  /// Prints a warning with its remedy, or a notice of recovery. Returns the warning's line.
-  @discardableResult
-  func print(trust: TrustOptions, hasToken: Bool) -> String? {
-    if self == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
+  /// The warning with its remedy; nil for other events.
+  func warningText(trust: TrustOptions, hasToken: Bool) -> String? {
     guard case .warning(let warning) = self else { return nil }
     var remedy: String?
     if case .noResponse(let failures) = warning { remedy = failures.remedy }
@@ -119,7 +119,6 @@ extension ValueWatch.Event {
     }
     var line = "\(warning)"
     if let remedy { line += "; \(remedy)" }
-    Terminal.printError(line)
     return line
   }
 }

@@ -49,9 +49,9 @@ struct WatchCommand: AsyncParsableCommand {
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
     try checkName()
-    // This client only checks the options. Files and nodes are not checked, because they may appear a moment later.
+    // Check only the options here. Secret files and nodes may still be missing, and appear a moment later.
     let client = try ClientSetup.client(of: addresses, cluster: nil)
-    try options.trust.namedFiles(for: client)
+    try options.trust.checkFileOptions(for: client)
     let supervisor = Supervisor(on: client.loop)
     let command = try makeRunner(under: supervisor)
     let file = try file.map(ValueFile.init)
@@ -81,8 +81,10 @@ struct WatchCommand: AsyncParsableCommand {
       if CurrentProcess.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
       }
-      guard let timeout else { return nil }
-      throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
+      if let timeout {
+        throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
+      }
+      return nil
     }
     // There is always a limit, because a run that hangs would hold up all later values.
     let limit = try OptionValue(timeout ?? "60s", of: "--timeout").time(in: Self.allowedTimeouts)
@@ -104,7 +106,9 @@ struct WatchCommand: AsyncParsableCommand {
         var watch = client.watchWithWarnings()
         watch.name = name
         for try await event in watch {
-          event.print(trust: options.trust, hasToken: client.hasToken)
+          let warning = event.warningText(trust: options.trust, hasToken: client.hasToken)
+          if let warning { Terminal.printError(warning) }
+          if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
           guard case .value(let wholeStamp) = event else { continue }
           let stamp = wholeStamp.narrowed(to: bit)
           let isBitUnchanged = bit != nil && stamp.value == previous

@@ -1,5 +1,5 @@
-// Tells the nodes and systemd when `unum watch` is failing. The watch itself keeps running and trying, so nothing else
-// would show that its host has not applied the value.
+// Tells the nodes and systemd when `unum watch` is failing. A failing watch keeps running and retrying, so without
+// these reports nobody would see that the file or the command lacks the current value.
 
 import NIOConcurrencyHelpers
 import SystemPackage
@@ -13,7 +13,7 @@ struct WatchHealth: Sendable {
   /// What the nodes' alarm calls this watch. It omits the command's arguments, which may hold secrets.
   private let name: String
 
-  /// How often to look for a new status for systemd: as often as a failed file or run is tried again.
+  /// How often to look for a new status for systemd: as often as a failed write or run is tried again.
   private static let statusInterval: Duration = .seconds(1)
   /// After this time the watch tells systemd that it has started, even without a success. The time is well above the 3
   /// s that a node needs to start, and well below systemd's timeout of 90 s.
