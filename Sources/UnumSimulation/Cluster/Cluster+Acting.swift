@@ -45,6 +45,7 @@ extension Cluster {
     network.addHost()
     connections.addHost()
     invariants.addHost()
+    // A placeholder: starting a process replaces this node.
     nodes.append(makeNode(on: number, restored: .initial))
     return number
   }
@@ -76,7 +77,7 @@ extension Cluster {
   }
 
   private func identity(of host: Int) -> Identity {
-    let address = hosts[host].advertised ?? hosts[host].address
+    let address = hosts[host].borrowedAddress ?? hosts[host].address
     let version = hosts[host].speaksLaterVersion ? FutureWireFormat.release : FutureWireFormat.earlierRelease
     return Identity(address: address, name: name(of: host), httpPort: DefaultPort.http, version: version)
   }
@@ -156,11 +157,11 @@ extension Cluster {
     case .breakDisk, .fillDisk, .slowDisk, .wipe, .mount, .backUp, .restore: disturbDisk(action)
     case .rekey(let host, let keys): hosts[host].replaceKeys(with: keys)
     case .map(let id, let host, let mapping): mappings.begin(id, host, mapping)
-    case .advertise(let host, let other): hosts[host].advertised = other.map { hosts[$0].address }
+    case .advertise(let host, let other): hosts[host].borrowedAddress = other.map { hosts[$0].address }
     case .upgrade(let host, let isUpgraded): hosts[host].speaksLaterVersion = isUpgraded
     case .impair(let id, let impairments): network.impair(id, impairments)
     case .worsen(let id, let conditions): network.worsen(id, conditions)
-    case .name, .loseNames, .slowNames, .misname: disturbNames(action)
+    case .name, .loseNames, .slowNames, .misname: disturbNameServer(action)
     case .end(let id): endFault(id)
     case .flood(let id, let host, let flood):
       floods.begin(id, of: host, flood)
@@ -225,8 +226,8 @@ extension Cluster {
       .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
-      hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
-    case .detect(let host): hosts[host].activity != .down && hosts[host].isRenumbered
+      hosts[host].activity == .running && hosts[host].borrowedAddress == nil && !hosts[host].advertisesOldAddress
+    case .detect(let host): hosts[host].activity != .down && hosts[host].advertisesOldAddress
     case .resume(let host): hosts[host].activity == .paused
     case .leave(let host): hosts[host].activity == .running && !hosts[host].isLeaving
     case .slow(let host, let lateness): hosts[host].lateness != lateness
@@ -252,7 +253,7 @@ extension Cluster {
 
   private func canMount(_ host: Int, _ shouldBeMounted: Bool) -> Bool {
     guard hosts[host].activity == .down else { return false }
-    let isMounted = hosts[host].unmounted == nil
+    let isMounted = hosts[host].unmountedDisk == nil
     if shouldBeMounted { return !isMounted }
     return isMounted && mayUnseat(host)
   }
@@ -294,10 +295,10 @@ extension Cluster {
     hosts[host].isLeaving = false
     hosts[host].refusesHTTP = false
     hosts[host].isGone = false
-    hosts[host].isRenumbered = false
+    hosts[host].advertisesOldAddress = false
     hosts[host].socket = []
     hosts[host].stampSince = time
-    hosts[host].deadline = .distantFuture
+    hosts[host].scheduledDeadline = .distantFuture
     nodes[host] = makeNode(on: host, restored: restored)
     hosts[host].encryption = hosts[host].keys.map { keys in
       let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
@@ -325,6 +326,7 @@ extension Cluster {
     updatePaths()
   }
 
+  /// Gives a host an address that no host has had before.
   private mutating func move(_ host: Int) {
     owners[hosts[host].slot] = nil
     hosts[host].slot = owners.count
@@ -333,7 +335,7 @@ extension Cluster {
 
   private mutating func renumber(_ host: Int) {
     move(host)
-    hosts[host].isRenumbered = true
+    hosts[host].advertisesOldAddress = true
   }
 
   private mutating func pause(_ host: Int) {
@@ -375,7 +377,7 @@ extension Cluster {
 
   /// Sends the next datagram of a flood, unless the flood has ended.
   mutating func continueFlood(_ id: FaultID) {
-    guard let (host, flood, sent) = floods.next(id) else { return }
+    guard let (host, flood, sent) = floods.advance(id) else { return }
     queue.add(.flood(id), at: time + adversary.gap(in: flood))
     transmit(adversary.floodDatagram(of: flood, to: host, sent: sent, adversaryView), to: host)
   }

@@ -9,6 +9,7 @@ extension Cluster {
     case .send(let bytes, let destination): send(bytes, from: host, to: destination)
     case .notify(.member(let member, let http), let stamp, let lineage):
       post(stamp, lineage, from: host, to: http, of: member)
+    // HTTP peers outside the cluster are not simulated.
     case .notify(.peer, _, _): break
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
@@ -16,7 +17,7 @@ extension Cluster {
     case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, on: host)
     case .storeVotes(let votes, let stamp, let timeLeft):
       store(stamp, .unknown, timeLeft: timeLeft, votes: votes, on: host)
-      triggerPowerCut(on: host)
+      countVoteForPowerCut(on: host)
     case .left: endProcess(on: host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
       let wasRunning = isProcessRunning(at: address)
@@ -70,17 +71,16 @@ extension Cluster {
     guard let host = receiver(at: to) else { return }
     hosts[host].arrivals += 1
     guard hosts[host].activity != .down else { return }
-    let lateness = hosts[host].lateness
-    let isBusy = lateness > .zero && hosts[host].activity == .running
-    guard isBusy else { return read(bytes, from: from, on: host) }
-    let wait = latenessGenerator.duration(below: lateness)
+    let readsLate = hosts[host].isBusy && hosts[host].activity == .running
+    guard readsLate else { return read(bytes, from: from, on: host) }
+    let wait = latenessGenerator.duration(below: hosts[host].lateness)
     queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
   }
 
   /// Lets the process read a datagram, or queues the datagram in its socket until the process runs again.
   mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
     switch hosts[host].activity {
-    case .running where hosts[host].processor == nil: receive(bytes, from: from, on: host)
+    case .running where hosts[host].sharedProcessor == nil: receive(bytes, from: from, on: host)
     case .running, .paused:
       if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from, time)) }
       waitForCore(host)
@@ -118,7 +118,7 @@ extension Cluster {
   }
 
   /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
-  mutating func check(_ before: NodeSnapshot, of host: Int, after reason: DropReason) {
+  mutating func checkNothingLearnt(since before: NodeSnapshot, on host: Int, dropReason reason: DropReason) {
     guard NodeSnapshot(of: nodes[host]).hasLearnt(since: before) else { return }
     recordViolation(
       .encryptionHolds, on: host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
@@ -130,7 +130,7 @@ extension Cluster {
   /// just delay it.
   private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
     let process = hosts[host].process
-    let roundTrip = network.delay() + network.delay()
+    let roundTrip = network.drawDelay() + network.drawDelay()
     let retransmissionDelay = drawRetransmissionDelay()
     guard let peer = httpPeer(at: http, of: host) else { return }
     guard hosts[peer].activity == .running, !hosts[peer].refusesHTTP else { return }
@@ -138,7 +138,7 @@ extension Cluster {
       reportEnded([forgotten])
       return
     }
-    connections.open(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
+    connections.recordNotify(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
     let arrivalTime = time + roundTrip + retransmissionDelay
     lastArrival = max(lastArrival, arrivalTime)
     queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
@@ -160,10 +160,10 @@ extension Cluster {
     return peer
   }
 
-  /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortProbe`).
+  /// Tells a process whether a port accepts connections. Each lost packet costs a retry, as in `PortProbe`.
   private mutating func dial(_ http: Address, from host: Int, of member: Address) {
     guard let peer = httpPeer(at: http, of: host) else { return }
-    let roundTrip = network.delay() + network.delay()
+    let roundTrip = network.drawDelay() + network.drawDelay()
     let roundTripLoss = 2 * network.conditions.loss
     var retries = 0
     while retries < Cluster.maximumDialRetries, httpGenerator.chance(roundTripLoss) { retries += 1 }
@@ -198,7 +198,7 @@ extension Cluster {
       let retransmissionDelay = drawRetransmissionDelay()
       queue.add(
         .event(.connectionEnded(connection.member), host: host, process: connection.from.process),
-        at: time + network.delay() + retransmissionDelay)
+        at: time + network.drawDelay() + retransmissionDelay)
     }
   }
 
@@ -214,7 +214,7 @@ extension Cluster {
 
   // MARK: Names
 
-  mutating func disturbNames(_ action: Action) {
+  mutating func disturbNameServer(_ action: Action) {
     switch action {
     case .name(let behaviour): nameServer.behaviour = behaviour
     case .loseNames(let id): nameServer.beginOutage(id)
@@ -254,6 +254,7 @@ extension Cluster {
     // A voter's seat belongs to its disk, so each new disk needs a unique identity. Without voters any number will do.
     let identity = roles == nil ? UInt64(host) : diskGenerator.next()
     var store = DiskFormat(cluster: cluster, identityLow: identity, identityHigh: 0)
+    // Prepare a new file. If the disk already has one, we continue that file instead.
     var writes = [DiskCall.write(store.image, at: 0)]
     if let content = disk.content {
       let file = mutation?.file(host, content) ?? content
@@ -314,12 +315,16 @@ extension Cluster {
   /// Completes a sync. A paused process gets the result when it resumes.
   mutating func syncFinished(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
-    if let failure = callDisk(.sync, on: host) { return deliver(.storeFailed(failure), to: host, process: process) }
+    if let failure = callDisk(.sync, on: host) {
+      deliver(.storeFailed(failure), to: host, process: process)
+      return
+    }
     reportSynced(stamp, on: host)
     deliver(.stored, to: host, process: process)
   }
 
-  /// Makes a call to the host's disk, and returns the error, if any.
+  /// Makes a call to the host's disk, and returns the error, if any. A planted bug may replace the call with several;
+  /// only the last result counts.
   private mutating func callDisk(_ call: DiskCall, on host: Int) -> String? {
     var failure: String?
     let actualCalls = mutation?.disk(host, call) ?? [call]

@@ -16,7 +16,8 @@ extension Cluster {
 
   /// The votes in the file of a host's process; nil if it does not vote.
   func votes(on host: Int) -> VoterRecord? {
-    guard hosts[host].settings.voters?.seat(of: name(of: host)) != nil else { return nil }
+    let isVoter = hosts[host].settings.voters?.seat(of: name(of: host)) != nil
+    guard isVoter else { return nil }
     return hosts[host].store?.last.votes
   }
 
@@ -49,23 +50,26 @@ extension Cluster {
     guard let state = invariants.voting?.ledger.last else { return false }
     let remainingVoters = roles.voters.filter { $0 != voter && hasOwnDiskAndUniqueName($0) }
     // A disk that has not voted yet loses its identity, and so its seat, at its next start.
-    func hasVoted(_ record: VoterRecord) -> Bool { record != VoterRecord(identity: record.identity) }
+    func hasVoted(_ record: VoterRecord) -> Bool {
+      let blankRecord = VoterRecord(identity: record.identity)
+      return record != blankRecord
+    }
     let disks = remainingVoters.compactMap(votes(on:)).filter(hasVoted)
     return CommitLedger.isQuorum(disks.map(\.identity), of: state)
   }
 
   private func hasOwnDiskAndUniqueName(_ voter: Int) -> Bool {
     let isNameDuplicated = hosts.contains { $0.namesake == voter }
-    return hosts[voter].unmounted == nil && !isNameDuplicated
+    return hosts[voter].unmountedDisk == nil && !isNameDuplicated
   }
 
   /// Gives a host its own disk back, or sets that disk aside and gives the host an empty one.
   mutating func mount(_ host: Int, _ shouldBeMounted: Bool) {
     if shouldBeMounted {
-      replaceDisk(of: host, with: hosts[host].unmounted)
-      hosts[host].unmounted = nil
+      replaceDisk(of: host, with: hosts[host].unmountedDisk)
+      hosts[host].unmountedDisk = nil
     } else {
-      hosts[host].unmounted = hosts[host].disk
+      hosts[host].unmountedDisk = hosts[host].disk
       replaceDisk(of: host, with: SimulatedDisk())
     }
   }
@@ -87,17 +91,20 @@ extension Cluster {
     hosts[host].store = nil
   }
 
+  /// Gives a host's next process the name of `namesake`, and a new disk.
   mutating func rename(_ host: Int, as namesake: Int) {
-    hosts[host].namesake = namesake == host ? nil : namesake
+    let restoresOwnName = namesake == host
+    hosts[host].namesake = restoresOwnName ? nil : namesake
     addDisk(to: host)
   }
 
   /// Counts a vote that a voter has begun to store, and triggers the pending power cut if that is due.
-  mutating func triggerPowerCut(on host: Int) {
-    powerCut?.votes -= 1
+  mutating func countVoteForPowerCut(on host: Int) {
     guard let cut = powerCut else { return }
-    let isTriggeringVote = cut.votes < 0
-    guard isTriggeringVote else { return }
+    if cut.votes > 0 {
+      powerCut?.votes -= 1
+      return
+    }
     powerCut = nil
     let voters = roles?.voters ?? []
     let victims = cut.hitsAll ? voters : [host]

@@ -77,16 +77,16 @@ package struct Cluster {
   package mutating func run(until end: Instant, or condition: (borrowing Cluster) -> Bool = { _ in false }) -> Bool {
     while violation == nil {
       if condition(self) { return true }
-      let wake = wakeUps.first
-      let wakeTime = wake?.time ?? .distantFuture
-      guard min(queue.next, wakeTime) <= end else { break }
+      let nextWakeUp = wakeUps.first
+      let wakeTime = nextWakeUp?.time ?? .distantFuture
+      guard min(queue.nextTime, wakeTime) <= end else { break }
       // At any one instant, arrivals come first: an event loop reads its sockets before it looks at timers.
-      if queue.next <= wakeTime {
-        time = max(time, queue.next)
+      if queue.nextTime <= wakeTime {
+        time = max(time, queue.nextTime)
         if let event = queue.take() { dispatch(event) }
-      } else if let wake {
+      } else if let nextWakeUp {
         time = max(time, wakeTime)
-        wakeUp(wake.host)
+        wakeUp(nextWakeUp.host)
       }
     }
     time = max(time, end)
@@ -96,13 +96,13 @@ package struct Cluster {
   package mutating func run(for duration: Duration) { run(until: time + duration) }
 
   private mutating func wakeUp(_ host: Int) {
-    guard hosts[host].processor != nil else {
+    if hosts[host].sharedProcessor == nil {
       handle(.timePassed, on: host)
       return
     }
     // The host shares a processor. Cancel the wake-up: its timers will run when it gets a core.
     wakeUps.set(host, to: .distantFuture)
-    hosts[host].deadline = .distantFuture
+    hosts[host].scheduledDeadline = .distantFuture
     waitForCore(host)
   }
 
@@ -142,7 +142,7 @@ package struct Cluster {
   @discardableResult
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) -> [Effect] {
     guard violation == nil else { return [] }
-    if case .moved = event { hosts[host].isRenumbered = false }
+    if case .moved = event { hosts[host].advertisesOldAddress = false }
     let now = readClock(of: host)
     var previousSenderRecord: RecordSnapshot?
     if invariants.checksPairwiseRules {
@@ -159,7 +159,7 @@ package struct Cluster {
     let publishedBefore = invariants.published(host)
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
-      host: host, event: event, effects: effects, stamp: nodes[host].replica.register.stamp,
+      host: host, event: event, effects: effects, shownStamp: nodes[host].replica.register.stamp,
       latest: nodes[host].replica.register.latest.stamp, isOverdue: isOverdue,
       time: time, wall: now.wall, previousSenderRecord: previousSenderRecord,
       hasVoters: hosts[host].settings.voters != nil)
@@ -167,7 +167,7 @@ package struct Cluster {
       invariants.check(step, node, slots: owners.count, hostsSnapshot)
     }
     if let stateBeforeDrop, case .datagramDropped(let reason, _) = event {
-      check(stateBeforeDrop, of: host, after: reason)
+      checkNothingLearnt(since: stateBeforeDrop, on: host, dropReason: reason)
     }
     trace.append(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != publishedBefore {
@@ -187,7 +187,8 @@ package struct Cluster {
 
   /// Records an event for `TraceReplayCheck`, if recording is on.
   private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
-    guard let needsCheckpoint = replays?.needsCheckpoint(host, at: now.monotonic) else { return }
+    guard replays != nil else { return }
+    let needsCheckpoint = replays?.needsCheckpoint(host, at: now.monotonic) == true
     if needsCheckpoint { replays?.saveCheckpoint(host, with: nodes[host], at: now.monotonic) }
     var recordedEvent: Event? = event
     if let mutation { recordedEvent = mutation.record(host, event) }
@@ -204,7 +205,8 @@ package struct Cluster {
     return mutation.clock(host, now)
   }
 
-  /// The next deadline of a host's node. Avoid `??` here: its closure would copy the node, a third of a step's work.
+  /// The next deadline of a host's node. Avoid `??` here: its closure would copy the node, which costs a third of a
+  /// step's work.
   private func deadline(of host: Int) -> Instant {
     let deadline = nodes[host].nextDeadline
     guard let mutation else { return deadline }
@@ -215,18 +217,17 @@ package struct Cluster {
   mutating func scheduleWakeUp(_ host: Int) {
     guard hosts[host].activity == .running else { return }
     let deadline = deadline(of: host)
-    let isAlreadyScheduled = deadline == hosts[host].deadline && wakeUps.time(of: host) > time
+    let isAlreadyScheduled = deadline == hosts[host].scheduledDeadline && wakeUps.time(of: host) > time
     if isAlreadyScheduled { return }
-    hosts[host].deadline = deadline
-    let maximumLateness = Int(hosts[host].lateness.microseconds) + Cluster.timerLateness
+    hosts[host].scheduledDeadline = deadline
+    let maximumLateness = Int(hosts[host].lateness.microseconds) + Cluster.timerLatenessMicroseconds
     let trueDeadline = max(hosts[host].clock.trueTime(of: deadline), time)
     wakeUps.set(host, to: trueDeadline + .microseconds(latenessGenerator.below(maximumLateness)))
-    let isBusy = hosts[host].lateness > .zero
-    hosts[host].lateWakeUp = isBusy ? wakeUps.time(of: host) : nil
+    hosts[host].lateWakeUp = hosts[host].isBusy ? wakeUps.time(of: host) : nil
   }
 
   /// How late a timer may fire, in microseconds, as in real event loops.
-  private static let timerLateness = 100
+  private static let timerLatenessMicroseconds = 100
 
   mutating func nextRequest() -> RequestID {
     requestCount += 1
@@ -245,8 +246,8 @@ package struct Cluster {
     return ConvergenceRules.difference(of: views, ignoring: invariants.ignored)
   }
 
-  /// Whether all running nodes list the same active members, and as many as are running. The check takes linear time,
-  /// so we can afford it often, even with thousands of hosts.
+  /// Whether every running node's list of active members looks complete. The check takes linear time, so we can afford
+  /// it often, even with thousands of hosts.
   package var isAcquainted: Bool { shareAcquainted == 1 }
 
   /// The share of the running nodes whose list of active members looks complete: its length is the number of running
@@ -298,7 +299,7 @@ package struct Cluster {
   /// The total traffic of all hosts.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
-  /// The time until which an accusation of a running member may still be due to faults that end now.
+  /// If the faults end now, they can still cause false accusations until this time.
   ///
   /// A probe whose pings were lost during the faults fails only later: by up to half a minute, with the worst local
   /// health and slow round trips. Allowing that much in every trial would hide bugs, so we ask each node when its
@@ -320,9 +321,9 @@ package struct Cluster {
 
   /// How many of their writes the running nodes count as overwritten, and how many as unknown.
   package var reportedLosses: (overwritten: Int, unknown: Int) {
-    let accounts = running.map { nodes[$0].replica.register.ownWrites }
-    let overwritten = accounts.reduce(0) { $0 + Int($1.overwritten) }
-    let unknown = accounts.reduce(0) { $0 + Int($1.unknown) }
+    let outcomes = running.map { nodes[$0].replica.register.ownWrites }
+    let overwritten = outcomes.reduce(0) { $0 + Int($1.overwritten) }
+    let unknown = outcomes.reduce(0) { $0 + Int($1.unknown) }
     return (overwritten, unknown)
   }
 

@@ -6,7 +6,7 @@ package struct ClusterConfiguration: Sendable {
   package var conditions = NetworkConditions.lan
   /// The settings of every host. `Settings.seeds` is replaced by one made-up name for each of the host's `seeds`.
   package var settings = Settings()
-  /// The seed names: `seeds[host][name]` lists the hosts that this name of this host resolves to.
+  /// Each host has a list of seed names, and each name resolves to a list of hosts: `seeds[host][nameIndex]`.
   package var seeds: [[[Int]]]
   /// The hosts that have a disk.
   package var disks: [Int] = []
@@ -31,10 +31,10 @@ package struct ClusterConfiguration: Sendable {
 
   /// The `seeds` of a cluster in which host 0 is the seed of all the others.
   static func joiningFirst(_ hosts: Int) -> [[[Int]]] {
-    let seedForFirstHost = [0]
+    let onlyHostZero = [0]
     return (0..<hosts).map { host in
       if host == 0 { return [] }
-      return [seedForFirstHost]
+      return [onlyHostZero]
     }
   }
 }

@@ -20,8 +20,8 @@ struct EventQueue {
   private var freeSlots: [Int] = []
   private var addedCount: UInt64 = 0
 
-  /// When the next event is due.
-  var next: Instant {
+  /// When the next event is due; the distant future if there is none.
+  var nextTime: Instant {
     guard let earliest = heap.first else { return .distantFuture }
     return Instant(microseconds: earliest.time)
   }

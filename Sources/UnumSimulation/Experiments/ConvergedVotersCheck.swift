@@ -23,7 +23,7 @@ package struct VotingTally: Equatable, Sendable {
     takeovers = voting.ledger.takeovers
     reconfigurations = voting.ledger.reconfigurations
     majoritiesLost = hasMajority ? 0 : 1
-    // Entries with a negative start stand for commits, not for clients' operations.
+    // Count only clients' operations. The history also lists commits, which it marks with a negative `start`.
     for entry in voting.history.entries where entry.start > 0 {
       switch entry.outcome {
       case .done: done += 1
@@ -60,7 +60,7 @@ enum ConvergedVotersCheck {
     return CommitLedger.isQuorum(disks, of: state)
   }
 
-  /// Adds on every node, checks that all show the result, and reads on every node.
+  /// Sends an add to every node, checks that all nodes show the result, and then sends each a read.
   static func run(on cluster: inout Cluster) {
     checkAdds(on: cluster.running, &cluster)
     guard canDecide(cluster) else { return }
@@ -79,7 +79,7 @@ enum ConvergedVotersCheck {
   }
 
   /// Checks that an add succeeds on each host while the hosts form a quorum. A failed add is retried for
-  /// `recoveryTime`, and gets at least `minimumTries`. With an explicit `timeout`, that minimum does not apply.
+  /// `recoveryTime`. If `timeout` is nil, the add is also tried at least `minimumTries` times.
   static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
     var deadline = cluster.time + recoveryTime
     for host in hosts {
@@ -108,7 +108,7 @@ enum ConvergedVotersCheck {
     for host in hosts where cluster.stamp(of: host).timer != nil {
       let stamp = cluster.stamp(of: host)
       let timeLeft = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
-      // An attempt from the time of the faults may have to time out first.
+      // An attempt to end the timer that began during the faults may have to time out first.
       let deadline = cluster.time + timeLeft + cluster.hosts[host].settings.consensusTimeout + recoveryTime
       while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
         guard cluster.time < deadline else {
@@ -126,14 +126,14 @@ enum ConvergedVotersCheck {
     while cluster.violation == nil, cluster.time < cluster.lastSync + .milliseconds(200) {
       cluster.run(for: .milliseconds(200))
     }
-    let lastSync = cluster.lastSync
+    let lastSyncBeforeReads = cluster.lastSync
     for host in cluster.running {
       let outcome = request(.read, on: host, &cluster)
       if outcome != .done(cluster.stamp(of: host)) {
         let reason = outcome?.description ?? "no answer"
         cluster.recordViolation(.consensusResumes, on: host, "a read on a quiet network fails: \(reason)")
       }
-      if cluster.lastSync != lastSync {
+      if cluster.lastSync != lastSyncBeforeReads {
         cluster.recordViolation(.readsNeedNoSync, on: host, "a read makes a disk sync")
       }
     }
@@ -148,6 +148,7 @@ enum ConvergedVotersCheck {
   private static func request(
     _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
   ) -> RequestResult? {
+    // The operation will be the next entry of the history.
     guard cluster.violation == nil, let entryIndex = cluster.invariants.voting?.history.entries.count else {
       return nil
     }

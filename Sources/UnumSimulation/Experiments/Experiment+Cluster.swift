@@ -29,10 +29,10 @@ extension Experiment {
   /// made on top of the one before, so none is really lost.
   package func falseLosses(of writes: Int, apart gap: Duration) throws(ViolationError) -> Int {
     try measure { cluster in
-      let time = cluster.time
+      let start = cluster.time
       for number in 0..<writes {
         cluster.perform(.set(number % hosts, Int64(number)))
-        cluster.run(until: time + gap * (number + 1))
+        cluster.run(until: start + gap * (number + 1))
       }
       cluster.run(for: .seconds(2))
       return cluster.reportedLosses.overwritten + cluster.reportedLosses.unknown
@@ -59,9 +59,8 @@ extension Experiment {
       cluster.perform(.set(hosts - 1, 2))
       cluster.run(for: duration / 2)
       cluster.perform(.end(FaultID(1)))
-      return Experiment.settling(&cluster)
+      // If the cluster does not settle, `measure` throws, so the zero is never used.
+      return cluster.settle(within: .seconds(600)) ?? .zero
     }
   }
-
-  private static func settling(_ cluster: inout Cluster) -> Duration { cluster.settle(within: .seconds(600)) ?? .zero }
 }

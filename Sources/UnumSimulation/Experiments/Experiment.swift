@@ -1,5 +1,5 @@
-// The runner of all measurements, which are in its extensions. It builds a cluster, lets it come up, and hands it over.
-// If a rule is broken meanwhile, it throws the violation, because the figures of such a run would mean nothing.
+// Builds a cluster, lets it come up, and passes it to a measurement. The measurements are in extensions of this type.
+// If a rule is broken meanwhile, the violation is thrown, because the figures of such a run would mean nothing.
 
 package import UnumCore
 

@@ -35,7 +35,7 @@ package struct Fleet: Sendable {
     package var datagrams: Double
     /// The datagrams to and from the busiest host, divided by the mean.
     package var busiestOverMean: Double
-    /// The most datagrams that reached a host without a process within one second.
+    /// The most datagrams per second that reached one host whose process was dead.
     package var peakToDeadHost: Int
     /// The most requests that members sent one address within a second (see `LoadRule`).
     package var peakRequests: Int
@@ -80,13 +80,14 @@ package struct Fleet: Sendable {
     cluster.checkOnlyStampsAndLoad()
     if !limitsLoad { cluster.invariants.ignored = [.loadIsBounded] }
     prepare(&cluster, for: situation)
+    // For `churn`, measure the waits before the joins begin, and again during the joins.
     var quietWait: Duration?
-    if situation == .churn { quietWait = MajorityWaits.maximumWait(in: &cluster) }
+    if situation == .churn { quietWait = MajorityWaits.measureLongestWait(in: &cluster) }
     var meter = Meter(cluster)
     begin(situation, in: &cluster)
     var waits: (quiet: Duration, busy: Duration)?
-    if situation == .churn, let quietWait {
-      let busyWait = MajorityWaits.maximumWaitDuringJoins(in: &cluster, usual: quietWait)
+    if let quietWait {
+      let busyWait = MajorityWaits.measureLongestWaitDuringJoins(in: &cluster, usual: quietWait)
       waits = (quietWait, busyWait)
     }
     runUntilAgreed(&cluster, after: situation, meter: &meter, progress: progress)
@@ -95,7 +96,8 @@ package struct Fleet: Sendable {
     if situation == .join {
       // All members now list the newcomer, but have yet to verify it. That takes up to three times
       // `Context.spreadWindow`. Keep running, so that the figures include those requests.
-      cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
+      let spreadWindow = settings.turnSpacing * nodes
+      cluster.run(for: spreadWindow * 3 + .seconds(3))
       let later = meter.result(of: situation, cluster)
       result.peakRequests = later.peakRequests
       result.falseSuspicions = later.falseSuspicions
@@ -165,8 +167,9 @@ package struct Fleet: Sendable {
     case .join:
       let newcomer = cluster.addHost(seeds: [[0]], settings: settings)
       cluster.perform(.start(newcomer))
-    // `majorityIsTrue` assumes that the stated size is correct, but the newcomers make the cluster larger.
-    case .churn: cluster.invariants.ignored.insert(.majorityIsTrue)
+    case .churn:
+      // `MajorityWaits` starts the newcomers. They take the cluster above its stated size, which this rule relies on.
+      cluster.invariants.ignored.insert(.majorityIsTrue)
     case .tenth: for host in stride(from: 1, to: nodes, by: 10) { cluster.perform(.crash(host)) }
     case .heal: cluster.perform(.end(FaultID(1)))
     }

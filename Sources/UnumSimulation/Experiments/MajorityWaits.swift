@@ -6,8 +6,8 @@ enum MajorityWaits {
   /// The host that takes the writes. It is not the seed, so it learns of newcomers as most members do.
   private static let writer = 1
   private static let joinInterval: Duration = .milliseconds(500)
-  /// With this number of writes and this minimum interval, the writes fall into every phase of a join.
-  private static let writes = 6
+  /// Writes are 100 ms further apart than joins, so that they fall into every phase of a join.
+  private static let writeCount = 6
   private static let writeInterval: Duration = .milliseconds(600)
   /// The timeout of a wait: several times what ten thousand members need.
   private static let timeout: Duration = .seconds(10)
@@ -16,11 +16,11 @@ enum MajorityWaits {
   private static let negligibleWait: Duration = .milliseconds(100)
 
   /// The most nodes that join, if every wait times out.
-  static let maximumJoins = writes * (Int(timeout / joinInterval) + 1)
+  static let maximumJoins = writeCount * (Int(timeout / joinInterval) + 1)
 
-  /// The longest wait while nodes join. More than twice the usual time breaks a rule.
-  static func maximumWaitDuringJoins(in cluster: inout Cluster, usual: Duration) -> Duration {
-    let waited = maximumWait(in: &cluster, firstJoin: cluster.time)
+  /// The longest wait while nodes join. It is a violation if that is over twice `usual`, the wait without joins.
+  static func measureLongestWaitDuringJoins(in cluster: inout Cluster, usual: Duration) -> Duration {
+    let waited = measureLongestWait(in: &cluster, firstJoin: cluster.time)
     if waited > max(usual * 2, negligibleWait) {
       cluster.recordViolation(
         .majorityIsReached, on: writer, "waits \(waited) while nodes join, and otherwise \(usual)")
@@ -30,10 +30,10 @@ enum MajorityWaits {
 
   /// Makes a few writes, one after another, and returns the longest wait for a majority. From `firstJoin` on, a new
   /// node joins every `joinInterval`. By default none joins.
-  static func maximumWait(in cluster: inout Cluster, firstJoin: Instant = .distantFuture) -> Duration {
+  static func measureLongestWait(in cluster: inout Cluster, firstJoin: Instant = .distantFuture) -> Duration {
     var nextJoin = firstJoin
     var maximum = Duration.zero
-    for _ in 0..<writes {
+    for _ in 0..<writeCount {
       let nextWrite = cluster.time + writeInterval
       cluster.lastReceipt = nil
       cluster.perform(.set(writer, 1))

@@ -1,5 +1,5 @@
 // Checks a cluster that has settled after the faults: each node accepts a write that reaches all others, no member is
-// suspected, and one node leaves. All this must hold at once, not within a bound, so it is the strictest part of a
+// suspected, and one node leaves. Nodes get no time to recover from a failure here, so this is the strictest part of a
 // trial.
 
 internal import UnumCore
@@ -14,21 +14,21 @@ package enum QuiescenceCheck {
     // Voters that have lost their majority keep retrying, so their traffic never becomes idle.
     if !hasVoters || ConvergedVotersCheck.canDecide(cluster) { checkTraffic(&cluster) }
     let suspicionsBefore = cluster.membershipLog.falseAlarms.suspicions
-    if !hasVoters {
-      for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
-    } else {
+    if hasVoters {
       ConvergedVotersCheck.run(on: &cluster)
       if let host = cluster.running.last { checkMajority(on: host, &cluster) }
+    } else {
+      for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > suspicionsBefore {
       cluster.recordViolation(.quiescent, on: 0, "somebody was accused on a quiet network")
     }
-    if cluster.violation == nil { checkAwareness(&cluster) }
+    if cluster.violation == nil { checkAllSeeEachOtherAsCurrent(&cluster) }
     if cluster.violation == nil { StatusCheck.run(on: &cluster) }
     if cluster.violation == nil { checkLeave(&cluster) }
   }
 
-  /// Checks that each process has counted its lost writes: those that did not lead to the stamp that all now hold.
+  /// Checks that each process has counted its lost writes: those that are not ancestors of the final stamp.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
@@ -112,7 +112,8 @@ package enum QuiescenceCheck {
     cluster.run(for: .milliseconds(600))
     guard let size = cluster.hosts[host].settings.size, let receipt = cluster.lastReceipt else { return }
     let isMajorityRunning = 2 * cluster.running.count > size
-    guard isMajorityRunning, receipt.outcome != .copied else { return }
+    let hasWaitFailed = receipt.outcome != .copied
+    guard isMajorityRunning, hasWaitFailed else { return }
     cluster.recordViolation(
       .majorityIsReached, on: host,
       "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
@@ -120,7 +121,7 @@ package enum QuiescenceCheck {
 
   /// Checks that every node comes to see all others as current. If one node pushed the last write to another, both know
   /// at once. Any other pair learns it when one probes the other, which happens within two rounds of probes.
-  private static func checkAwareness(_ cluster: inout Cluster) {
+  private static func checkAllSeeEachOtherAsCurrent(_ cluster: inout Cluster) {
     let running = cluster.running
     let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
     // With voters, the preceding checks end sooner. Probes may then still be slowed by poor local health, so we allow
@@ -129,18 +130,18 @@ package enum QuiescenceCheck {
     let probeRounds = hasVoters ? 4 : 2
     let deadline = cluster.time + interval * probeRounds * running.count
     while cluster.violation == nil {
-      var unaware: (host: Int, member: Member)?
+      var firstOutdatedView: (host: Int, member: Member)?
       for host in running {
         let view = cluster.status(of: host)
         cluster.check(view, of: host)
         guard cluster.violation == nil else { return }
         let laggingMember = view.members.first { member in
           guard let owner = cluster.owner(of: member.address), running.contains(owner) else { return false }
-          return member.convergence != nil && member.convergence != .current
+          return member.convergence == .behind || member.convergence == .unheard
         }
-        if unaware == nil, let laggingMember { unaware = (host, laggingMember) }
+        if firstOutdatedView == nil, let laggingMember { firstOutdatedView = (host, laggingMember) }
       }
-      guard let (host, member) = unaware else { return }
+      guard let (host, member) = firstOutdatedView else { return }
       let shown = member.convergence?.rawValue ?? ""
       if cluster.time >= deadline {
         return cluster.recordViolation(
@@ -158,7 +159,7 @@ package enum QuiescenceCheck {
     let address = cluster.hosts[leaver].address
     let changesBefore = cluster.membershipLog.changes.count
     cluster.perform(.leave(leaver))
-    // A leave takes its timeout at most, and a round trip or two to be passed on.
+    // A leave takes at most `leaveTimeout`. The news then needs a round trip or two to spread.
     cluster.run(for: cluster.hosts[leaver].settings.leaveTimeout + .milliseconds(200))
     guard cluster.violation == nil else { return }
     if cluster.hosts[leaver].activity == .running {

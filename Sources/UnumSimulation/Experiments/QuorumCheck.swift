@@ -6,6 +6,17 @@ internal import UnumCore
 
 /// The rules of voters under one lasting fault.
 struct QuorumCheck {
+  private enum Fault {
+    case failedDisk, hungDisk
+    /// Each voter is cut off from all other voters.
+    case isolatedVoters
+    /// Two voters cannot reach each other, and each has a quorum with the rest. If too few voters run for that, we use
+    /// `bareQuorum` instead.
+    case brokenLink
+    /// The smallest possible quorum is cut off from the remaining voters.
+    case bareQuorum
+  }
+
   /// The running voters, in groups that cannot reach each other. Other nodes reach them all.
   private var groups: [[Int]]
   /// The voters whose disks do not work.
@@ -14,27 +25,29 @@ struct QuorumCheck {
   /// Begins a fault that the seed chooses, and checks the cluster under it.
   static func run(on cluster: inout Cluster, seed: UInt64) {
     guard cluster.violation == nil, let roles = cluster.roles else { return }
-    guard ConvergedVotersCheck.canDecide(cluster) else { return checkProblemIsShown(&cluster) }
+    guard ConvergedVotersCheck.canDecide(cluster) else { return checkAllNodesReportAProblem(&cluster) }
     var generator = Generator(seed: seed, for: "quorum")
     var voters = roles.voters.filter(cluster.running.contains)
     generator.shuffle(&voters)
     let quorum = Array(voters.prefix(roles.voterSet.majority))
     let followers = roles.followers.filter(cluster.running.contains)
     var check = QuorumCheck(groups: [voters])
-    switch generator.below(8) {
-    case 0: check.faultyDisks = [voters[0]: .diskFailed]
-    case 1: check.faultyDisks = [voters[0]: .diskHung]
-    // Each voter is cut off from all other voters.
-    case 2, 3: check.groups = voters.map { [$0] }
-    case 4 where voters.count > quorum.count:
-      // Two voters cannot reach each other, and each has a quorum with the rest.
-      QuorumCheck(groups: [[voters[0]], [voters[1]]]).begin(&cluster)
+    // A fault that is listed twice is twice as likely.
+    let faults: [Fault] = [
+      .failedDisk, .hungDisk, .isolatedVoters, .isolatedVoters, .brokenLink, .bareQuorum, .bareQuorum, .bareQuorum,
+    ]
+    let hasSpareVoter = voters.count > quorum.count
+    switch faults[generator.below(faults.count)] {
+    case .failedDisk: check.faultyDisks = [voters[0]: .diskFailed]
+    case .hungDisk: check.faultyDisks = [voters[0]: .diskHung]
+    case .isolatedVoters: check.groups = voters.map { [$0] }
+    case .brokenLink where hasSpareVoter:
+      QuorumCheck(groups: [[voters[0]], [voters[1]]]).injectFault(into: &cluster)
       cluster.run(for: .seconds(generator.below(6)))
       return ConvergedVotersCheck.checkAdds(on: voters + followers, &cluster)
-    // A bare quorum is cut off from the remaining voters.
-    default: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
+    case .bareQuorum, .brokenLink: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
     }
-    check.begin(&cluster)
+    check.injectFault(into: &cluster)
     awaitStatus(&cluster, check.isExpected)
     let working = check.groups[0].filter { check.faultyDisks[$0] == nil }
     guard cluster.violation == nil, ConvergedVotersCheck.canDecide(cluster, among: working) else { return }
@@ -43,7 +56,7 @@ struct QuorumCheck {
     if generator.chance(0.1) { checkSlowDisks(working, &cluster) }
   }
 
-  private func begin(_ cluster: inout Cluster) {
+  private func injectFault(into cluster: inout Cluster) {
     // No scheduled fault has this ID.
     let faultID = FaultID(kind: FaultKind.allCases.count, episode: 0)
     cluster.perform(.impair(faultID, Impairment.partition(groups)))
@@ -69,7 +82,7 @@ struct QuorumCheck {
     }
   }
 
-  /// Checks that a client that waits long enough is served when syncs take three seconds.
+  /// Makes each sync take three seconds, and checks that writes with a long timeout still succeed.
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
@@ -79,7 +92,7 @@ struct QuorumCheck {
     ConvergedVotersCheck.checkAdds(on: voters, timeout: Settings.maximumConsensusTimeout, &cluster)
   }
 
-  private static func checkProblemIsShown(_ cluster: inout Cluster) {
+  private static func checkAllNodesReportAProblem(_ cluster: inout Cluster) {
     awaitStatus(&cluster) { _, status, _ in status.problem != nil }
   }
 
@@ -101,7 +114,7 @@ struct QuorumCheck {
     }
   }
 
-  /// Whether a node's status matches the fault. A follower sees what the first group sees, which is the largest group.
+  /// Whether a node's status matches the fault. A follower shares the view of the largest group, `groups[0]`.
   private func isExpected(at host: Int, _ status: ConsensusStatus, _ members: [Member]) -> Bool {
     let group = groups.first { $0.contains(host) } ?? groups[0]
     let workingCount = group.count { faultyDisks[$0] == nil }

@@ -12,7 +12,7 @@ enum TombstoneCheck {
   static func run(on cluster: inout Cluster, returning: Range<Int>, within bound: Duration, seed: UInt64) {
     guard cluster.violation == nil else { return }
     let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
-    // Each node looks for members to forget now and then, and declaring a death takes time too.
+    // Allow for the time to detect a death, and for the periodic check that removes expired tombstones.
     let timeToForget = lifetime + Node.forgetInterval * 2 + detectionTime
     cluster.run(for: timeToForget)
     let hostWithTombstone = cluster.running.first { host in
@@ -26,24 +26,25 @@ enum TombstoneCheck {
     for host in returning { cluster.perform(.start(host)) }
     cluster.settle(within: bound)
     guard cluster.violation == nil else { return }
-    checkSleep(of: timeToForget, within: bound, seed: seed, &cluster)
+    checkLongPause(of: timeToForget, within: bound, seed: seed, &cluster)
   }
 
   /// Pauses some or all nodes for this long, and crashes one of the others meanwhile.
-  private static func checkSleep(
+  private static func checkLongPause(
     of timeToForget: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
   ) {
     var generator = Generator(seed: seed, for: "sleep")
-    let allSleep = generator.chance(0.25)
-    let asleep = cluster.running.filter { _ in allSleep || generator.chance(0.5) }
-    for host in asleep { cluster.perform(.pause(host)) }
+    let pausesAll = generator.chance(0.25)
+    let pausedHosts = cluster.running.filter { _ in pausesAll || generator.chance(0.5) }
+    for host in pausedHosts { cluster.perform(.pause(host)) }
+    // `running` excludes the paused hosts.
     let victim = cluster.running.last
     if let victim { cluster.perform(.crash(victim)) }
     cluster.run(for: timeToForget)
-    // A lone awake node gets no acks, so its local health worsens and detection may outlast `detectionTime`.
-    if let victim, isListed(victim, on: cluster) { cluster.run(for: timeToForget) }
+    // Wait again if needed. If only one node runs, it gets no acks, so its local health worsens and slows detection.
+    if let victim, isListedAsActive(victim, on: cluster) { cluster.run(for: timeToForget) }
     let resumedAt = cluster.time
-    for host in asleep { cluster.perform(.resume(host)) }
+    for host in pausedHosts { cluster.perform(.resume(host)) }
     // Within a few seconds, nodes compare their lists and pull where they differ.
     cluster.run(for: .seconds(5))
     let resurrection = cluster.membershipLog.changes.first { change in
@@ -60,8 +61,8 @@ enum TombstoneCheck {
     cluster.settle(within: bound)
   }
 
-  /// Whether a node that is awake lists this host's process as active.
-  private static func isListed(_ victim: Int, on cluster: borrowing Cluster) -> Bool {
+  /// Whether a running node lists this host's process as active.
+  private static func isListedAsActive(_ victim: Int, on cluster: borrowing Cluster) -> Bool {
     let address = cluster.hosts[victim].address
     return cluster.running.contains { host in
       cluster.status(of: host).members.contains { $0.address == address && $0.status.isActive }

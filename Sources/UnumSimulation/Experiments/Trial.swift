@@ -20,7 +20,7 @@ package struct Trial: Sendable {
   package var grace = Duration.seconds(3)
   /// The keys that the hosts encrypt with, until they rotate.
   package var keys: KeyRing<SimulatedKey>?
-  /// How many of the first hosts have no seeds; the seeds of the others name them.
+  /// The number of hosts, counted from host 0, that have no seeds. They wait for other hosts to contact them.
   package var seedless = 0
   /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
   package var sharesName = false
@@ -30,9 +30,9 @@ package struct Trial: Sendable {
   package var hasWrongClocks = false {
     didSet { if hasWrongClocks { settings.released = 0 } }
   }
-  /// Whether the last host introduces the others to each other. It has them all as seeds, and they have no seeds. It
-  /// leaves for good before the first fault, so only their address books hold them together. A restarted process would
-  /// know nobody, so we leave out kinds of fault that end processes.
+  /// Whether the last host introduces the others to each other. The other hosts are its seeds, and have no seeds
+  /// themselves. The introducer leaves for good before the first fault, so only address books hold the cluster
+  /// together. A restarted process would know nobody, so we leave out kinds of fault that end processes.
   package var hasIntroducer = false {
     didSet { if hasIntroducer { kinds.removeAll(where: \.endsProcesses) } }
   }
@@ -100,8 +100,8 @@ package struct Trial: Sendable {
 
   /// Waits until the cluster has converged and the faults' late effects are over. Returns the time to converge.
   func settle(_ cluster: inout Cluster, lastStart: Instant) -> Duration? {
-    // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
-    // holder of that stamp has gone.
+    // We must also wait for delayed datagrams. One may bring the greatest stamp, even if every holder of that stamp
+    // has gone.
     let arrivalsEnd = cluster.lastArrival + .seconds(1)
     let bound = settings.settlingTime(hosts: hosts)
     let settling = cluster.settle(within: bound)
@@ -166,7 +166,7 @@ extension Trial {
   /// Whether a host must run after the faults, so that the cluster can converge.
   private func isWantedInTheEnd(_ host: Int) -> Bool {
     if host == 0 { return true }
-    // Without these hosts, restarted nodes could form two clusters that no seed connects.
+    // Some seed hosts must run too. Otherwise restarted nodes could form two clusters that no seed connects.
     // Host 3 has only host 0 as its seed, host 4 only host 1, and so on (see `seeds(of:)`).
     let isOnlySeedOfAnother = host < Trial.seedCount && host + Trial.seedCount < hosts
     let connectsSeedlessHosts = host == Trial.seedCount - 1 && seedless > 1
@@ -180,11 +180,12 @@ extension Trial {
 
 extension Settings {
   /// How long a cluster may take to converge after the faults. It is the sum of all delays: the longest pause between
-  /// pulls or refutations, twenty attempts at the wrong entries of the address book, and two rounds of probes at the
+  /// pulls or refutations, twenty attempts at outdated entries of the address book, and two rounds of probes at the
   /// worst local health. The median is below a second, but a smaller bound would report rare bad luck as a bug.
   fileprivate func settlingTime(hosts: Int) -> Duration {
     // Members that count as long gone are contacted only a tenth as often.
-    let contactIntervals = longGoneAfter < .seconds(60) ? 200 : 20
+    let mayHaveLongGoneMembers = longGoneAfter < .seconds(60)
+    let contactIntervals = mayHaveLongGoneMembers ? 200 : 20
     let slowestProbeRound = period * (1 + maximumLocalHealth) * hosts
     return pullBackoff + contactInterval * contactIntervals + slowestProbeRound * 2
   }

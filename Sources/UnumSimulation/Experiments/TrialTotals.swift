@@ -18,8 +18,9 @@ package struct TrialTotals: Sendable {
   package private(set) var broken: [Broken] = []
   /// How often each kind of fault occurred, in the order of `FaultKind.allCases`.
   package private(set) var faults = [Int](repeating: 0, count: FaultKind.allCases.count)
-  /// Simulated time, of clusters and of all their nodes.
+  /// The simulated time of all trials.
   package private(set) var time = Duration.zero
+  /// The simulated time, counted once for each node.
   package private(set) var nodeTime = Duration.zero
   /// How long clusters took to converge after the faults, in seconds.
   package private(set) var settling = Distribution()
@@ -36,11 +37,12 @@ package struct TrialTotals: Sendable {
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var trial = Trial(seed: seed, hosts: hosts ?? TrialTotals.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
-    var timers = Generator(seed: seed, for: "timers")
-    if !timers.chance(TrialTotals.shareWithTimers) { trial = trial.untimed }
+    var writeDraws = Generator(seed: seed, for: "timers")
+    let hasTimers = writeDraws.chance(TrialTotals.shareWithTimers)
+    if !hasTimers { trial = trial.untimed }
     // A forced write hides which of the plain writes before it were lost, so half of these trials have no forced
     // writes.
-    if timers.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
+    if writeDraws.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
     // This generator draws the cluster's configuration. Each unusual set-up gets a share of the trials.
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
@@ -55,7 +57,7 @@ package struct TrialTotals: Sendable {
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
     if shape.chance(0.5) { trial.settings.size = trial.hosts }
-    // With these settings, a few nodes behave as hundreds do.
+    // These settings make a few nodes take the code paths of a large cluster.
     if shape.chance(0.25) {
       trial.settings.smallCluster = 2 + shape.below(3)
       trial.settings.witnesses = 1 + shape.below(3)
@@ -64,23 +66,23 @@ package struct TrialTotals: Sendable {
     return trial
   }
 
-  /// The trial of a seed with one, three or five voters. Under all faults at once voters rarely have a quorum, and so
-  /// rarely a chance to go wrong. So two trials in three leave out most of the faults that are not specific to
-  /// consensus.
+  /// The trial of a seed with one, three or five voters. Two trials in three leave out most of the faults that are not
+  /// specific to consensus. With all faults at once, voters would rarely have a quorum, so few rounds would be tested.
   package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var shape = Generator(seed: seed, for: "voters")
     let wantedVoters = drawVoterCount(using: &shape)
     let minimumFollowers = wantedVoters == 1 ? 2 : 1
     var drawnHosts = wantedVoters + minimumFollowers + shape.below(2)
-    // Every 64th trial is large. `hosts(of:)` returns a large size for multiples of 16, and `seed / 4` is one.
-    if seed.isMultiple(of: 64) { drawnHosts = TrialTotals.hosts(of: seed / 4) }
+    // Every 64th trial is large.
+    if seed.isMultiple(of: 64) { drawnHosts = pickSize(from: largeSizes, by: seed / 64) }
     let hosts = hosts ?? drawnHosts
     var trial = TrialTotals.trial(seed, hosts: hosts, faults: faults)
     trial.hasIntroducer = false
     let hasTimers = trial.kinds.contains(.timedWrites)
     trial.kinds = drawFaultsWithVoters(seed: seed, hasTimers: hasTimers, using: &shape)
-    // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
-    if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
+    // Few trials restore disks, because that voids the guarantees of Paxos, and so disables most of the checks.
+    let restoresDisks = shape.chance(0.2)
+    if !restoresDisks { trial.kinds.removeAll { $0 == .restoredDisk } }
     var shuffledHosts = Array(0..<hosts)
     shape.shuffle(&shuffledHosts)
     // The greatest allowed number of voters that fits.
@@ -109,18 +111,18 @@ package struct TrialTotals: Sendable {
   private static func drawFaultsWithVoters(seed: UInt64, hasTimers: Bool, using shape: inout Generator) -> [FaultKind] {
     let shares = [0.1, 0.3, 1]
     let shareOfPlainFaults = shares[shape.below(shares.count)]
-    var image = Generator(seed: seed, for: "image")
-    var sites = Generator(seed: seed, for: "distant sites")
-    var batches = Generator(seed: seed, for: "full batches")
+    var clonedDiskDraws = Generator(seed: seed, for: "image")
+    var siteDraws = Generator(seed: seed, for: "distant sites")
+    var batchDraws = Generator(seed: seed, for: "full batches")
     return FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: return hasTimers
       case .forcedWrites: return false
       // Most trials leave out the next three kinds, because each crowds out other cases. With cloned disks, no new disk
       // is ever empty. Distant sites make rounds rare. Full batches take up most of a trial's steps.
-      case .clonedDisk: return image.chance(0.3)
-      case .sites: return sites.chance(0.3)
-      case .fullBatches: return batches.chance(0.25)
+      case .clonedDisk: return clonedDiskDraws.chance(0.3)
+      case .sites: return siteDraws.chance(0.3)
+      case .fullBatches: return batchDraws.chance(0.25)
       default:
         let isDrawn = shape.chance(shareOfPlainFaults)
         let isVoterFault = !FaultKind.plain.contains(kind)
@@ -142,11 +144,15 @@ package struct TrialTotals: Sendable {
   /// helpers for a probe, or in paging the member list. A few large trials are enough to find those. Twenty nodes take
   /// thirteen times as long as five, so a large cluster in every sixteenth trial makes a sweep a third longer.
   package static func hosts(of seed: UInt64) -> Int {
-    func pick(from sizes: ClosedRange<Int>, by number: UInt64) -> Int {
-      sizes.lowerBound + Int(number % UInt64(sizes.count))
-    }
-    if seed.isMultiple(of: 16) { return pick(from: 8...20, by: seed / 16) }
-    return pick(from: 3...7, by: seed)
+    if seed.isMultiple(of: 16) { return pickSize(from: largeSizes, by: seed / 16) }
+    return pickSize(from: smallSizes, by: seed)
+  }
+
+  private static let smallSizes = 3...7
+  private static let largeSizes = 8...20
+
+  private static func pickSize(from sizes: ClosedRange<Int>, by number: UInt64) -> Int {
+    sizes.lowerBound + Int(number % UInt64(sizes.count))
   }
 
   /// Describes how these trials settled too slowly; nil if they did not, or if they are too few to tell. The limits

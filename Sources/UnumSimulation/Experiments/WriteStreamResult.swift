@@ -33,41 +33,42 @@ package struct WriteStreamResult: Sendable {
   package static func run(
     on cluster: inout Cluster, writes: Int, perSecond rate: Double, using generator: inout Generator
   ) -> WriteStreamResult {
-    var stream = WriteStreamResult()
+    var result = WriteStreamResult()
     let running = cluster.running
-    guard let firstHost = running.first, writes > 0, rate > 0 else { return stream }
+    guard let firstHost = running.first, writes > 0, rate > 0 else { return result }
     let start = cluster.time
     let generationBefore = cluster.stamp(of: firstHost).generation
     let sentBefore = cluster.sent
     let lossesBefore = cluster.reportedLosses
+    // Turn on the recording of each stamp that a node adopts.
     cluster.publications = []
     var acceptedWrites: [(stamp: Stamp, time: Instant)] = []
     for number in 0..<writes {
       let offset = Duration.microseconds(Int64(Double(number) * 1_000_000 / rate))
       cluster.run(until: start + offset)
       let host = generator.pick(running)
-      // Values are distinct, or two writes of one generation would make the same stamp.
+      // Use distinct values. Otherwise two writes of one generation would make the same stamp.
       cluster.perform(.set(host, Int64(1_000_000 + number)))
       acceptedWrites.append((cluster.stamp(of: host), cluster.time))
     }
     let seconds = (cluster.time - start).inSeconds
     if seconds > 0 {
       let nodeSeconds = Double(running.count) * seconds
-      stream.sent = (cluster.sent - sentBefore).divided(by: nodeSeconds)
+      result.sent = (cluster.sent - sentBefore).divided(by: nodeSeconds)
     }
     cluster.run(until: cluster.time + timeLimit) { cluster in
-      running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: running[0]) }
+      running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: firstHost) }
     }
     // If a run broke a rule, its figures are meaningless, and the caller discards them.
-    guard cluster.violation == nil else { return stream }
-    stream.accepted = writes
+    guard cluster.violation == nil else { return result }
+    result.accepted = writes
     let survivingWrites = Int(cluster.stamp(of: firstHost).generation - generationBefore)
-    stream.lost = writes - survivingWrites
-    stream.overwritten = cluster.reportedLosses.overwritten - lossesBefore.overwritten
-    stream.unknown = cluster.reportedLosses.unknown - lossesBefore.unknown
-    stream.measureConvergence(acceptedWrites, cluster.publications ?? [], running)
+    result.lost = writes - survivingWrites
+    result.overwritten = cluster.reportedLosses.overwritten - lossesBefore.overwritten
+    result.unknown = cluster.reportedLosses.unknown - lossesBefore.unknown
+    result.measureConvergence(acceptedWrites, cluster.publications ?? [], running)
     cluster.publications = nil
-    return stream
+    return result
   }
 
   /// Finds for each write when the last node had it. Both lists are in order of time, and on each node stamps grow.

@@ -11,7 +11,7 @@ struct EpisodeGenerator {
   private(set) var planned: [(time: Instant, action: Action)] = []
   /// How many episodes were drawn.
   private(set) var count = 0
-  private let kind: Int
+  private let kindIndex: Int
   private let start: Instant
   /// The mean gap between two episodes, in percent of the usual one.
   private let gapPercent: Int64
@@ -21,7 +21,7 @@ struct EpisodeGenerator {
     self.hosts = hosts
     self.start = start
     self.end = end
-    self.kind = FaultKind.allCases.firstIndex(of: kind) ?? 0
+    kindIndex = FaultKind.allCases.firstIndex(of: kind) ?? 0
     generator = Generator(seed: seed, for: kind.rawValue)
     var rateGenerator = Generator(seed: seed, for: kind.rawValue + " rate")
     gapPercent = drawsRate ? Int64(rateGenerator.number(in: 25...200)) : 100
@@ -31,18 +31,18 @@ struct EpisodeGenerator {
   /// in seconds; each is drawn between zero and twice its mean. The closure gets the beginning and end of an episode,
   /// and adds its actions.
   mutating func plan(
-    every gap: Int64, lasting length: Int64, _ plan: (inout EpisodeGenerator, Instant, Instant) -> Void
+    every gap: Int64, lasting length: Int64, _ addActions: (inout EpisodeGenerator, Instant, Instant) -> Void
   ) {
     let microsecondsPerSecond: Int64 = 1_000_000
     let maximumGap = 2 * gap * microsecondsPerSecond * gapPercent / 100
     let maximumLength = 2 * length * microsecondsPerSecond
-    var time = start
+    var episodeEnd = start
     while true {
-      let begin = time + .microseconds(generator.below(Int(maximumGap)))
+      let begin = episodeEnd + .microseconds(generator.below(Int(maximumGap)))
       guard begin < end else { return }
-      time = begin + .microseconds(1 + generator.below(Int(maximumLength)))
+      episodeEnd = begin + .microseconds(1 + generator.below(Int(maximumLength)))
       count += 1
-      plan(&self, begin, min(time, end))
+      addActions(&self, begin, min(episodeEnd, end))
     }
   }
 
@@ -62,7 +62,7 @@ struct EpisodeGenerator {
   /// A new ID for the fault that an episode switches on.
   mutating func nextID() -> FaultID {
     lastFaultNumber += 1
-    return FaultID(kind: kind, episode: lastFaultNumber)
+    return FaultID(kind: kindIndex, episode: lastFaultNumber)
   }
 
   mutating func add(_ action: Action, at time: Instant) { planned.append((time, action)) }

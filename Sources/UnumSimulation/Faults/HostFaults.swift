@@ -91,15 +91,15 @@ enum HostFaults {
   /// Plans hosts that share one core, which handles from 50 to 2,000 datagrams a second.
   private static func planOverload(_ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
-      let certainSharer = episodes.randomHost()
-      let sharers = (0..<episodes.hosts).filter { $0 == certainSharer || episodes.generator.chance(0.3) }
+      let alwaysIncluded = episodes.randomHost()
+      let sharers = (0..<episodes.hosts).filter { $0 == alwaysIncluded || episodes.generator.chance(0.3) }
       let processor = CPUModel(cores: 1, perDatagram: .microseconds(episodes.generator.number(in: 500..<20_000)))
       return .share(id, processor, among: sharers)
     }
   }
 
   /// Plans ports that refuse connections. Half of them recover with the end of the episode. The others refuse until
-  /// their process ends, which may be after the faults.
+  /// their process ends, so they may outlast the trial's other faults.
   private static func planRefusals(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
       let host = episodes.randomHost()

@@ -54,7 +54,8 @@ enum OutsideFaults {
     if listsEveryAddress { return NameServerBehaviour(strays: strays) }
     // A server that omits addresses must vary their order, so that each is listed in the end. It adds at most five
     // unused addresses.
-    return NameServerBehaviour(order: order, maximumAddresses: generator.number(in: 1...8), strays: strays % 6)
+    let fewStrays = strays % 6
+    return NameServerBehaviour(order: order, maximumAddresses: generator.number(in: 1...8), strays: fewStrays)
   }
 
   /// Adds a write whose client waits for copies, sometimes with a concurrent write or a status request.
@@ -66,14 +67,14 @@ enum OutsideFaults {
     if episodes.generator.chance(0.3) { episodes.add(.set(nextHost, value + 1), at: time) }
     let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
     episodes.add(.awaitCopies(host, goal), at: time + .microseconds(1))
-    // Sometimes ask for the status too, because that competes with the wait for one rate limit. `value` is random, so
-    // we reuse it to choose the alarms, and whether and when to ask.
+    // Sometimes ask for the status too, because status polls and waits for copies share a rate limit. `value` is
+    // random, so we reuse it to choose the alarms, and whether and when to ask.
     episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: time)
     if value.isMultiple(of: 3) { episodes.add(.askStatus(host), at: time + .microseconds(value)) }
   }
 
   private static func planLoad(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
-    let gap: Int64 =
+    let meanGapSeconds: Int64 =
       switch kind {
       case .noise, .lies: 1
       // One high notify leaves all later generations near the ceiling. A long gap keeps most of a run at low
@@ -81,7 +82,7 @@ enum OutsideFaults {
       case .highNotifies: 60
       default: 3
       }
-    episodes.plan(every: gap, lasting: 1) { episodes, begin, _ in
+    episodes.plan(every: meanGapSeconds, lasting: 1) { episodes, begin, _ in
       let host = episodes.randomHost()
       let value = Int64(episodes.generator.below(1000))
       switch kind {
@@ -93,7 +94,7 @@ enum OutsideFaults {
         episodes.add(.notifyNearCeiling(host, below: below, value), at: begin)
       case .copies: addWaitForCopies(of: value, on: host, at: begin, &episodes)
       case .notifies: episodes.add(.notify(host, ahead: UInt64(episodes.generator.below(3)), value), at: begin)
-      default:
+      default:  // `.writes`
         episodes.add(.set(host, value), at: begin)
         // Sometimes another node gets a write at the same moment.
         let other = episodes.randomHost()

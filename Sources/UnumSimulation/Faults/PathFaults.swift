@@ -36,7 +36,8 @@ enum PathFaults {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let id = episodes.nextID()
       episodes.add(.impair(id, smallPaths(&episodes)), at: begin)
-      if end < episodes.end { episodes.add(.end(id), at: end) }
+      let isRepaired = end < episodes.end
+      if isRepaired { episodes.add(.end(id), at: end) }
     }
   }
 

@@ -78,7 +78,9 @@ package struct Schedule: Sendable {
     for (time, action) in planned {
       switch action {
       case .crash(let host), .vanish(let host), .pause(let host), .leave(let host), .breakDisk(let host):
-        episodes.addBurst(around: time, on: episodes.generator.either(host, or: nil))
+        let asksFaultyHost = episodes.generator.chance(0.5)
+        let target = asksFaultyHost ? host : episodes.randomHost()
+        episodes.addBurst(around: time, on: target)
       case .impair, .slowDisk: episodes.addBurst(around: time)
       default: break
       }
@@ -99,7 +101,9 @@ package struct Schedule: Sendable {
       case .operate(let host, .set, let condition, let timeout):
         planned[index].action = .operate(host, .set(nextValue()), if: condition, within: timeout)
       case .operate(let host, .setTimed(_, let duration, let then), let condition, let timeout):
-        let change = Write.Change.setTimed(nextValue(), for: duration, then: then.map { _ in nextValue() })
+        let timedValue = nextValue()
+        let finalValue = then == nil ? nil : nextValue()
+        let change = Write.Change.setTimed(timedValue, for: duration, then: finalValue)
         planned[index].action = .operate(host, change, if: condition, within: timeout)
       default: break
       }

@@ -7,18 +7,22 @@ enum TimedWriteEpisodes {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
       let isTimed = episodes.generator.chance(0.8)
       guard isTimed else {
-        return episodes.addWrite(episodes.randomBit(hasVoters: hasVoters), hasVoters: hasVoters, at: begin)
+        episodes.addWrite(episodes.randomBitChange(hasVoters: hasVoters), hasVoters: hasVoters, at: begin)
+        return
       }
       let duration = episodes.randomDuration(hasVoters: hasVoters)
       let value = Int64(episodes.generator.below(1000))
-      episodes.addWrite(episodes.timed(value, for: duration), hasVoters: hasVoters, at: begin)
+      episodes.addWrite(episodes.randomTimedWrite(value, for: duration), hasVoters: hasVoters, at: begin)
       // Sometimes another node gets a write at the same moment, which differs only in its timer.
       if episodes.generator.chance(0.15) {
-        episodes.addWrite(episodes.timed(value, for: .seconds(1)), hasVoters: hasVoters, at: begin)
+        episodes.addWrite(episodes.randomTimedWrite(value, for: .seconds(1)), hasVoters: hasVoters, at: begin)
       }
       // Half of the timed writes are followed by another write, while the timer runs or just as it ends.
       guard episodes.generator.chance(0.5) else { return }
-      let changes = [episodes.timed(value, for: duration), .set(value + 1), episodes.randomBit(hasVoters: hasVoters)]
+      let changes = [
+        episodes.randomTimedWrite(value, for: duration), .set(value + 1),
+        episodes.randomBitChange(hasVoters: hasVoters),
+      ]
       let change = episodes.generator.pick(changes)
       let wait = episodes.randomWait(within: duration)
       episodes.addWrite(change, hasVoters: hasVoters, at: begin + wait)
@@ -30,7 +34,8 @@ enum TimedWriteEpisodes {
     episodes.plan(every: 2, lasting: 1) { episodes, begin, _ in
       let value = Int64(episodes.generator.below(1000))
       let changes = [
-        .set(value), .set(value), episodes.timed(value, for: .seconds(1)), episodes.randomBit(hasVoters: false),
+        .set(value), .set(value), episodes.randomTimedWrite(value, for: .seconds(1)),
+        episodes.randomBitChange(hasVoters: false),
       ]
       let change = episodes.generator.pick(changes)
       // A tool may force the same write on several hosts at once, and one of them may get another write.
@@ -61,13 +66,13 @@ extension EpisodeGenerator {
     return generator.duration(below: duration)
   }
 
-  fileprivate mutating func timed(_ value: Int64, for duration: Duration) -> Write.Change {
+  fileprivate mutating func randomTimedWrite(_ value: Int64, for duration: Duration) -> Write.Change {
     let then = generator.chance(0.5) ? nil : Int64(generator.below(3))
     return .setTimed(value, for: duration, then: then)
   }
 
   /// A change of a random bit. With voters, we use only bits that keep the value positive and far from an overflow.
-  fileprivate mutating func randomBit(hasVoters: Bool) -> Write.Change {
+  fileprivate mutating func randomBitChange(hasVoters: Bool) -> Write.Change {
     let bits = hasVoters ? 40..<44 : 0..<64
     return .setBit(generator.number(in: bits), to: generator.chance(0.5))
   }

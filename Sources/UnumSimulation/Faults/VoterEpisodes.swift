@@ -12,7 +12,8 @@ enum VoterEpisodes {
     switch kind {
     case .operations:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
-        for _ in 0...episodes.generator.below(3) { episodes.addBurst(around: begin) }
+        let burstCount = episodes.generator.number(in: 1...3)
+        for _ in 0..<burstCount { episodes.addBurst(around: begin) }
       }
     case .fullBatches:
       episodes.plan(every: 4, lasting: 1) { episodes, begin, _ in
@@ -127,7 +128,7 @@ extension EpisodeGenerator {
   /// Adds more writes at one host than a batch holds: of small numbers, of large ones, or of both.
   fileprivate mutating func addFullBatch(at time: Instant) {
     let bytesPerAddition = 2
-    // A large write takes more than its value alone, so `onlyLarge` overfills the batch too.
+    // A write needs more bytes than its value does, so `onlyLarge` overfills the batch without a surplus.
     let minimumBytesPerLargeValue = 9
     let surplus = 5
     let onlySmall = (count: Wire.maximumBatchBytes / bytesPerAddition + surplus, shareOfLarge: 0.0)
@@ -140,7 +141,7 @@ extension EpisodeGenerator {
       let multiple = generator.number(in: (1 << 40)..<(1 << 43))
       return .set(Int64(multiple) * Schedule.valueSpacing)
     }
-    add(.writeTogether(generator.below(hosts), changes), at: time)
+    add(.writeTogether(randomHost(), changes), at: time)
   }
 
   // MARK: Faults
@@ -207,8 +208,8 @@ extension EpisodeGenerator {
     addCut(Impairment.partition(groups), from: begin, to: end)
   }
 
-  /// Runs a follower under a voter's name for a while. Often the voter is cut off meanwhile, with operations on their
-  /// way, so that it loses its seat without hearing of it.
+  /// Runs a follower under a voter's name for a while. Often the real voter is cut off meanwhile, with a write in
+  /// flight, so that it loses its seat without knowing.
   fileprivate mutating func addDuplicateName(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
     let host = generator.pick(roles.followers)
@@ -240,16 +241,16 @@ extension EpisodeGenerator {
     let maximumGap = Duration.milliseconds(generator.pick([60, 200, 600]))
     add(.worsen(id, conditions), at: begin)
     add(.end(id), at: end)
-    var next = begin
-    while next < end {
-      addBurst(around: next)
-      next = randomTime(upTo: .milliseconds(100), after: next)
+    var burstTime = begin
+    while burstTime < end {
+      addBurst(around: burstTime)
+      burstTime = randomTime(upTo: .milliseconds(100), after: burstTime)
     }
-    next = randomTime(upTo: maximumGap, after: begin)
-    while next < end {
-      let faultEnd = randomTime(upTo: maximumGap, after: next)
-      addShortFault(roles, from: next, to: min(faultEnd, end))
-      next = randomTime(upTo: maximumGap, after: next)
+    var faultStart = randomTime(upTo: maximumGap, after: begin)
+    while faultStart < end {
+      let faultEnd = randomTime(upTo: maximumGap, after: faultStart)
+      addShortFault(roles, from: faultStart, to: min(faultEnd, end))
+      faultStart = randomTime(upTo: maximumGap, after: faultStart)
     }
   }
 

@@ -19,8 +19,9 @@ struct WakeUpQueue {
 
   /// Adds a host without a deadline.
   mutating func addHost() {
+    let host = times.count
     heapIndices.append(heap.count)
-    heap.append(times.count)
+    heap.append(host)
     times.append(Instant.distantFuture.microseconds)
   }
 

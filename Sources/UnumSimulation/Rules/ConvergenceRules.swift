@@ -35,7 +35,7 @@ enum ConvergenceRules {
     let staying = views.filter { !$0.isLeaving }
     return firstFinding(in: views, checkReady)
       ?? firstFinding(in: staying) { view, findings in checkKnowsEveryPeer(view, staying, &findings) }
-      ?? firstFinding(in: staying) { view, findings in checkStamp(view, staying[0], &findings) }
+      ?? firstFinding(in: staying) { view, findings in checkStamp(view, against: staying[0], &findings) }
       ?? firstFinding(in: staying) { view, findings in checkMembers(view, staying, &findings) }
   }
 
@@ -57,7 +57,7 @@ enum ConvergenceRules {
     }
   }
 
-  private static func checkStamp(_ view: NodeView, _ reference: NodeView, _ findings: inout ViolationCollector) {
+  private static func checkStamp(_ view: NodeView, against reference: NodeView, _ findings: inout ViolationCollector) {
     guard view.status.stamp != reference.status.stamp else { return }
     findings.broken(.oneValue, "holds \(view.status.stamp), n\(reference.host) holds \(reference.status.stamp)")
   }

@@ -9,8 +9,8 @@ struct HostsSnapshot {
   /// Whether nothing is wrong with a host itself.
   func isHealthy(_ host: Int) -> Bool {
     guard hosts[host].activity == .running, !hosts[host].isLeaving else { return false }
-    let runsAtFullSpeed = hosts[host].lateness == .zero && hosts[host].processor == nil
-    let advertisesOwnAddress = hosts[host].advertised == nil && !hosts[host].isRenumbered
+    let runsAtFullSpeed = hosts[host].lateness == .zero && hosts[host].sharedProcessor == nil
+    let advertisesOwnAddress = hosts[host].borrowedAddress == nil && !hosts[host].advertisesOldAddress
     return runsAtFullSpeed && advertisesOwnAddress && !mappings.isMapped(host)
   }
 }

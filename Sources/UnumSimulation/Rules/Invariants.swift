@@ -15,7 +15,7 @@ struct Invariants {
     var isImpostor = false
     /// The identity of its disk, if it votes.
     var votingDisk: UInt64?
-    /// The number of voters, if `Settings.size` is not set. A majority of copies then means a majority of the voters.
+    /// The number of voters, if a majority of copies means a majority of the voters; nil if it means one of all hosts.
     var countedVoters: Int?
     var results = ResultRules()
     var stamps: StampRules
@@ -60,7 +60,7 @@ struct Invariants {
   /// Resets the host's rules for a new process.
   mutating func processStarted(_ host: Int, _ node: Node, on machine: Host, at time: Instant) {
     let settings = machine.settings
-    let isImpostor = machine.advertised != nil
+    let isImpostor = machine.borrowedAddress != nil
     let countedVoters = settings.size == nil ? settings.voters?.names.count : nil
     let processNumber = stampHistory.addProcess(with: node.stamp)
     processes[host] = Process(
@@ -171,7 +171,8 @@ struct Invariants {
     let released = processes[host].settings.released
     voting?.check(step, shown: publishedBefore, disk: processes[host].votingDisk, &findings)
     // `DiskRules` do not apply to a voter: it shows what a majority of disks has, even if its own disk lags.
-    if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
+    let isVoter = processes[host].votingDisk != nil
+    if !isVoter { disks[host].check(step, &findings) }
     processes[host].results.check(step, publishedBefore: publishedBefore, &history, &findings)
     if voting == nil { earlyEnds.check(step, &history, &findings) }
     processes[host].countdown.check(step, node, &findings)

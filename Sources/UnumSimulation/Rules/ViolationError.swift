@@ -34,8 +34,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// an authoritative process or has waited long enough for one. So a new process does not ignore the value of
     /// reachable members.
     case authorityIsEarned
-    /// A node that accepts a client's write knows every stamp that a member within reach has held for longer than
-    /// spreading takes. A node that has restarted without seeds is exempt, because the others have to find it first.
+    /// No node writes on top of an outdated stamp if a reachable member's newer stamp has had time to arrive. A node
+    /// that has restarted without seeds is exempt, because the others have to find it first.
     case writesAreOnTop
     /// No datagram exceeds the size limit of its kind, or is sent to an unroutable address.
     case datagramSize
@@ -136,7 +136,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case neverIsolated
     /// All nodes hold the same stamp.
     case oneValue
-    /// No process counts more of its writes as overwritten than it reported.
+    /// A process's counter of overwritten writes is no higher than the number of its `writeOverwritten` reports.
     case lossesAreReal
     /// Each write that was lost is counted by the process that accepted it, as overwritten or unknown.
     case lossesAreCounted

@@ -46,13 +46,13 @@ struct FleetCommand: ParsableCommand {
     let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed, limitsLoad: limitLoad)
     var situations = Fleet.Situation.allCases
     if let only { situations = [only] }
-    var bar = ProgressBar(isShown: Output.showsProgress, startedAt: .now)
-    defer { Output.show(bar.end()) }
+    var bar = ProgressBar(isEnabled: Output.showsProgress, startedAt: .now)
+    defer { Output.showProgress(bar.end()) }
     return try situations.enumerated().map { number, situation in
       do {
         return try fleet.play(situation) { agreedShare in
           let progress = (Double(number) + agreedShare) / Double(situations.count)
-          Output.show(bar.update(to: progress, at: .now))
+          Output.showProgress(bar.update(to: progress, at: .now))
         }
       } catch {
         throw ProgramError(description: "\(situation.label): \(error)")
@@ -74,13 +74,13 @@ struct FleetCommand: ParsableCommand {
         result.falseSuspicions.inThreeDigits,
       ]
     }
-    let waits = results.compactMap(\.waits).map {
+    let waitLines = results.compactMap(\.waits).map {
       "A wait for a majority took up to \(text(of: $0.quiet)), and \(text(of: $0.busy)) while nodes joined.\n"
     }
     let peakRequests = results.map(\.peakRequests).max() ?? 0
     return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(headerRows + rows)
       + "\nMembers sent one address at most \(peakRequests) requests in a second.\n"
-      + waits.joined()
+      + waitLines.joined()
   }
 
   private func text(of duration: Duration) -> String {
@@ -92,17 +92,18 @@ struct FleetCommand: ParsableCommand {
   func object(of results: [Fleet.Result]) -> JSONObject {
     let situations = results.map { result -> (String, JSONObject) in
       let figures: JSONObject = [
-        "nodes": result.nodes, "seconds": result.duration.inSeconds.printable,
-        "datagrams_per_node": result.datagrams.printable, "busiest_over_mean": result.busiestOverMean.printable,
+        "nodes": result.nodes, "seconds": result.duration.inSeconds.roundedToSixDecimals,
+        "datagrams_per_node": result.datagrams.roundedToSixDecimals,
+        "busiest_over_mean": result.busiestOverMean.roundedToSixDecimals,
         "to_dead_host_per_second": result.peakToDeadHost, "most_requests_per_second": result.peakRequests,
-        "false_suspicions_per_node": result.falseSuspicions.printable,
+        "false_suspicions_per_node": result.falseSuspicions.roundedToSixDecimals,
       ]
       return (result.situation.rawValue, figures)
     }
     var waitSeconds: [String: Double] = [:]
     for waits in results.compactMap(\.waits) {
-      waitSeconds["quiet"] = waits.quiet.inSeconds.printable
-      waitSeconds["churn"] = waits.busy.inSeconds.printable
+      waitSeconds["quiet"] = waits.quiet.inSeconds.roundedToSixDecimals
+      waitSeconds["churn"] = waits.busy.inSeconds.roundedToSixDecimals
     }
     return [
       "majority_wait_seconds": waitSeconds,

@@ -27,7 +27,7 @@ struct TrialPlan: Equatable, Sendable {
 
   /// A line for each fault, each report of a node and each response to a client in this trial.
   func trace(of number: Int) -> [String] {
-    // Swift describes each value of a report with its module and type, which only make the line long.
+    // Shorten the lines: remove the module and type names that Swift puts before each enum case.
     let tracing = Trace.Options { report, _ in
       let typePrefix = /UnumCore\.(?:[A-Z]\w*\.)*/
       return ["\(report)".replacing(typePrefix, with: "")]

@@ -10,10 +10,14 @@ struct TrialReport {
   /// How long the trials took in real time.
   var elapsed: Duration
 
+  var hasViolations: Bool { !totals.broken.isEmpty }
+  var settledTooSlowly: Bool { slowness != nil }
+  private var passedCount: Int { totals.trials - totals.broken.count }
+
   /// The report for people, in eighty columns.
   var text: String {
     var lines = [headline, ""]
-    lines.append(row("Held", "\(totals.trials - totals.broken.count) of \(totals.trials)"))
+    lines.append(row("Held", "\(passedCount) of \(totals.trials)"))
     if totals.settling.count > 0 { lines.append(settlingLine) }
     if plan.hasVoters { lines += votingLines }
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
@@ -135,8 +139,8 @@ struct TrialReport {
     let object: JSONObject = [
       "trials": totals.trials, "first_seed": plan.firstSeed, "nodes": plan.nodes,
       "fault_seconds": plan.faults.inSeconds,
-      "held": totals.trials - totals.broken.count, "broken": broken, "faults": faults,
-      "node_hours": nodeHours.printable,
+      "held": passedCount, "broken": broken, "faults": faults,
+      "node_hours": nodeHours.roundedToSixDecimals,
       "steps": totals.steps, "hash": String(totals.hash, radix: 16),
       "settling_median_ms": settlingMilliseconds(totals.settling.median),
       "settling_99_ms": settlingMilliseconds(totals.settling.percentile(99)),
@@ -149,7 +153,7 @@ struct TrialReport {
 
   private func settlingMilliseconds(_ seconds: Double) -> Double? {
     guard totals.settling.count > 0 else { return nil }
-    return (seconds * 1000).printable
+    return (seconds * 1000).roundedToSixDecimals
   }
 }
 

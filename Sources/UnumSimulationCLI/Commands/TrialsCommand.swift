@@ -64,14 +64,14 @@ struct TrialsCommand: AsyncParsableCommand {
     let report = await report()
     let output = format == .json ? report.json : report.text
     try Output.write(output + "\n")
-    if !report.totals.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
+    if report.hasViolations || report.settledTooSlowly { throw ExitCode.failure }
   }
 
   func report() async -> TrialReport {
     let start = ContinuousClock.now
-    var bar = ProgressBar(isShown: Output.showsProgress, startedAt: start)
-    let totals = await plan.run { done in Output.show(bar.update(to: done, at: .now)) }
-    Output.show(bar.end())
+    var bar = ProgressBar(isEnabled: Output.showsProgress, startedAt: start)
+    let totals = await plan.run { shareDone in Output.showProgress(bar.update(to: shareDone, at: .now)) }
+    Output.showProgress(bar.end())
     return TrialReport(plan: plan, totals: totals, elapsed: ContinuousClock.now - start)
   }
 }

@@ -4,7 +4,7 @@
   import Foundation
 #endif
 
-/// A JSON object that the program prints and never reads, and so needs no type of its own. An unknown value is `null`.
+/// A JSON object that the program prints and never reads, and so needs no type of its own. A nil value is `null`.
 struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   private struct Field: Encodable {
     let value: any Encodable
@@ -36,6 +36,6 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
 }
 
 extension Double {
-  /// The figure to six decimals. Further decimals would only show floating-point noise.
-  var printable: Double { (self * 1e6).rounded() / 1e6 }
+  /// The number for JSON output. Further decimals would only show floating-point noise.
+  var roundedToSixDecimals: Double { (self * 1e6).rounded() / 1e6 }
 }

@@ -17,7 +17,7 @@ struct ProgramError: Error, CustomStringConvertible {
 enum Output {
   static let showsProgress = isatty(STDERR_FILENO) == 1
 
-  static func show(_ text: String) { _ = try? FileDescriptor.standardError.writeAll(text.utf8) }
+  static func showProgress(_ text: String) { _ = try? FileDescriptor.standardError.writeAll(text.utf8) }
 
   static func write(_ text: String) throws {
     do {

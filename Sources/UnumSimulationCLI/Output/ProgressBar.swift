@@ -1,6 +1,6 @@
 /// A line on a terminal that shows progress. It appears only after a second, and leaves nothing behind.
 struct ProgressBar {
-  private let isShown: Bool
+  private let isEnabled: Bool
   private let start: ContinuousClock.Instant
   /// The percentage on the screen; nil until the bar is first drawn.
   private var shownPercent: Int?
@@ -8,22 +8,23 @@ struct ProgressBar {
 
   /// The time after which the bar appears; shorter work needs none.
   private static let delay: Duration = .seconds(1)
-  /// Cells of the bar. With the percentage it takes half of a narrow terminal.
+  /// The number of cells. Together with the percentage, the bar takes half of a narrow terminal.
   private static let width = 30
 
-  init(isShown: Bool, startedAt start: ContinuousClock.Instant) {
-    self.isShown = isShown
+  init(isEnabled: Bool, startedAt start: ContinuousClock.Instant) {
+    self.isEnabled = isEnabled
     self.start = start
   }
 
-  /// The text that draws the bar at this share; empty if the bar is hidden or has not changed.
+  /// The text that draws the bar for this share of the work; empty if the bar is hidden or has not changed.
   mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
-    guard isShown, now - start >= ProgressBar.delay else { return "" }
+    guard isEnabled, now - start >= ProgressBar.delay else { return "" }
     let percent = Int(min(max(share, 0), 1) * 100)
     guard percent != shownPercent else { return "" }
     shownPercent = percent
-    let full = percent * ProgressBar.width / 100
-    let bar = String(repeating: "█", count: full) + String(repeating: "░", count: ProgressBar.width - full)
+    let filledCells = percent * ProgressBar.width / 100
+    let bar =
+      String(repeating: "█", count: filledCells) + String(repeating: "░", count: ProgressBar.width - filledCells)
     return "\r\(bar) \(percent) %"
   }
 

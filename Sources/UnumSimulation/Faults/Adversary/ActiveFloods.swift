@@ -17,8 +17,9 @@ struct ActiveFloods {
 
   mutating func end(_ id: FaultID) { list.removeAll { $0.id == id } }
 
-  /// Counts the next datagram of a flood. Returns its target and how many came before; nil if the flood has ended.
-  mutating func next(_ id: FaultID) -> (host: Int, flood: Flood, sent: Int)? {
+  /// Counts the next datagram of a flood. Returns the target and the number of earlier datagrams; nil if the flood has
+  /// ended.
+  mutating func advance(_ id: FaultID) -> (host: Int, flood: Flood, sent: Int)? {
     guard let index = list.firstIndex(where: { $0.id == id }) else { return nil }
     defer { list[index].sent += 1 }
     return (list[index].host, list[index].flood, list[index].sent)

@@ -73,7 +73,7 @@ struct Adversary {
     return source
   }
 
-  /// Claims that a timer has little or no time left: the host's timer, or one on a stamp that nobody wrote.
+  /// Makes the message claim that a timer has almost run out: usually the host's timer, and otherwise a made-up one.
   private mutating func forgeTimer(in message: inout Message, against hostStamp: Stamp) {
     message.stamp.timer = Stamp.Timer(duration: .seconds(1), then: Int64(timerGenerator.below(1000)))
     if timerGenerator.chance(0.7) { message.stamp = hostStamp }
@@ -208,8 +208,9 @@ struct Adversary {
     let isHost = targets.isHost(source)
     // A datagram from a host's address claims to be from that host. Half of the others claim a third party's address.
     let claimsOwnAddress = isHost || generator.chance(0.5)
-    // The clamping gives half of these draws the same number, so that one third party is named very often.
-    let thirdParty = min(generator.below(2 * Adversary.floodAddressCount), Adversary.floodAddressCount)
+    // Half of the draws are out of range, and all of those name the same third party.
+    let draw = generator.below(2 * Adversary.floodAddressCount)
+    let thirdParty = draw < Adversary.floodAddressCount ? draw : Adversary.frequentThirdParty
     let claimed = claimsOwnAddress ? source : Adversary.floodAddress(thirdParty)
     let incarnation = isHost ? max(1, targets.incarnations.highest(of: source)) : targets.wall(of: host)
     let body = body(of: flood.content, sent: sent)
@@ -259,8 +260,7 @@ struct Adversary {
 
   // MARK: Addresses
 
-  /// The flood address with this number, in 100.64.0.0/10, where no host is. The number `floodAddressCount` is the
-  /// favourite third party of `floodDatagram`, and is never used as a source.
+  /// The flood address with this number, in 100.64.0.0/10, where no host is.
   private static func floodAddress(_ number: Int) -> Address {
     Address(ipv4: floodNetwork | UInt32(number), port: DefaultPort.gossip)
   }
@@ -268,6 +268,8 @@ struct Adversary {
   private static let floodNetwork: UInt32 = 0x6440_0000
   private static let floodNetmask: UInt32 = 0xFFC0_0000
   private static let floodAddressCount = (1 << 22) - 1
+  /// The number of one more address, which floods often claim but never send from.
+  private static let frequentThirdParty = floodAddressCount
 
   /// An address that lies and noise come from.
   private mutating func randomSourceAddress() -> Address {
@@ -287,14 +289,14 @@ struct Adversary {
   private static let dnsPort: UInt16 = 53
   private static let redisPort: UInt16 = 6379
 
-  /// Whether a datagram from here comes from the adversary, so that nobody may believe it.
-  static func isSource(_ address: Address) -> Bool {
+  /// Whether this is a source address of noise and lies, which no node may believe.
+  static func isSourceOfLies(_ address: Address) -> Bool {
     UInt32(truncatingIfNeeded: address.low) & netmask == network
   }
 
   /// Whether only the adversary sends from this address or claims it.
   static func isUnverifiedPeer(_ address: Address) -> Bool {
     let isFloodAddress = UInt32(truncatingIfNeeded: address.low) & floodNetmask == floodNetwork
-    return isFloodAddress || isSource(address)
+    return isFloodAddress || isSourceOfLies(address)
   }
 }

@@ -45,7 +45,7 @@ struct RunQueue {
   }
 
   /// The host that a free core takes; nil if the core goes idle.
-  mutating func next() -> Int? {
+  mutating func takeNextHost() -> Int? {
     if waiting.isEmpty { idleCores += 1 }
     return waiting.popFirst()
   }

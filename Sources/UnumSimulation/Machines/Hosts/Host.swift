@@ -20,26 +20,28 @@ package struct Host: Sendable {
   /// The hosts that each of its seeds' names resolves to.
   package internal(set) var seeds: [[Int]]
   /// Another host's address, which the next process will advertise; nil for the host's own address.
-  var advertised: Address?
+  var borrowedAddress: Address?
   /// Another host, a voter, whose name the next process will use; nil for the host's own name.
   var namesake: Int?
   /// Whether the process advertises an address that the host no longer has.
-  var isRenumbered = false
+  var advertisesOldAddress = false
   /// The settings that its next process starts with.
   package var settings: Settings
   /// The maximum delay of events while the host is busy; zero if it is not.
   var lateness = Duration.zero
+  var isBusy: Bool { lateness > .zero }
   /// The shared processor that the host waits for, as a key of `Cluster.runQueues`; nil if its work takes no time.
-  var processor: FaultID?
+  var sharedProcessor: FaultID?
   var isInRunQueue = false
   /// The disk where its processes store the value; nil if there is none.
   var disk: SimulatedDisk?
-  /// The host's disk while it is not mounted, and its last backup.
-  var unmounted: SimulatedDisk?
+  /// The host's own disk while an empty one is in its place (see `Action.mount`).
+  var unmountedDisk: SimulatedDisk?
+  /// The last copy of the disk (see `Action.backUp`).
   var backup: SimulatedDisk?
   /// How much longer than usual a sync takes.
   var syncDelay = Duration.zero
-  /// The state of the file on `disk`.
+  /// What the process knows of its file on `disk`; nil until a process has opened the file.
   var store: DiskFormat?
   /// Whether the HTTP port refuses connections, while datagrams pass.
   var refusesHTTP = false
@@ -55,12 +57,12 @@ package struct Host: Sendable {
   /// Whether the process was asked to leave.
   package internal(set) var isLeaving = false
   /// The node's deadline when we last scheduled its wake-up. We draw a new lateness only when the deadline changes.
-  var deadline = Instant.distantFuture
+  var scheduledDeadline = Instant.distantFuture
   /// The time of a wake-up that was scheduled while the host was busy. It stays late even if the host recovers.
   var lateWakeUp: Instant?
   /// Datagrams that its process has not read yet, oldest first.
   var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
-  var backlog = LoadShedder()
+  var loadShedder = LoadShedder()
   /// When the process adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
   /// The traffic of all the host's processes.

@@ -89,13 +89,14 @@ struct SimulatedDisk: Sendable {
     return nil
   }
 
-  /// Cuts the power: unsynced data may be lost.
+  /// Cuts the power: unsynced data may be lost, and synced data may be damaged.
   mutating func cutPower(using generator: inout Generator) {
     guard var survivingBytes = file else { return }
-    if generator.chance(0.4), !survivingBytes.isEmpty { SimulatedDisk.damage(&survivingBytes, using: &generator) }
+    let damagesSyncedData = generator.chance(0.4)
+    if damagesSyncedData, !survivingBytes.isEmpty { SimulatedDisk.damage(&survivingBytes, using: &generator) }
     let atomicWriteSize = 8
     for (offset, bytes) in unsyncedWrites {
-      // Often all of the write survives, or none of it.
+      // The share of the pieces of this write that reach the disk.
       let survivalRate = generator.pick([0, 0.25, 0.5, 0.75, 1])
       for start in stride(from: 0, to: bytes.count, by: atomicWriteSize) where generator.chance(survivalRate) {
         SimulatedDisk.put(bytes[start..<start + atomicWriteSize], at: offset + start, into: &survivingBytes)

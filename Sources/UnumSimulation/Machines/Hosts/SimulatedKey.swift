@@ -25,21 +25,23 @@ private struct ToyCipher: ProcessKey {
 
   func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
     let ciphertext = masked(body)
-    datagram += ciphertext + tag(ciphertext[...], datagram[...])
+    // So far, `datagram` holds only the header.
+    let tag = tag(of: ciphertext[...], header: datagram[...])
+    datagram += ciphertext + tag
     return true
   }
 
   func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
     let ciphertext = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
     plain += masked(ciphertext)
-    let expectedTag = tag(ciphertext, datagram[..<EncryptedDatagram.bodyOffset])
+    let expectedTag = tag(of: ciphertext, header: datagram[..<EncryptedDatagram.bodyOffset])
     return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(expectedTag)
   }
 
   /// Scrambles a body, so that a node that mistakes it for a plain one cannot understand it.
   private func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
 
-  private func tag(_ ciphertext: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {
+  private func tag(of ciphertext: ArraySlice<UInt8>, header: ArraySlice<UInt8>) -> [UInt8] {
     let hashes = [SipHash.hash(of: header, key: key), SipHash.hash(of: ciphertext, key: key)]
     return hashes.flatMap(littleEndianBytes)
   }

@@ -31,13 +31,13 @@ struct Connections {
   }
 
   /// Records that a notify was delivered. Its connection stays open only if the sender monitors the member.
-  mutating func open(from: Process, to: Process, of member: Address, at now: Instant) {
+  mutating func recordNotify(from: Process, to: Process, of member: Address, at now: Instant) {
     guard monitored[from.host]?.contains(member) == true else { return }
     opened[from.host].removeAll { $0.member == member }
     opened[from.host].append(Connection(from: from, to: to, member: member, lastUsed: now))
   }
 
-  /// Ends the connections of a host's process. Returns those whose other end is notified.
+  /// Ends the connections of a host's process. Returns those whose opener notices the end.
   mutating func endAll(of host: Int, isBehindProxy: Bool, at now: Instant) -> [Connection] {
     monitored[host] = nil
     opened[host] = []
@@ -45,7 +45,7 @@ struct Connections {
     return reset(to: host, at: now)
   }
 
-  /// Ends the connections to a host. Returns those whose other end is notified.
+  /// Ends the connections to a host. Returns those whose opener notices the end.
   mutating func reset(to host: Int, at now: Instant) -> [Connection] {
     forgetIdle(at: now)
     let ended = opened.joined().filter { $0.to.host == host && !$0.isForgotten }

@@ -23,20 +23,21 @@ package enum FutureWireFormat {
     guard var header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster)
     else { return bytes }
     let recordsSize = message.rumours.reduce(0) { $0 + Wire.size(of: $1) }
-    let recordsEnd = Wire.size(of: message) - Wire.checksumSize + recordsSize
+    let recordsStart = Wire.size(of: message) - Wire.checksumSize
+    let recordsEnd = recordsStart + recordsSize
     header.flags |= unknownHeaderFlag
     var result = header.bytes + bytes[Wire.headerSize..<recordsEnd]
     result[Wire.highestVersionOffset] = number
     if message.body == .gossip { result[Wire.kindOffset] = kind }
     let extraSize = extraBodySize + message.rumours.count * extraRecordSize + trailerSize
-    let maximumSize = maximumSize(bytes.count, isPadded: message.paddedSize > 0)
+    let maximumSize = sizeLimit(forOriginalSize: bytes.count, isPadded: message.paddedSize > 0)
     if recordsEnd + extraSize + Wire.checksumSize <= maximumSize { grow(&result, message) }
     let padding = bytes.count - Wire.checksumSize - result.count
     if padding > 0 { result += Array(repeating: 0, count: padding) }
     return result + bigEndian(Checksum.crc32c(result[...]))
   }
 
-  /// Adds bytes after the records, each record and the body. It works backwards, so that earlier offsets stay valid.
+  /// Appends a trailer, and extends each record and the body. It works backwards, so that earlier offsets stay valid.
   private static func grow(_ bytes: inout [UInt8], _ message: Message) {
     var position = bytes.count
     bytes += filler(trailerSize)
@@ -53,7 +54,8 @@ package enum FutureWireFormat {
     var sizeFieldOffset = Wire.addressOffset + Wire.size(of: message.sender.address)
     if message.stamp.timer != nil { sizeFieldOffset += timerSize }
     let bodyStart = sizeFieldOffset + MemoryLayout<UInt16>.size
-    let bodyEnd = position - 1
+    let recordsStart = position
+    let bodyEnd = recordsStart - 1
     bytes.insert(contentsOf: filler(extraBodySize), at: bodyEnd)
     // The top bits of the size field are flags.
     let highByte = UInt16(bytes[sizeFieldOffset]) << 8
@@ -63,7 +65,7 @@ package enum FutureWireFormat {
   }
 
   /// The size to which a datagram may grow. One that was small enough for every path must stay so.
-  private static func maximumSize(_ size: Int, isPadded: Bool) -> Int {
+  private static func sizeLimit(forOriginalSize size: Int, isPadded: Bool) -> Int {
     if isPadded { return size }
     return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
   }

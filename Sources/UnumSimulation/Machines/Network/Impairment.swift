@@ -4,7 +4,7 @@ package struct Impairment: Equatable, Sendable {
   package var from: HostSet
   package var to: HostSet
   package var loss: Double
-  /// The payload size above which datagrams are lost, as on paths that silently drop fragments. TCP is not affected.
+  /// Datagrams up to this size are spared, as on paths that drop only fragments. Zero spares none.
   package var maximumSize = 0
   /// Whether HTTP still passes, as through a firewall that allows only TCP.
   package var sparesHTTP: Bool
@@ -21,6 +21,8 @@ package struct Impairment: Equatable, Sendable {
     self.init(from: from, to: to, sparesHTTP: true)
     maximumSize = size
   }
+
+  func affectsDatagram(ofSize size: Int) -> Bool { size > maximumSize }
 
   /// The cuts that separate these groups from each other, in both directions. With few hosts some groups may be empty.
   package static func partition(_ groups: [[Int]], sparesHTTP: Bool = false) -> [Impairment] {

@@ -47,16 +47,18 @@ struct Network {
 
   mutating func worsen(_ id: FaultID, _ conditions: NetworkConditions) {
     addedConditions.append((id, conditions))
-    combine()
+    updateConditions()
   }
 
   mutating func end(_ id: FaultID) {
     impairments.removeAll { $0.id == id }
     addedConditions.removeAll { $0.id == id }
-    combine()
+    updateConditions()
   }
 
-  private mutating func combine() { conditions = addedConditions.reduce(base) { $0.combined(with: $1.conditions) } }
+  private mutating func updateConditions() {
+    conditions = addedConditions.reduce(base) { $0.combined(with: $1.conditions) }
+  }
 
   /// Whether both datagrams and HTTP are completely blocked from one host to the other.
   func isCut(from: Int, to: Int) -> Bool {
@@ -93,29 +95,29 @@ struct Network {
     _ bytes: [UInt8], from: Address, sender: Int?, to: Address, receiver: Int?, at time: Instant,
     into arrivals: inout [Arrival]
   ) {
-    remember(bytes, from, to)
+    keepForReplay(bytes, from, to)
     if replayGenerator.chance(conditions.replay), !pastDatagrams.isEmpty {
       let old = pastDatagrams[replayGenerator.below(pastDatagrams.count)]
-      arrivals.append(Arrival(bytes: old.bytes, from: old.from, to: old.to, delay: delay()))
+      arrivals.append(Arrival(bytes: old.bytes, from: old.from, to: old.to, delay: drawDelay()))
     }
     let copies = duplicationGenerator.chance(conditions.duplication) ? 2 : 1
     for _ in 0..<copies {
       let isLost = lossGenerator.chance(conditions.loss)
-      let isLostInBurst = isInBurst(receiver, at: time)
-      let transitTime = delay() + conditions.distance(from: sender, to: receiver)
-      let damaged = damage(bytes)
+      let isLostInBurst = drawBurstLoss(to: receiver, at: time)
+      let transitTime = drawDelay() + conditions.distance(from: sender, to: receiver)
+      let deliveredBytes = drawDamage(to: bytes)
       guard let receiver, !isLost, !isLostInBurst else { continue }
       if let sender {
-        let pathLoss = lossRate(from: sender, to: receiver) { bytes.count > $0.maximumSize }
+        let pathLoss = lossRate(from: sender, to: receiver) { $0.affectsDatagram(ofSize: bytes.count) }
         if pathLoss >= 1 { continue }
         if pathLoss > 0, lossGenerator.chance(pathLoss) { continue }
       }
-      arrivals.append(Arrival(bytes: damaged, from: from, to: to, delay: transitTime))
+      arrivals.append(Arrival(bytes: deliveredBytes, from: from, to: to, delay: transitTime))
     }
   }
 
   /// Draws a one-way delay between two hosts.
-  mutating func delay() -> Duration {
+  mutating func drawDelay() -> Duration {
     let jitter = delayGenerator.below(Int(conditions.jitter.microseconds) + 1)
     var delay = conditions.delay.microseconds + Int64(jitter)
     if delayGenerator.chance(conditions.tail) {
@@ -128,14 +130,16 @@ struct Network {
     return .microseconds(delay)
   }
 
-  private mutating func isInBurst(_ receiver: Int?, at time: Instant) -> Bool {
+  /// Draws whether a burst of losses begins, and returns whether one is in progress for this receiver.
+  private mutating func drawBurstLoss(to receiver: Int?, at time: Instant) -> Bool {
     let burstBegins = burstGenerator.chance(conditions.burst)
     guard let receiver else { return false }
     if burstBegins { burstUntil[receiver] = time + conditions.burstLength }
     return time < burstUntil[receiver]
   }
 
-  private mutating func damage(_ bytes: [UInt8]) -> [UInt8] {
+  /// Returns the bytes, perhaps corrupted or truncated.
+  private mutating func drawDamage(to bytes: [UInt8]) -> [UInt8] {
     var bytes = bytes
     if damageGenerator.chance(conditions.corruption), !bytes.isEmpty {
       let flippedBits = damageGenerator.number(in: 1...8)
@@ -147,7 +151,7 @@ struct Network {
     return bytes
   }
 
-  private mutating func remember(_ bytes: [UInt8], _ from: Address, _ to: Address) {
+  private mutating func keepForReplay(_ bytes: [UInt8], _ from: Address, _ to: Address) {
     if pastDatagrams.count < Network.maximumPastDatagrams {
       pastDatagrams.append((bytes, from, to))
     } else if conditions.replay > 0, replayGenerator.chance(0.1) {

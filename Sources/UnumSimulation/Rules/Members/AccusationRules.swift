@@ -32,7 +32,7 @@ struct AccusationRules {
     _ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout ViolationCollector
   ) {
     if case .received = step.event { failuresInSilence = 0 }
-    // A probe that fails in this step does not count yet, because the step's datagrams may have left before that.
+    // Decide this before counting the step's own failed probe, because the step may have sent its datagrams first.
     let isIsolated = failuresInSilence > 1
     let hadSuspects = !suspects.isEmpty
     let hasNewSuspect = recordMemberChanges(in: step, node, &accusations)
@@ -51,7 +51,7 @@ struct AccusationRules {
   private mutating func recordMemberChanges(in step: Step, _ node: Node, _ accusations: inout Set<Accusation>) -> Bool {
     // The reason `probeFailed` is also reported when a corroborated member fails its verification, which is not a
     // probe. So we ask the node's counter whether a probe has really failed.
-    var hasNewFailure = node.counters.failedProbes > failedProbes
+    var hasUncountedFailure = node.counters.failedProbes > failedProbes
     failedProbes = node.counters.failedProbes
     var hasNewSuspect = false
     let localAddress = node.identity.address
@@ -62,9 +62,9 @@ struct AccusationRules {
       } else {
         suspects.remove(address)
       }
-      if reason == .probeFailed, hasNewFailure {
+      if reason == .probeFailed, hasUncountedFailure {
         failuresInSilence += 1
-        hasNewFailure = false
+        hasUncountedFailure = false
       }
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:

@@ -46,9 +46,9 @@ struct CopyRules {
     trackIncarnation(of: node, &history)
     for case .publish(let stamp) in step.effects { trackHeldStamp(stamp, at: step.time, &history) }
     for case .report(.stalled) in step.effects { lastStall = step.time }
-    trackHeldStamp(step.stamp, at: step.time, &history)
+    trackHeldStamp(step.shownStamp, at: step.time, &history)
     roundRobinIndex = (roundRobinIndex + 1) % max(node.memberCount, 1)
-    // The source address does not matter: a member may be behind a port mapping.
+    // Identify the sender by the header, because a port mapping may have changed the source address.
     if case .received(let bytes, _) = step.event, let sender = DatagramPreview(bytes)?.sender,
       Host.slot(of: sender) != nil
     {
@@ -70,12 +70,11 @@ struct CopyRules {
     _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ history: StampHistory, _ findings: inout ViolationCollector
   ) {
     guard shown.address != node.identity.address else { return }
-    // An incarnation that a liar invented belongs to no process.
     if let copy = shown.stamp, history.certainlyNeverHeld(copy, by: shown.address, at: shown.incarnation) {
       findings.broken(
         .copiesAreShownTruly, "shows \(shown.address), at \(shown.incarnation), with \(copy), which it never held")
     }
-    checkClass(shown, holding: step.stamp, &findings)
+    checkClass(shown, localStamp: step.shownStamp, &findings)
   }
 
   /// Checks everything in the node's status.
@@ -83,31 +82,31 @@ struct CopyRules {
     for member in view.members where !member.isSelf {
       let shown = PeerCopySnapshot(
         address: member.address, incarnation: member.incarnation, stamp: member.stamp, convergence: member.convergence)
-      checkClass(shown, holding: view.stamp, &findings)
+      checkClass(shown, localStamp: view.stamp, &findings)
     }
   }
 
-  private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout ViolationCollector) {
-    guard let mistake = misclassification(shown, holding: stamp) else { return }
+  private func checkClass(_ shown: PeerCopySnapshot, localStamp: Stamp, _ findings: inout ViolationCollector) {
+    guard let mistake = misclassification(shown, localStamp: localStamp) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(mistake)")
   }
 
   /// Why a member is in the wrong class; nil when it is in the right one.
-  private func misclassification(_ shown: PeerCopySnapshot, holding stamp: Stamp) -> String? {
+  private func misclassification(_ shown: PeerCopySnapshot, localStamp: Stamp) -> String? {
     guard let copy = shown.stamp else {
       if shown.convergence == nil || shown.convergence == .unheard { return nil }
       return "with no stamp and in a class"
     }
-    let isUpToDate = copy >= stamp
+    let isUpToDate = copy >= localStamp
     switch shown.convergence {
     case .current:
-      if !isUpToDate { return "as current with \(copy), and holds \(stamp)" }
+      if !isUpToDate { return "as current with \(copy), and holds \(localStamp)" }
     case .behind:
-      if isUpToDate { return "as behind with \(copy), and holds \(stamp)" }
+      if isUpToDate { return "as behind with \(copy), and holds \(localStamp)" }
       let lastContact = lastContacts[shown.address] ?? Instant(microseconds: 0)
       if lastContact < stampChangedAt { return "as behind, and did not hear it since" }
     case .unheard:
-      if isUpToDate { return "as unheard with \(copy), and holds \(stamp)" }
+      if isUpToDate { return "as unheard with \(copy), and holds \(localStamp)" }
     case nil: break
     }
     return nil

@@ -11,7 +11,7 @@ struct DeathRules {
     /// The pings sent to the suspect since the suspicion began or since its last ack, plus those of the failed probe.
     var missedPings: Int
     /// The nonces of the latest pings, and when they were sent.
-    var nonces: [(nonce: UInt64, sentAt: Instant)] = []
+    var pings: [(nonce: UInt64, sentAt: Instant)] = []
     /// Whether another member has declared the suspect dead.
     var isDeclaredDead = false
   }
@@ -50,6 +50,7 @@ struct DeathRules {
       default: continue
       }
     }
+    // Look again, for the suspects that this step has added.
     if isLargeCluster { markDeclaredDeaths(in: step.event) }
   }
 
@@ -59,7 +60,7 @@ struct DeathRules {
     guard DatagramPreview(bytes)?.kind == .ping else { return }
     suspects[index].missedPings += 1
     if let message = try? Wire.decode(bytes, cluster: cluster) {
-      suspects[index].nonces.append((message.nonce, time))
+      suspects[index].pings.append((message.nonce, time))
     }
   }
 
@@ -89,13 +90,12 @@ struct DeathRules {
     if status == .alive { refused.remove(address) }
     suspects.removeAll { $0.address == address }
     guard status == .suspect else { return }
-    // A failed probe has already pinged the member, perhaps as often as a death needs.
+    // We did not count the pings of the failed probe, so we assume that they were enough for a death.
     let missedPings = reason == .probeFailed ? pingsBeforeDeath : 0
     suspects.append(Suspect(address: address, missedPings: missedPings))
   }
 
-  /// Records deaths that other members have declared, after which one ping is enough in a large cluster. The datagram
-  /// that says so may end a suspicion or begin one, so we look before and after the step's effects.
+  /// Records deaths that other members have declared, after which one ping is enough in a large cluster.
   private mutating func markDeclaredDeaths(in event: Event) {
     guard !suspects.isEmpty else { return }
     guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
@@ -112,8 +112,8 @@ struct DeathRules {
     guard let preview = DatagramPreview(bytes), preview.kind == .ack else { return }
     guard let index = suspects.firstIndex(where: { $0.address == preview.sender }) else { return }
     guard let ack = try? Wire.decode(bytes, cluster: cluster) else { return }
-    guard let pingIndex = suspects[index].nonces.firstIndex(where: { $0.nonce == ack.nonce }) else { return }
-    let ping = suspects[index].nonces.remove(at: pingIndex)
+    guard let pingIndex = suspects[index].pings.firstIndex(where: { $0.nonce == ack.nonce }) else { return }
+    let ping = suspects[index].pings.remove(at: pingIndex)
     // A node forgets its requests after five seconds. An ack near that limit may or may not count, so we leave a margin
     // of a second.
     let isInTime = now - ping.sentAt < .seconds(4)

@@ -42,7 +42,7 @@ struct IncarnationRules {
   /// step.
   private static let checkedPerStep = 8
 
-  /// The node's record of a datagram's sender before the step, if the sender is active and has a newer incarnation.
+  /// The node's record of a datagram's sender, if the record is active and the datagram has a newer incarnation.
   /// Only the header is read, so that nearly all datagrams cost nothing.
   static func outdatedSenderRecord(for event: Event, in node: Node) -> RecordSnapshot? {
     guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes) else { return nil }
@@ -63,8 +63,11 @@ struct IncarnationRules {
     let after = node.claim(about: before.address)
     // A node that slept past the tombstone lifetime forgets everybody, and treats the sender as an unverified peer.
     if after == nil, stalledPastTombstoneLifetime(step) { return }
-    if let after, after.incarnation > record.incarnation { return }
-    if let after, after.incarnation == record.incarnation, after.state == .alive { return }
+    if let after {
+      let wasAdopted = after.incarnation == record.incarnation && after.state == .alive
+      let wasSuperseded = after.incarnation > record.incarnation
+      if wasAdopted || wasSuperseded { return }
+    }
     let afterDescription = after.map { "\($0)" } ?? "unknown"
     findings.broken(
       .firstHandClaimCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")

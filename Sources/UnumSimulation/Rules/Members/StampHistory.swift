@@ -11,9 +11,9 @@ struct StampHistory {
   /// a new process picks a number just above what its peers remember. Its predecessor may have used that number without
   /// those peers hearing of it.
   private var processesByIncarnation: [Key: [Int]] = [:]
-  /// The incarnations that a liar with a member's cookie claimed for itself. The member may take the same one later.
+  /// The incarnations that a liar claimed for the member it impersonated. The real member may reach the same one later.
   private var forgedIncarnations: Set<Key> = []
-  /// Members in whose name a liar claimed to know of no write.
+  /// Members in whose name a liar sent `Stamp.initial`.
   private var impersonated: Set<Key> = []
   /// The stamps of each process, oldest first.
   private var stamps: [[Stamp]] = []
@@ -41,7 +41,7 @@ struct StampHistory {
     return true
   }
 
-  /// Records that a liar speaks as this member, and claims to know of no write.
+  /// Records that a liar speaks as this member, and sends `Stamp.initial` in its name.
   mutating func markImpersonated(_ address: Address, _ incarnation: UInt64) {
     impersonated.insert(Key(address: address, incarnation: incarnation))
   }

@@ -20,6 +20,7 @@ struct BoundRules {
     // Each received record may change one member.
     let recordAllowance = 2 * BoundRules.maximumRecords(in: step.event)
     let bound = BoundRules.baseAllowance + memberAllowance + recordAllowance
+    // Looking for exempt effects is slow, so try the plain count first.
     guard step.effects.count > bound else { return }
     let countedEffects = step.effects.count { !BoundRules.isExempt($0, hasVoters: step.hasVoters) }
     guard countedEffects > bound else { return }

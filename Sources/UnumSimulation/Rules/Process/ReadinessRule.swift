@@ -33,7 +33,7 @@ struct ReadinessRule {
     unresolvedSeeds = Set(settings.seeds.indices)
   }
 
-  /// Shortens a timeout, because machines' clocks run up to a thousandth too fast.
+  /// Shortens a timeout by 1 %, which amply covers clocks that run up to 0.1 % too fast.
   private static func allowingForDrift(_ time: Duration) -> Duration { time * 99 / 100 }
 
   /// Records the other members that the process lists from its start, which no report announces.
@@ -48,7 +48,7 @@ struct ReadinessRule {
     for effect in step.effects {
       switch effect {
       case .send(let bytes, _) where DatagramPreview(bytes)?.isAuthoritative == true:
-        findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
+        findings.broken(.authorityIsEarned, "is authoritative for \(step.shownStamp), and heard nobody")
       case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
       default:
@@ -63,12 +63,13 @@ struct ReadinessRule {
     return hasMetMajority || mayContinueAlone || acceptsForcedWrite(step)
   }
 
+  /// Notes what may shorten the wait. A datagram from an authoritative process ends the wait at once.
   private mutating func collectEvidence(from step: Step) {
     for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { listedMembers.insert(address) }
     switch step.event {
     case .received(let bytes, let source):
-      if let header = DatagramPreview(bytes), !Adversary.isSource(source) {
-        mayBeAuthoritative = header.isAuthoritative
+      if let header = DatagramPreview(bytes), header.isAuthoritative, !Adversary.isSourceOfLies(source) {
+        mayBeAuthoritative = true
       }
     case .resolved(let seed, _, _):
       unresolvedSeeds.remove(seed)

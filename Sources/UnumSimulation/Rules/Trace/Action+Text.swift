@@ -114,7 +114,7 @@ extension FaultID {
 }
 
 extension Impairment {
-  /// Describes impairments. A partition names each of its groups once, not every pair of them twice.
+  /// Describes impairments. A partition is shown as a list of its groups, instead of one cut for each direction.
   fileprivate static func describe(_ list: [Impairment]) -> String {
     var groups: [HostSet] = []
     for impairment in list where !groups.contains(impairment.from) { groups.append(impairment.from) }

@@ -14,28 +14,29 @@ extension Effect {
   }
 
   /// Whether a short trace shows the effect. Routine effects are left out, and so is what another line also says.
-  func matters(after step: Step) -> Bool {
+  func appearsInShortTrace(of step: Step) -> Bool {
     switch self {
     // An unresolved seed is left out because the trace already shows when the fault begins.
     case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .publishStatus,
       .confirmFresh, .storeVotes, .report(.summary), .report(.seedUnresolved):
       return false
-    case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }
+    case .publish(let stamp):
+      let isAlsoReported = step.effects.contains { $0.reportsChange(to: stamp) }
+      return !isAlsoReported
     case .complete(let request, .done):
       // The result of a notify is routine: members notify each other all the time, and it is just the node's stamp.
-      if case .notified(_, _, _, request) = step.event { return false }
-      return true
+      return !step.handlesNotify(request)
     case .retract, .complete, .report, .left: return true
     }
   }
 
-  private func isChange(to stamp: Stamp) -> Bool {
+  private func reportsChange(to stamp: Stamp) -> Bool {
     if case .report(.valueChanged(_, stamp, _, _)) = self { return true }
-    return isEnd(stamp)
+    return reportsTimerEnd(in: stamp)
   }
 
   /// Whether the effect reports that a timed write has ended in this stamp.
-  func isEnd(_ stamp: Stamp) -> Bool {
+  func reportsTimerEnd(in stamp: Stamp) -> Bool {
     if case .report(.timerEnded(let timed)) = self { timed.end == stamp } else { false }
   }
 }

@@ -39,6 +39,7 @@ package struct Trace: Sendable {
     if case .received(let bytes, _) = step.event { add(bytes) }
     // Sum the effects' hashes, so that their order does not count. Only the order of datagrams matters, and a change of
     // that order shows in the hashes of later steps.
+    // `add` mixes into `hash`, so the loop borrows that property to hash each effect from zero.
     var sum = hash
     for effect in step.effects {
       hash = 0
@@ -49,7 +50,7 @@ package struct Trace: Sendable {
     guard let tracing else { return }
     let prefix = "\(step.time.description) n\(step.host)"
     if tracing.isWhole { lines.append("\(prefix) << \(step.event.description)") }
-    for effect in step.effects where tracing.isWhole || effect.matters(after: step) {
+    for effect in step.effects where tracing.isWhole || effect.appearsInShortTrace(of: step) {
       if case .report(let report) = effect {
         lines += tracing.log(report, seeds).map { "\(prefix) \($0)" }
       } else {

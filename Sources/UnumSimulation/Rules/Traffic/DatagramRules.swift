@@ -21,7 +21,7 @@ struct DatagramRules {
     let expiredCount = credit.prefix { runningTime - $0.receivedAt > DatagramRules.creditLifetime }.count
     credit.removeFirst(expiredCount)
     var source: Address?
-    // Responses to an address that belongs to no host may not be larger than its request.
+    // Responses to an address that belongs to no host may not be larger than its request. Hosts have no such limit.
     var responseBudget = Int.max
     if case .received(let bytes, let from) = step.event {
       source = from
@@ -39,7 +39,7 @@ struct DatagramRules {
       if address == source, DatagramRules.isResponse(kind) { responseBudget -= bytes.count }
       if responseBudget < 0 { findings.broken(.noAmplification, "\(-responseBudget) bytes more in answer than came") }
       guard Adversary.isUnverifiedPeer(address) else { continue }
-      let unpaidBytes = pay(bytes.count)
+      let unpaidBytes = spendCredit(bytes.count)
       if unpaidBytes > 0 {
         findings.broken(.noAmplification, "\(unpaidBytes) bytes more to unverified peers than they sent in ten seconds")
       }
@@ -47,7 +47,7 @@ struct DatagramRules {
   }
 
   /// Pays for a datagram out of the credit. Returns the bytes that the credit did not cover.
-  private mutating func pay(_ cost: Int) -> Int {
+  private mutating func spendCredit(_ cost: Int) -> Int {
     var cost = cost
     var exhaustedCount = 0
     for index in credit.indices where cost > 0 {

@@ -42,8 +42,8 @@ struct ReflectionRule {
         // Joins are exempt: they go to seeds, which the operator named.
         guard !responders.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
         bytesSent[address, default: 0] += bytes.count
-        // The total leaves out the adversary's addresses: a flood from a thousand of them may earn each one a
-        // challenge.
+        // The total leaves out the adversary's addresses: during a flood, a node may rightly send a challenge to each
+        // of a thousand such addresses.
         if !Adversary.isUnverifiedPeer(address) { totalBytesSent += bytes.count }
         let bytesToAddress = bytesSent[address, default: 0]
         if bytesToAddress > ReflectionRule.maximumBytesPerAddress || totalBytesSent > ReflectionRule.maximumTotalBytes {

@@ -12,7 +12,7 @@ struct TrafficRule {
   /// Consensus datagrams, and the events that may cause some.
   private var consensusSent = 0
   private var consensusCauses = 0
-  /// When a client last began to wait for copies, which it does for less than a second.
+  /// When a client last began to wait for copies. Such a wait lasts less than a second.
   private var copyWaitStart: Instant?
 
   init(_ settings: Settings = Settings()) { self.settings = settings }
@@ -32,9 +32,10 @@ struct TrafficRule {
     if case .copiesWanted = step.event { copyWaitStart = step.time }
     for case .send in step.effects { sent += 1 }
     if settings.voters != nil { checkConsensus(step, &findings) }
-    var allowance = limit(members: members) + TrafficRule.allowancePerRequest * requests
+    var allowance = baseAllowance(members: members) + TrafficRule.allowancePerRequest * requests
     if let copyWaitStart, step.time - copyWaitStart < .seconds(2) { allowance += TrafficRule.copyWaitAllowance }
-    guard sent - consensusSent > allowance else { return }
+    let sentWithoutConsensus = sent - consensusSent
+    guard sentWithoutConsensus > allowance else { return }
     findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
   }
 
@@ -69,12 +70,12 @@ struct TrafficRule {
   private static let refusedPortAllowance = 20
 
   /// The datagrams that a node may send per second, besides the allowances for requests and for waits for copies.
-  private func limit(members: Int) -> Int {
+  private func baseAllowance(members: Int) -> Int {
     func maximumPerSecond(every interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let pushes = settings.pushRate + settings.pushBurst
     let replies = settings.replyRate + settings.replyBurst
     let news = settings.newsRate + settings.newsBurst
-    // Only the verifying pings that no request caused.
+    // `allowancePerRequest` covers the verifying pings that a request causes. These are the others.
     let verifyingPings = 4 * settings.unverifiedPeerRate
     // A node contacts a seed up to 11 times in a second, each time at up to 16 addresses (see `SeedAddresses`).
     let joinsPerSeed = 11 * 16

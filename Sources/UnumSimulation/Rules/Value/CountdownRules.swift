@@ -15,7 +15,7 @@ struct CountdownRules {
   private let clock: HostClock
   /// The timed stamp that the process holds, and the true time at which its countdown runs out.
   private var countdown: (stamp: Stamp, end: Instant)?
-  /// The time from which nothing delays the process's wake-ups.
+  /// The time from which nothing delays the process's wake-ups; the distant future while its host is unhealthy.
   private var punctualFrom = Instant.distantFuture
 
   init(_ settings: Settings = Settings(), clock: HostClock = HostClock(origin: 0)) {
@@ -24,7 +24,8 @@ struct CountdownRules {
     self.clock = clock
   }
 
-  /// Begins the countdown of a stamp that the process now holds. `timeLeft` is nil if the whole duration is left.
+  /// Begins the countdown of the process's new stamp, or cancels the countdown if the stamp has no timer. `timeLeft` is
+  /// nil if the whole duration is left.
   mutating func begin(_ stamp: Stamp, timeLeft: Duration? = nil, at time: Instant) {
     guard let timer = stamp.timer else {
       countdown = nil
@@ -55,21 +56,22 @@ struct CountdownRules {
     guard countdown != nil else { return }
     // The order matters: a node may store the time left before it reads the step's datagram, but sends only afterwards.
     for effect in step.effects { checkStored(effect, at: step.time, &findings) }
-    shorten(step, node)
+    shortenCountdown(step, node)
     checkSent(step, &findings)
   }
 
   /// Checks that a timed write ends on time, or in the first step of a process that was held up.
   private func checkEnd(_ step: Step, _ findings: inout ViolationCollector) {
     guard let (stamp, end) = countdown, step.time > end + CountdownRules.tolerance else { return }
-    let stillHoldsStamp = step.stamp == stamp
+    // The countdown ran out before this step. That is allowed only if the process was delayed, and ends the write now.
+    let stillHoldsStamp = step.shownStamp == stamp
     let couldHaveEndedOnTime = step.time > punctualFrom && end > punctualFrom
     guard stillHoldsStamp || couldHaveEndedOnTime else { return }
     findings.broken(.timersEndOnTime, "holds \(stamp.description) \((step.time - end).formatted) after its end")
   }
 
   /// Shortens the countdown if a verified member sends the same stamp with less time left.
-  private mutating func shorten(_ step: Step, _ node: Node) {
+  private mutating func shortenCountdown(_ step: Step, _ node: Node) {
     guard let (stamp, end) = countdown else { return }
     guard case .received(let bytes, let source) = step.event, DatagramPreview(bytes)?.stamp == stamp else { return }
     guard let message = try? Wire.decode(bytes, cluster: cluster), let timeLeft = message.timeLeft else { return }
@@ -91,7 +93,8 @@ struct CountdownRules {
   private func checkSent(_ step: Step, _ findings: inout ViolationCollector) {
     for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == countdown?.stamp {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
-      return check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
+      check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
+      return
     }
   }
 
@@ -99,6 +102,7 @@ struct CountdownRules {
     _ timeLeft: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout ViolationCollector
   ) {
     guard let countdown, countdown.stamp == stamp else { return }
+    // Stating no time left means that the whole duration is left.
     guard let timeLeft = timeLeft ?? stamp.timer?.duration else { return }
     let excess = end(after: timeLeft, from: time) - max(countdown.end, time)
     guard excess > CountdownRules.tolerance else { return }

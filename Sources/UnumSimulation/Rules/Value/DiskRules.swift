@@ -24,24 +24,30 @@ struct DiskRules: Sendable {
       case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         greatestConfirmed = max(greatestConfirmed, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
-      // The end of a timed write may be shown unsynced, because after a crash the next process would end the timer
-      // again.
-      case .publish(let stamp) where !step.effects.contains(where: { $0.isEnd(stamp) }):
-        // Only these events publish the node's own writes. Stamps from other nodes may be shown before they are synced.
-        switch step.event {
-        case .writeRequested, .timePassed, .stored:
-          if stamp > synced { findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)") }
-        default: break
+      case .publish(let stamp):
+        if stamp > synced, mustBeSyncedBeforeShown(stamp, in: step) {
+          findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)")
         }
-      // A node must not send a write of its own before it shows it.
       case .send(let bytes, _):
-        if let stamp = DatagramPreview(bytes)?.stamp, stamp > synced, stamp > step.stamp {
-          findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
+        // A stamp that is neither synced nor shown is a write that still waits for the disk.
+        if let sent = DatagramPreview(bytes)?.stamp, sent > synced, sent > step.shownStamp {
+          findings.broken(.writesAreStored, "sends \(sent), and the disk has \(synced)")
         }
-      // The node gave up a stamp that was too far ahead of its clock, so its next process need not have that stamp.
-      case .retract(let stamp): greatestConfirmed = min(greatestConfirmed, stamp)
+      case .retract(let replacement):
+        // The node gave up a stamp that was too far ahead of its clock. Its next process needs only the replacement.
+        greatestConfirmed = min(greatestConfirmed, replacement)
       default: break
       }
+    }
+  }
+
+  private func mustBeSyncedBeforeShown(_ stamp: Stamp, in step: Step) -> Bool {
+    // The end of a timed write needs no sync, because after a crash the next process would end the timer again.
+    if step.endsTimer(in: stamp) { return false }
+    // Only these events publish the node's own writes. Stamps from other nodes may be shown before they are synced.
+    switch step.event {
+    case .writeRequested, .timePassed, .stored: return true
+    default: return false
     }
   }
 }

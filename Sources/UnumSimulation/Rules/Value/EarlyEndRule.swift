@@ -12,7 +12,7 @@ struct EarlyEndRule {
 
   /// The start of each timed write, keyed by its end (the stamp that follows when its timer runs out), and then by its
   /// own stamp. Concurrent writes may have the same end.
-  private var starts: [Stamp: [Stamp: Start]] = [:]
+  private var startsByEnd: [Stamp: [Stamp: Start]] = [:]
   /// The drift of the fastest clock so far, in parts per million.
   private var maximumDrift: Int64 = 0
 
@@ -21,8 +21,8 @@ struct EarlyEndRule {
   /// Records that a process holds this stamp, or that the voters have committed it.
   mutating func recordStart(_ stamp: Stamp, at time: Instant) {
     guard let end = stamp.end, let timer = stamp.timer else { return }
-    guard starts[end]?[stamp] == nil else { return }
-    starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
+    guard startsByEnd[end]?[stamp] == nil else { return }
+    startsByEnd[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
   }
 
   /// Checks the ends that a step publishes, without voters. No client writes an end, so we add each end to the
@@ -31,7 +31,7 @@ struct EarlyEndRule {
     for case .publish(let stamp) in step.effects {
       recordStart(stamp, at: step.time)
       history.linkEnd(of: stamp)
-      let isNewEnd = starts[stamp] != nil && !history.wasWritten(stamp)
+      let isNewEnd = startsByEnd[stamp] != nil && !history.wasWritten(stamp)
       guard isNewEnd else { continue }
       check(stamp, at: step.time, &findings)
       history.allow(stamp)
@@ -40,7 +40,7 @@ struct EarlyEndRule {
 
   /// Checks the first appearance of a stamp, if it is an end.
   func check(_ stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
-    guard let earliestAllowed = starts[stamp]?.values.map(earliestEnd).min() else { return }
+    guard let earliestAllowed = startsByEnd[stamp]?.values.map(earliestEnd).min() else { return }
     guard time + EarlyEndRule.tolerance < earliestAllowed else { return }
     findings.broken(
       .timersAreNeverEarly, "\(stamp.description) ends a timed write \((earliestAllowed - time).formatted) early")

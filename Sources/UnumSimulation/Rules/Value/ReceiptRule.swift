@@ -12,14 +12,14 @@ struct ReceiptRule: Sendable {
     let host: Int
     /// All stamps that the process held, oldest first.
     var stamps: [Stamp]
-    /// The greatest stamp on its disk; nil if it had none.
+    /// The greatest stamp on its disk; nil if it had no disk.
     var stored: Stamp?
   }
 
   private var processes: [Process] = []
-  /// The process that each host has now.
+  /// The index in `processes` of each host's current process.
   private var currentProcess: [Int: Int] = [:]
-  /// The greatest stamp that each voter's disk has accepted. The voter may not know yet of its commit.
+  /// The greatest stamp that each voter's disk has accepted. The voter may not know yet that it is committed.
   private var accepted: [Int: Stamp] = [:]
   /// The open requests for a majority.
   private var majorityRequests: Set<RequestID> = []
@@ -41,16 +41,18 @@ struct ReceiptRule: Sendable {
 
   /// Checks a step's receipts. `hosts` is the true size of the cluster.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {
-    if let process = currentProcess[step.host], processes[process].stamps.last != step.stamp {
-      processes[process].stamps.append(step.stamp)
+    if let process = currentProcess[step.host], processes[process].stamps.last != step.shownStamp {
+      processes[process].stamps.append(step.shownStamp)
     }
     if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorityRequests.insert(request) }
     if case .copiesWanted(_, _, _, let request, isForced: true) = step.event { forcedRequests.insert(request) }
-    for case .complete(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
+    for case .complete(let request, .copied(let receipt)) in step.effects {
+      // Nodes cannot tell colliding stamps apart, so their receipts may then be wrong.
+      if history.hasCollision { continue }
       let isForced = forcedRequests.remove(request) != nil
-      let keepers = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
-      let holders = processes.filter { $0.stamps.contains(where: keepers.contains) }
-      check(receipt, holders, &findings)
+      let keepingStamps = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
+      let holders = processes.filter { $0.stamps.contains(where: keepingStamps.contains) }
+      checkCounts(in: receipt, holders, &findings)
       if receipt.outcome == .overwritten, history.certainlyKeeps(receipt.stamp, isForced: isForced, in: step.latest) {
         findings.broken(
           .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
@@ -65,7 +67,7 @@ struct ReceiptRule: Sendable {
     }
   }
 
-  private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
+  private func checkCounts(in receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
     let storedByHolders = holders.count { holder in
       guard let stamp = holder.stored else { return false }
       return stamp >= receipt.stamp

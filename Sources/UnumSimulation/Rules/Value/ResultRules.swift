@@ -14,10 +14,10 @@ struct ResultRules {
     _ step: Step, publishedBefore: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
     trackRequest(in: step.event, publishedBefore: publishedBefore, &history)
-    var currentStamp = publishedBefore
+    var baseStamp = publishedBefore
     for effect in step.effects {
       // A node may give up its stamp and take a write in one step.
-      if case .retract(let stamp) = effect { currentStamp = stamp }
+      if case .retract(let stamp) = effect { baseStamp = stamp }
       if case .store(let stamp, _, _) = effect { recordStore(of: stamp, in: step, &history) }
       guard case .complete(let request, let result) = effect else { continue }
       guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
@@ -28,14 +28,14 @@ struct ResultRules {
       if case .timerRunning(let stamp) = result { checkRefusal(of: change, byTimerOf: stamp, step, &findings) }
       guard case .done(let stamp, _) = result else { continue }
       guard let change else {
-        // Somebody outside sent this stamp, and the node adopted it.
+        // The request was not a write. If it was a notify, nodes may hold its stamp from now on.
         if case .notified(let notified, _, _, request) = step.event { history.recordNotified(notified) }
         continue
       }
       guard !step.hasVoters else { continue }
       history.allow(stamp)
       // With a disk the result comes later than the write, and others may have written more meanwhile.
-      let hasValidGeneration = stamp.generation > currentStamp.generation || step.event == .stored
+      let hasValidGeneration = stamp.generation > baseStamp.generation || step.event == .stored
       if !change.canMake(stamp) || !hasValidGeneration {
         findings.broken(.resultsAreTrue, "\(change.description) was accepted as \(stamp)")
       }
@@ -50,8 +50,7 @@ struct ResultRules {
   private func recordStore(of stamp: Stamp, in step: Step, _ history: inout WriteHistory) {
     let wasRequested = outstanding.contains { $0.change?.canMake(stamp) == true }
     guard wasRequested else { return }
-    let isEndOfTimedWrite = step.effects.contains { $0.isEnd(stamp) }
-    if !isEndOfTimedWrite { history.allow(stamp) }
+    if !step.endsTimer(in: stamp) { history.allow(stamp) }
   }
 
   /// Checks that a timer is running, and that the request is of a kind that a timer may block.
@@ -73,7 +72,7 @@ struct ResultRules {
     switch event {
     case .writeRequested(let change, let request, _):
       outstanding.append((request, change))
-      // The node may hold what the client asked for, whatever the result is.
+      // From now on nodes may hold the requested stamp, even if the request fails.
       if let stamp = change.expectedStamp(onTopOf: publishedBefore) { history.allow(stamp) }
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request, _), .operationRequested(_, let request, _):

@@ -13,10 +13,10 @@ struct StampRules {
   private var bases: [UInt64: Stamp] = [:]
   /// The generations of writes that were made on top of another write of the same step.
   private var chainedGenerations: [ClosedRange<UInt64>] = []
-  /// The base of the next write.
-  private var latest: Stamp
+  /// The `Step.latest` of the previous step.
+  private var previousLatest: Stamp
   /// The latest accepted write; nil once it was retracted, or a loss was reported.
-  private var ownWrite: Stamp?
+  private var survivingWrite: Stamp?
   /// The changes of pending requests.
   private var changes: [RequestID: Write.Change] = [:]
   /// The requests for forced writes, and the stamps that the node has said it could not force.
@@ -31,7 +31,7 @@ struct StampRules {
 
   init(_ stamp: Stamp = .initial) {
     published = stamp
-    latest = stamp
+    previousLatest = stamp
   }
 
   /// Checks a step's stamps. `released` is `Settings.released`, the earliest time that a correct clock can show.
@@ -46,28 +46,30 @@ struct StampRules {
       switch effect {
       case .publish(let stamp):
         previouslyPublished = published
-        checkPublished(stamp, history, isLatest: step.latest == step.stamp, &findings)
+        checkPublished(stamp, history, hasWriteWaitingForDisk: step.hasWriteWaitingForDisk, &findings)
         published = stamp
       case .retract(let stamp):
         let ceiling = GenerationCeiling(wall: step.wall, released: released).forMembers
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
-        ownWrite = nil
+        survivingWrite = nil
       case .report(.writeOverwritten(let write, let winner)):
         checkOverwritten(write, by: winner, step, history, &findings)
       case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForcedStore(stamp)
       case .complete(let request, .done(let stamp, _)) where !step.hasVoters:
         // The result of a notify confirms no write of this node.
-        if case .notified(_, _, _, request) = step.event { break }
-        ownWrite = overwritten.contains(stamp) ? nil : stamp
+        if step.handlesNotify(request) { continue }
+        survivingWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
         let base = bases[stamp.generation] ?? previouslyPublished
-        link(stamp, of: request, to: base, &history, &findings)
+        recordAccepted(stamp, of: request, to: base, &history, &findings)
       case .complete(let request, _): changes[request] = nil
       default: break
       }
     }
-    if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
+    if step.shownStamp != published {
+      findings.broken(.publishedIsHeld, "holds \(step.shownStamp), published \(published)")
+    }
   }
 
   /// Checks a report that one of the process's writes was overwritten.
@@ -78,38 +80,47 @@ struct StampRules {
       findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
       return
     }
-    ownWrite = nil
+    survivingWrite = nil
     let isFirstReport = overwritten.insert(write).inserted
     // A write that was overwritten while it waited for the disk is reported just before its result.
     let wasAcceptedHere = accepted.contains(write) || step.accepts(write)
     let isForced = acceptedForced.contains(write)
     let isKept = winner != write && history.certainlyKeeps(write, isForced: isForced, in: winner)
     let mayBeLost = winner >= write && !isKept
-    if isFirstReport, wasAcceptedHere, mayBeLost { return }
+    let isPlausible = isFirstReport && wasAcceptedHere && mayBeLost
+    if isPlausible { return }
     findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
   }
 
   /// Adds an accepted write to the history, on top of its base, and checks it against its request.
-  private mutating func link(
+  private mutating func recordAccepted(
     _ stamp: Stamp, of request: RequestID, to base: Stamp, _ history: inout WriteHistory,
     _ findings: inout ViolationCollector
   ) {
     let change = changes.removeValue(forKey: request)
     let isBaseOfNextWrite = chainedGenerations.contains { $0.contains(stamp.nextGeneration) }
     if isBaseOfNextWrite { bases[stamp.nextGeneration] = stamp }
-    var batchBase: Stamp?
-    if let index = batches.lastIndex(where: { $0.base < stamp && stamp <= $0.last }) {
-      batchBase = batches[index].base
-      batches[index].base = stamp
-    }
-    batches.removeAll { $0.last <= stamp }
+    let batchBase = advanceBatch(past: stamp)
     let wasForceRequested = forcedRequests.remove(request) != nil
     if wasForceRequested, !unforcedStamps.contains(stamp) {
       acceptedForced.insert(stamp)
-      return history.recordWrite(stamp, onTopOf: batchBase ?? base, isForced: true)
+      // A forced write skips generations, so `bases` may have no entry for it, but its batch knows the base.
+      history.recordWrite(stamp, onTopOf: batchBase ?? base, isForced: true)
+      return
     }
     history.recordWrite(stamp, onTopOf: base)
     if let change { check(stamp, of: change, onTopOf: base, &findings) }
+  }
+
+  /// Takes a confirmed write out of its batch. Returns the write's base; nil if the write is in no batch.
+  private mutating func advanceBatch(past write: Stamp) -> Stamp? {
+    var base: Stamp?
+    if let index = batches.lastIndex(where: { $0.base < write && write <= $0.last }) {
+      base = batches[index].base
+      batches[index].base = write
+    }
+    batches.removeAll { $0.last <= write }
+    return base
   }
 
   /// Checks that the node forces a write whenever its clock allows, and that a forced stamp is above all earlier ones.
@@ -121,8 +132,8 @@ struct StampRules {
     // about a second ahead of it at most.
     func clockAllowsForcing(_ wall: UInt64, _ stamp: Stamp) -> Bool {
       let isClockSet = wall >= released
-      let maximumLead: UInt64 = 1001
-      return isClockSet && stamp.generation <= wall / 1000 + maximumLead
+      let maximumLeadMilliseconds: UInt64 = 1001
+      return isClockSet && stamp.generation <= wall / 1000 + maximumLeadMilliseconds
     }
     for case .complete(let request, .done(let stamp, notForced: .some)) in step.effects {
       unforcedStamps.insert(stamp)
@@ -133,8 +144,8 @@ struct StampRules {
     guard case .writeRequested(_, let request, isForced: true) = step.event, !step.hasVoters else { return }
     forcedRequests.insert(request)
     forcedAt[request] = step.wall
-    let waitsForDisk = step.latest != step.stamp
-    let hasMadeWrite = waitsForDisk ? step.latest != latest : step.accepts(step.latest)
+    let hasNewLatest = step.latest != previousLatest
+    let hasMadeWrite = step.hasWriteWaitingForDisk ? hasNewLatest : step.accepts(step.latest)
     guard hasMadeWrite, clockAllowsForcing(step.wall, step.latest) else { return }
     let clockGeneration = step.wall / 1000
     // If the write did not take its generation from the clock, the other rules treat it as a plain write.
@@ -145,11 +156,10 @@ struct StampRules {
 
   /// Records the base of a new write that waits for the disk. Several writes of one step are made on top of each other.
   private mutating func rememberBase(of step: Step) {
-    defer { latest = step.latest }
-    let waitsForDisk = step.latest != step.stamp
-    let isNewWrite = step.latest != latest
-    guard waitsForDisk, isNewWrite else { return }
-    let base = max(latest, step.stamp)
+    defer { previousLatest = step.latest }
+    let isNewWrite = step.latest != previousLatest
+    guard step.hasWriteWaitingForDisk, isNewWrite else { return }
+    let base = max(previousLatest, step.shownStamp)
     bases[base.nextGeneration] = base
     batches.append((base, step.latest))
     let mayHaveSeveralWrites = base.nextGeneration < step.latest.generation
@@ -165,21 +175,22 @@ struct StampRules {
     if let end = base.end, stamp.generation <= end.generation {
       return findings.broken(.endsUndoNoWrite, "\(stamp) is written on top of \(base), whose end may replace it")
     }
+    // The value of a `.set` does not depend on the base.
     if case .set = change { return }
     guard stamp != change.expectedStamp(onTopOf: base) else { return }
     findings.broken(.resultsAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
   }
 
-  /// Checks a published stamp. `isLatest` is false while a newer write waits for the disk. That write keeps the
-  /// process's earlier writes, so the node need not report a loss.
+  /// Checks a published stamp.
   private func checkPublished(
-    _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout ViolationCollector
+    _ stamp: Stamp, _ history: WriteHistory, hasWriteWaitingForDisk: Bool, _ findings: inout ViolationCollector
   ) {
     if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
-    guard isLatest, let ownWrite else { return }
-    if ownWrite.generation == stamp.generation, ownWrite != stamp {
-      findings.broken(.lossIsTold, "\(ownWrite) was replaced by \(stamp)")
+    // A newer write that waits for the disk keeps the earlier ones, so the node need not report a loss.
+    guard !hasWriteWaitingForDisk, let survivingWrite else { return }
+    if survivingWrite.generation == stamp.generation, survivingWrite != stamp {
+      findings.broken(.lossIsTold, "\(survivingWrite) was replaced by \(stamp)")
     }
   }
 
@@ -188,7 +199,8 @@ struct StampRules {
   private func checkRetracted(
     to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
-    if published.generation <= ceiling || stamp.generation > ceiling {
+    let isJustified = published.generation > ceiling && stamp.generation <= ceiling
+    if !isJustified {
       findings.broken(.stampsGrow, "\(published) was given up for \(stamp)")
     }
     if stamp == Stamp(generation: 1, value: published.value) { history.allow(stamp) }

@@ -17,7 +17,7 @@ internal import UnumCore
 /// The rule about what a client's write goes on top of.
 struct WriteBaseRule {
   private var paths = PathHistory()
-  /// The view of each host's process.
+  /// The history of each host's process.
   private var processes: [ProcessHistory] = []
 
   mutating func addHost() { processes.append(ProcessHistory()) }
@@ -31,8 +31,10 @@ struct WriteBaseRule {
 
   /// If the process accepted a client's write, checks that the write went on top of what others certainly held.
   mutating func check(_ step: Step, _ node: Node, _ snapshot: HostsSnapshot, _ findings: inout ViolationCollector) {
-    if snapshot.hosts.count <= PathHistory.maximumHosts, snapshot.isHealthy(step.host), let base = base(of: step) {
-      checkWrite(step, on: base, snapshot, &findings)
+    if snapshot.hosts.count <= PathHistory.maximumHosts, snapshot.isHealthy(step.host),
+      let base = baseGeneration(of: step)
+    {
+      checkWrite(step, onTopOf: base, snapshot, &findings)
     }
     processes[step.host].append(
       step, localAddress: node.identity.address, tombstoneLifetime: snapshot.hosts[step.host].settings.tombstoneLifetime
@@ -40,7 +42,7 @@ struct WriteBaseRule {
   }
 
   private func checkWrite(
-    _ step: Step, on base: UInt64, _ snapshot: HostsSnapshot, _ findings: inout ViolationCollector
+    _ step: Step, onTopOf base: UInt64, _ snapshot: HostsSnapshot, _ findings: inout ViolationCollector
   ) {
     // A node does not accept a generation that its clock does not allow.
     let ceiling = GenerationCeiling(wall: step.wall, released: snapshot.hosts[step.host].settings.released).forMembers
@@ -53,7 +55,7 @@ struct WriteBaseRule {
   }
 
   /// The stamp that `host` must have learnt from `other` by now; nil if delivery is not certain. Also nil if `other`
-  /// held no generation above `base`. We test that early, because it is nearly always so and saves a look at all paths.
+  /// held no generation above `base`. That is the usual case, so we test it before the costly check of all paths.
   private func requiredStamp(for host: Int, from other: Int, above base: UInt64, _ snapshot: HostsSnapshot) -> Stamp? {
     let cutoff = snapshot.time - WriteBaseRule.spreadingTime
     guard paths.clearSince(host, other) <= cutoff else { return nil }
@@ -98,22 +100,24 @@ struct WriteBaseRule {
     return true
   }
 
-  /// The generation on top of which the node accepted the first client's write of this step; nil without a write.
-  private func base(of step: Step) -> UInt64? {
+  /// The generation that this step's first write was made on top of; nil if the step has no write.
+  private func baseGeneration(of step: Step) -> UInt64? {
     // If there is a disk, the node makes the write now, and shows and confirms it later.
     if case .writeRequested = step.event {
-      let waitsForDisk = step.latest > step.stamp
+      let waitsForDisk = step.latest > step.shownStamp
       let isNewWrite = step.latest != processes[step.host].latest
       if waitsForDisk, isNewWrite { return step.latest.generation - 1 }
     }
     // Results at `.stored` belong to writes that we checked when they were requested.
     guard step.confirmsOwnWrites, step.event != .stored else { return nil }
-    // The stamp published with the result is the one that was written, whatever the result says.
-    var written: Stamp?
+    // Take the written stamp from the `.publish` before the result, because a faulty result might name another.
+    var lastPublished: Stamp?
     for effect in step.effects {
       switch effect {
-      case .publish(let stamp): written = stamp
-      case .complete(_, .done): return written.map { $0.generation - 1 }
+      case .publish(let stamp): lastPublished = stamp
+      case .complete(_, .done):
+        guard let lastPublished else { return nil }
+        return lastPublished.generation - 1
       default: break
       }
     }

@@ -29,6 +29,7 @@ struct WriteHistory {
   /// Records that a node accepted this write on top of this base.
   mutating func recordWrite(_ stamp: Stamp, onTopOf base: Stamp, isForced: Bool = false) {
     if isForced { forced.insert(stamp) }
+    // The path from a timed base leads through its end.
     link(stamp, to: base.end ?? base)
     // A forced repetition of a timed write may follow that write directly, without the timer's end between them. If
     // another node wrote a stamp that happens to equal the end, that node's write is then lost.
@@ -109,7 +110,7 @@ struct WriteHistory {
       let isRepetition = next > write && next.value == write.value && next.timer == write.timer
       if next == write { continue }
       if isForced, isRepetition { continue }
-      // Our write was plain, but another node forced an equal stamp. `next` may be on top of that node's write only.
+      // `write` was plain, but another node forced an equal stamp. `next` may repeat only that forced write.
       if isRepetition, forced.contains(write), forced.contains(next) { return false }
       guard next > write, let bases = knownBases(of: next) else { return false }
       guard bases.allSatisfy({ $0 < next }) else { return false }

@@ -19,6 +19,7 @@ package struct ClientHistory: Sendable {
   package struct Entry: Sendable {
     package var operation: ConsensusOperation
     package var start: Int
+    /// When the result came; `Int.max` if none did.
     package var end: Int
     /// The result; nil if none came, which is the same as an unknown outcome.
     package var outcome: RequestResult?
@@ -57,7 +58,7 @@ package struct ClientHistory: Sendable {
     fileprivate var needsMatching: Bool {
       switch operation.change {
       case .setTimed, .setBit: true
-      case .set, .add, nil: false
+      case .set, .add, nil: false  // nil is a read.
       }
     }
   }
@@ -108,8 +109,7 @@ private struct LinearizabilitySweep {
   private var seenSets: Set<Int64> = []
   /// The highest generation in any result so far.
   private var highestSeen: UInt64
-  /// The open writes that have started and are still unused. These fit only one generation each, because they have a
-  /// condition or their value was seen.
+  /// The unused open writes that fit only one generation each, because they have a condition or their value was seen.
   private var constrained: [ConsensusOperation] = []
   /// How many other open adds and sets are still unused. Those are not tied to a generation.
   private var spareAdds = 0
@@ -136,10 +136,10 @@ private struct LinearizabilitySweep {
     var highestSeenAtStart = [UInt64](repeating: 0, count: entries.count)
     for (_, index, isEnd) in events.sorted(by: { $0.time < $1.time }) {
       if isEnd {
-        try finish(entries[index], notBefore: highestSeenAtStart[index])
+        try checkResult(of: entries[index], notBefore: highestSeenAtStart[index])
       } else {
         highestSeenAtStart[index] = highestSeen
-        if entries[index].isOpen { offer(entries[index].operation) }
+        if entries[index].isOpen { addOpenOperation(entries[index].operation) }
       }
     }
   }
@@ -160,7 +160,8 @@ private struct LinearizabilitySweep {
       }
       stamp = Stamp(generation: stamp.generation - 1, value: stamp.value - 1)
     }
-    guard values[stamp.generation] != stamp.value else { return }
+    // We have reached a generation whose value is already known. The implied value must agree with it.
+    if values[stamp.generation] == stamp.value { return }
     throw HistoryError(description: "\(seen) cannot follow \(observedStamp(stamp.generation))")
   }
 
@@ -170,16 +171,18 @@ private struct LinearizabilitySweep {
   }
 
   /// Makes an open operation available to explain a generation.
-  private mutating func offer(_ operation: ConsensusOperation) {
+  private mutating func addOpenOperation(_ operation: ConsensusOperation) {
     switch operation.change {
     case .add(1) where operation.condition == nil: spareAdds += 1
     case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
     case .add(1), .set: constrained.append(operation)
-    case .add, .setTimed, .setBit, nil: break
+    case .add, .setTimed, .setBit, nil: break  // nil is a read.
     }
   }
 
-  private mutating func finish(_ entry: ClientHistory.Entry, notBefore minimumGeneration: UInt64) throws(HistoryError) {
+  private mutating func checkResult(of entry: ClientHistory.Entry, notBefore minimumGeneration: UInt64)
+    throws(HistoryError)
+  {
     guard let stamp = entry.stamp else { return }
     guard stamp.generation >= minimumGeneration + entry.generationIncrease else {
       throw HistoryError(
@@ -206,11 +209,11 @@ private struct LinearizabilitySweep {
   /// Uses up an open write to explain this generation. Returns false if none fits. We take the least flexible write
   /// first, to save the others for later generations: a constrained write, then a `.set`, then an `.add`.
   private mutating func assignOpenWrite(to generation: UInt64) -> Bool {
-    let value = values[generation]
-    let wasMadeBySet = value?.isMultiple(of: Schedule.valueSpacing) == true
+    let observedValue = values[generation]
+    let wasMadeBySet = observedValue?.isMultiple(of: Schedule.valueSpacing) == true
     if let index = constrained.firstIndex(where: { fits($0, generation) }) {
       constrained.remove(at: index)
-    } else if value == nil, spareSets > 0 {
+    } else if observedValue == nil, spareSets > 0 {
       spareSets -= 1
     } else if !wasMadeBySet, spareAdds > 0 {
       spareAdds -= 1
@@ -224,6 +227,7 @@ private struct LinearizabilitySweep {
     var stamp = observedStamp(generation - 1)
     guard case .done = operation.apply(to: &stamp) else { return false }
     if let observedValue = values[generation] { return stamp.value == observedValue }
+    // Nobody saw this generation, so a `.set` that was seen belongs to another one.
     return !seenSets.contains(stamp.value)
   }
 }

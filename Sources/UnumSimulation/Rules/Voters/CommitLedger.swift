@@ -61,7 +61,7 @@ struct CommitLedger {
     return 2 * count > state.seats.count
   }
 
-  /// Records and checks a synced record. Returns whether that commits its stamp for the first time.
+  /// Checks and keeps a record that a disk has synced. Returns whether that commits its stamp for the first time.
   mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
     let old = records.updateValue(record, forKey: record.identity)
     if let old, record.promised < old.promised || record.hasOlderVote(than: old) {
@@ -70,7 +70,8 @@ struct CommitLedger {
     let hasAcceptedProposal = record.state.round > 0
     guard hasAcceptedProposal else { return false }
     let id = ProposalID(ballot: record.accepted, round: record.state.round)
-    if proposals[id] == nil { checkSeats(of: record.state, in: id, &findings) }
+    let isNewProposal = proposals[id] == nil
+    if isNewProposal { checkSeats(of: record.state, in: id, &findings) }
     var proposal = proposals[id] ?? Proposal(state: record.state)
     if proposal.state != record.state {
       findings.broken(.decisionsAreFinal, "one ballot has two proposals for round \(id.round)")
@@ -119,10 +120,12 @@ struct CommitLedger {
     let isAfterBootstrap = state.round > 1
     guard isAfterBootstrap else { return }
     seatedDisks.formUnion(state.holders)
-    if last == nil {
+    let isBootstrapCommitted = last != nil
+    if !isBootstrapCommitted {
       findings.broken(.seatsChangeSafely, "round \(state.round) begins before the bootstrap is decided")
     }
     guard let previous = proposals[ProposalID(ballot: id.ballot, round: state.round - 1)] else {
+      // The first round of a ballot must keep the seats of some proposal of the round before.
       let previousSeatings = seatings[state.round - 1] ?? []
       if !previousSeatings.contains(state.holders) {
         findings.broken(.seatsChangeSafely, "round \(state.round) changes a seat, and is the first of its ballot")
@@ -131,8 +134,8 @@ struct CommitLedger {
     }
     let changes = zip(previous.state.holders, state.holders).filter { old, new in old != new }
     guard !changes.isEmpty else { return }
-    let skipsVacancy = changes.contains { old, new in old != Seat.vacant && new != Seat.vacant }
-    if changes.count > 1 || skipsVacancy || !previous.isCommitted {
+    let replacesHolderDirectly = changes.contains { old, new in old != Seat.vacant && new != Seat.vacant }
+    if changes.count > 1 || replacesHolderDirectly || !previous.isCommitted {
       findings.broken(.seatsChangeSafely, "round \(state.round) changes the seats too fast")
     }
     for (holder, next) in changes where next == Seat.vacant {

@@ -34,18 +34,19 @@ struct HistoryMatching {
     var written: Set<UInt64> = []
     for entry in completed {
       guard let stamp = entry.stamp else { continue }
-      try learn(stamp)
+      try recordSeen(stamp)
       guard entry.hasWritten else { continue }
       let isFirstWriter = written.insert(stamp.generation).inserted
       guard isFirstWriter else { throw HistoryError(description: "two writes made \(stamp)") }
-      if let base = entry.impliedBase { try learn(base) }
+      if let base = entry.impliedBase { try recordSeen(base) }
     }
     try checkOrder(of: completed)
     var highestSeen = initial.generation
     for entry in completed {
       try checkResult(of: entry)
+      guard let stamp = entry.stamp else { continue }
       // Somebody has written each generation up to this one by now.
-      while let stamp = entry.stamp, highestSeen < stamp.generation {
+      while highestSeen < stamp.generation {
         highestSeen += 1
         if written.contains(highestSeen) { continue }
         guard explain(highestSeen, before: entry.end) else {
@@ -56,7 +57,7 @@ struct HistoryMatching {
     }
   }
 
-  private mutating func learn(_ stamp: Stamp) throws(HistoryError) {
+  private mutating func recordSeen(_ stamp: Stamp) throws(HistoryError) {
     guard stamp.generation >= initial.generation else { throw HistoryError(description: "nobody wrote \(stamp)") }
     let other = stamps.updateValue(stamp, forKey: stamp.generation)
     guard let other, other != stamp else { return }
@@ -73,9 +74,8 @@ struct HistoryMatching {
         earlier.removeFirst()
         if let stamp = finished.stamp { highestSeen = max(highestSeen, stamp) }
       }
-      guard let stamp = entry.stamp, stamp.generation < highestSeen.generation + entry.generationIncrease else {
-        continue
-      }
+      let minimumGeneration = highestSeen.generation + entry.generationIncrease
+      guard let stamp = entry.stamp, stamp.generation < minimumGeneration else { continue }
       throw HistoryError(
         description: "\(entry.operation.description) began after \(highestSeen), and was answered with \(stamp)")
     }
@@ -87,6 +87,7 @@ struct HistoryMatching {
     if entry.hasWritten {
       isPossible = fits(entry.operation, stamp.generation)
     } else {
+      // The operation changed nothing, so repeating it on the result's stamp must give the same result.
       isPossible = entry.operation.apply(to: &stamp) == entry.outcome
     }
     if isPossible { return }
@@ -96,8 +97,10 @@ struct HistoryMatching {
   /// Whether this operation can have made this generation.
   private func fits(_ operation: ConsensusOperation, _ generation: UInt64) -> Bool {
     let observed = stamps[generation]
+    // A conditional operation succeeds only on top of the stamp in its condition.
     let base = stamps[generation - 1] ?? operation.condition
     guard var stamp = base else {
+      // The base is unknown, so any base will do.
       guard let observed else { return true }
       return operation.change?.canMake(observed) == true
     }
@@ -123,7 +126,7 @@ struct HistoryMatching {
 
   /// Explains this generation as the end of a timed write, or assigns an open write to it. Returns false if both fail.
   private mutating func explain(_ generation: UInt64, before time: Int) -> Bool {
-    guard !canBeEnd(generation, before: time) else { return true }
+    if canBeEnd(generation, before: time) { return true }
     candidates.append(
       openWrites.indices.filter { openWrites[$0].start < time && fits(openWrites[$0].operation, generation) })
     var tried: Set<Int> = []
@@ -147,9 +150,11 @@ struct HistoryMatching {
 }
 
 extension ClientHistory.Entry {
-  /// The stamp before this write, if its result says which that was.
+  /// The stamp before this write, if known: the result of an `.add` minus its amount, or else the write's condition.
   fileprivate var impliedBase: Stamp? {
-    guard let stamp, stamp.generation > 0, case .add(let amount) = operation.change else { return operation.condition }
-    return Stamp(generation: stamp.generation - 1, value: stamp.value &- amount)
+    if case .add(let amount) = operation.change, let stamp, stamp.generation > 0 {
+      return Stamp(generation: stamp.generation - 1, value: stamp.value &- amount)
+    }
+    return operation.condition
   }
 }

@@ -31,39 +31,39 @@ struct VotingRules {
   /// The commits that are not in the history yet, oldest first, each with the hosts that it still waits for.
   private var commits: [(stamp: Stamp, awaitingSync: Set<Int>)] = []
   /// The pending requests of each host, oldest first.
-  private var waiting: [[PendingRequest]]
+  private var pendingRequests: [[PendingRequest]]
   /// A counter that orders starts, results and commits. Simulated time cannot order events within one microsecond.
   private var logicalTime = 0
   /// The process of each host, identified by the `logicalTime` of its start.
-  private var processes: [Int]
+  private var processIDs: [Int]
   /// The process that began each ballot.
   private var authors: [BallotID: Int] = [:]
   private let cluster: UInt64
   private let settings: Settings
   /// When each host's process started, and whether it says that it is ready.
-  private var starts: [Int: Instant] = [:]
+  private var startTimes: [Int: Instant] = [:]
   private var ready: Set<Int> = []
 
   init(initial: Stamp, hosts: Int, _ settings: Settings) {
     self.settings = settings
-    processes = Array(repeating: 0, count: hosts)
+    processIDs = Array(repeating: 0, count: hosts)
     cluster = Hash.of(settings.clusterIdentity)
     ledger = CommitLedger(initial: initial)
     history = ClientHistory(initial: initial)
-    waiting = Array(repeating: [], count: hosts)
+    pendingRequests = Array(repeating: [], count: hosts)
   }
 
   /// Records a new process, and checks its stamp. The clients of the previous one never get a result.
   mutating func processStarted(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
-    waiting[host] = []
+    pendingRequests[host] = []
     stopAwaitingSync(host)
-    processes[host] = nextLogicalTime()
-    starts[host] = time
+    processIDs[host] = nextLogicalTime()
+    startTimes[host] = time
     ready.remove(host)
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
   }
 
-  /// Records a synced record. Returns whether that commits its stamp for the first time.
+  /// Notes that a disk has synced this record. Returns whether that commits its stamp for the first time.
   mutating func markSynced(_ record: VoterRecord, on host: Int, _ findings: inout ViolationCollector) -> Bool {
     awaitingSync.insert(host)
     let isNewCommit = ledger.markSynced(record, &findings)
@@ -77,6 +77,7 @@ struct VotingRules {
     for index in commits.indices { commits[index].awaitingSync.remove(host) }
   }
 
+  /// Adds a read for each commit that has become visible: its voters know of their syncs, or it is not above `shown`.
   private mutating func addCommitsToHistory(through shown: Stamp) {
     while let oldest = commits.first, oldest.awaitingSync.isEmpty || oldest.stamp <= shown {
       let stamp = commits.removeFirst().stamp
@@ -90,26 +91,28 @@ struct VotingRules {
   /// disk, if it votes.
   mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout ViolationCollector) {
     checkTime(step, &findings)
-    if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
+    if let disk, !ledger.hasSeated(disk) { checkReadinessWithoutSeat(step, &findings) }
     switch step.event {
     case .writeRequested(let change, let request, _):
-      begin(ConsensusOperation(change), request, within: nil, shown, step)
+      recordRequest(ConsensusOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
-      begin(operation, request, within: timeout, shown, step)
+      recordRequest(operation, request, within: timeout, shown, step)
     case .stored: stopAwaitingSync(step.host)
     default: break
     }
-    addCommitsToHistory(through: step.stamp)
+    addCommitsToHistory(through: step.shownStamp)
     for effect in step.effects {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
         // `Stamp.minimum` is a placeholder for a timed stamp that does not fit into the datagram.
-        if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .minimum {
+        if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.shownStamp, stamp != .minimum {
           checkShown(stamp, &findings)
         }
-      case .storeVotes(let votes, _, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
-      case .complete(let request, let result): end(request, with: result, step, &findings)
+      case .storeVotes(let votes, _, _):
+        let storesPromise = votes.promised > votes.accepted
+        if storesPromise { checkBallots(in: step, &findings) }
+      case .complete(let request, let result): recordResult(request, with: result, step, &findings)
       default: break
       }
     }
@@ -117,8 +120,10 @@ struct VotingRules {
 
   /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
   func checkHistory(_ findings: inout ViolationCollector) {
+    // Add the remaining commits to a copy, because the run may go on.
     var rules = self
-    rules.addCommitsToHistory(through: commits.map(\.stamp).max() ?? .minimum)
+    let greatestCommit = commits.map(\.stamp).max() ?? .minimum
+    rules.addCommitsToHistory(through: greatestCommit)
     let history = rules.history
     guard let flaw = history.flaw else { return }
     let isOnlyNotAppliedWrong = history.treatingNotAppliedAsUnknown.flaw == nil
@@ -133,15 +138,15 @@ struct VotingRules {
 
   /// Checks that a voter that never had a seat is ready only after it has timed out waiting for a sign of the
   /// bootstrap. We check only at `.timePassed`, because in other steps the node may have put off its timers.
-  private mutating func checkUnready(_ step: Step, _ findings: inout ViolationCollector) {
+  private mutating func checkReadinessWithoutSeat(_ step: Step, _ findings: inout ViolationCollector) {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
     }
     let isBootstrapped = ledger.last != nil
     guard isBootstrapped, step.event == .timePassed, ready.contains(step.host) else { return }
-    let uptime = step.time - starts[step.host, default: step.time]
+    let uptime = step.time - startTimes[step.host, default: step.time]
     let isBeforeTimeout = uptime < settings.consensusTimeout * VotingRules.fastClockFactor
-    let knowsOfWrite = step.stamp > history.initial
+    let knowsOfWrite = step.shownStamp > history.initial
     if isBeforeTimeout || knowsOfWrite { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
@@ -152,7 +157,7 @@ struct VotingRules {
     for case .send(let bytes, _) in step.effects {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       guard case .consensus(.prepare(let ballot)) = message.body else { continue }
-      let process = processes[step.host]
+      let process = processIDs[step.host]
       let id = BallotID(counter: ballot.counter, proposer: ballot.proposer)
       let earlierAuthor = authors.updateValue(process, forKey: id)
       if let earlierAuthor, earlierAuthor != process {
@@ -163,39 +168,40 @@ struct VotingRules {
 
   /// Checks that no result is late. Time in which the process did not run does not count.
   private mutating func checkTime(_ step: Step, _ findings: inout ViolationCollector) {
-    guard !waiting[step.host].isEmpty else { return }
+    guard !pendingRequests[step.host].isEmpty else { return }
     for case .report(.stalled(let stall)) in step.effects {
-      for index in waiting[step.host].indices {
-        waiting[step.host][index].deadline = waiting[step.host][index].deadline + stall * VotingRules.slowClockFactor
+      for index in pendingRequests[step.host].indices {
+        let deadline = pendingRequests[step.host][index].deadline
+        pendingRequests[step.host][index].deadline = deadline + stall * VotingRules.slowClockFactor
       }
     }
-    guard let earliestDeadline = waiting[step.host].lazy.map({ $0.deadline }).min() else { return }
+    guard let earliestDeadline = pendingRequests[step.host].lazy.map({ $0.deadline }).min() else { return }
     let lateness = step.time - earliestDeadline
     if lateness > .zero { findings.broken(.completedInTime, "an answer is \(lateness.formatted) late") }
   }
 
-  private mutating func begin(
+  private mutating func recordRequest(
     _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
   ) {
     let timeout = timeout ?? settings.consensusTimeout
     // A delay below `stallThreshold` is not reported as a stall, so we always allow that much. Clocks also drift.
     let deadline = step.time + (timeout + settings.stallThreshold) * VotingRules.slowClockFactor
-    waiting[step.host].append(
+    pendingRequests[step.host].append(
       PendingRequest(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
     history.entries.append(.init(operation, start: nextLogicalTime()))
   }
 
-  private mutating func end(
+  private mutating func recordResult(
     _ request: RequestID, with result: RequestResult, _ step: Step, _ findings: inout ViolationCollector
   ) {
-    guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
-    let pending = waiting[step.host].remove(at: index)
+    guard let index = pendingRequests[step.host].firstIndex(where: { $0.request == request }) else { return }
+    let pending = pendingRequests[step.host].remove(at: index)
     let entry = pending.entry
     history.entries[entry].end = nextLogicalTime()
     switch result {
     case .done, .conditionFailed, .overflow, .timerRunning, .notApplied, .unknown:
       history.entries[entry].outcome = result
-    // These results also promise that the operation was not applied.
+    // These results also promise that the operation was not applied. The history ignores the reason, so any will do.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
     case .aboveCeiling, .copied, .notStored, .notAgreed:
       findings.broken(.resultsAreTrue, "an operation is answered with \(result)")
@@ -213,7 +219,9 @@ struct VotingRules {
     if isTooLow {
       findings.broken(.neverBelowShown, "answers \(stamp), and showed \(pending.shown) before the client asked")
     }
-    if stamp > step.stamp { findings.broken(.resultsAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
+    if stamp > step.shownStamp {
+      findings.broken(.resultsAreTrue, "answers \(stamp), and still shows \(step.shownStamp)")
+    }
   }
 
   // Factors that allow for the drift of a host's clock.
