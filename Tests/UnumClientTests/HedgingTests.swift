@@ -26,7 +26,7 @@ import Testing
     var schedule = HedgeSchedule(interval: .seconds(10))
     let start = ContinuousClock.now
     func next(at milliseconds: Int) -> String? {
-      schedule.next(among: nodes, at: start + .milliseconds(milliseconds))?.name
+      schedule.beginAttempt(among: nodes, at: start + .milliseconds(milliseconds))?.name
     }
     #expect([next(at: 0), next(at: 500), next(at: 9_999), next(at: 10_500)] == ["a:8080", "b:8080", nil, "a:8080"])
     schedule.record(StoreError(.timeout, ""), of: nodes[1])
@@ -46,7 +46,7 @@ import Testing
     func askedInAMinute(among nodes: [Endpoint]) -> [String] {
       (0..<60).compactMap { _ in
         now += .seconds(1)
-        return schedule.next(among: nodes, at: now)?.host
+        return schedule.beginAttempt(among: nodes, at: now)?.host
       }
     }
     #expect(askedInAMinute(among: [silent]).count == 13)

@@ -8,10 +8,10 @@ import Testing
     let hung = try await FakeNode { _ in .hold("") }
     let client = try client(hung.address, FakeNode.nobody, timeout: .milliseconds(300))
     let nodes = client.resolver.nodes
-    client.selector.updatePreferredNode(from: .ready, of: nodes[0])
+    client.selector.recordState(.ready, of: nodes[0])
     await #expect(throws: NodeError.self) { try await client.ask(nodes[0], ClientRequest("get")) }
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [FakeNode.nobody, hung.address])
-    client.selector.updatePreferredNode(from: .alone, of: nodes[0])
+    client.selector.recordState(.alone, of: nodes[0])
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [hung.address, FakeNode.nobody])
     withExtendedLifetime(hung) {}
   }

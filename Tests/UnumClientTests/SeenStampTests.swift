@@ -33,7 +33,7 @@ import Testing
     var seen = SeenStamp()
     seen.record(stamp)
     for (lost, expected) in [(Stamp(generation: 6, value: 1), stamp), (stamp, .initial)] {
-      _ = seen.forget(lost)
+      _ = seen.markLost(lost)
       seen.record(.initial)
       #expect(seen.stamp == expected)
     }

@@ -302,7 +302,7 @@ struct ConnectionStateMachineTests {
       var input = ByteBuffer()
       while decoded.utf8.count < (head + body).utf8.count {
         if input.readableBytes == 0 { input = all.readSlice(length: min(size, all.readableBytes))! }
-        decoded += String(buffer: framer.piece(from: &input)!)
+        decoded += String(buffer: framer.takePiece(from: &input)!)
         if decoded == head { framer.summary = RequestSummary(bodyLength: length) }
       }
       #expect(decoded == head + body)

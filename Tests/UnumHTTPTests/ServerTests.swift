@@ -113,28 +113,28 @@ import Unum
   @Test func `a writer that has closed its sending side keeps waiting, but is the first to make way`() throws {
     let watchers = WatcherRegistry(of: .writes, limit: 2, share: 2)
     let clients = [Client(address: nil), Client(address: nil)]
-    let slots = try clients.map { try watchers.enter($0) }
+    let slots = try clients.map { try watchers.takeSlot(for: $0) }
     let ended = NIOLockedValueBox([Int]())
     for (index, slot) in slots.enumerated() {
       slot.cancellation.whenCancelled { ended.withLockedValue { $0.append(index) } }
     }
     clients[1].watchCancellation.cancel()
     #expect(ended.withLockedValue { $0 } == [])
-    let newcomer = try watchers.enter(Client(address: nil))
+    let newcomer = try watchers.takeSlot(for: Client(address: nil))
     #expect(ended.withLockedValue { $0 } == [1])
-    #expect(throws: RouteError.self) { try watchers.enter(Client(address: nil)) }
+    #expect(throws: RouteError.self) { try watchers.takeSlot(for: Client(address: nil)) }
     withExtendedLifetime((slots, newcomer)) {}
   }
 
   @Test func `an IPv6 network counts as one machine, whose oldest watcher makes way for another's`() throws {
     let watchers = WatcherRegistry(of: .watchers, limit: 3, share: 1)
-    let greedy = try (1...3).map { try watchers.enter(Client(address: Address(high: 1, low: $0, port: 1))) }
+    let greedy = try (1...3).map { try watchers.takeSlot(for: Client(address: Address(high: 1, low: $0, port: 1))) }
     let dismissed = NIOLockedValueBox([Int]())
     for (index, slot) in greedy.enumerated() {
       slot.cancellation.whenCancelled { dismissed.withLockedValue { $0.append(index) } }
     }
-    #expect(throws: RouteError.self) { try watchers.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
-    let other = try watchers.enter(Client(address: Address(high: 2, low: 1, port: 1)))
+    #expect(throws: RouteError.self) { try watchers.takeSlot(for: Client(address: Address(high: 1, low: 9, port: 1))) }
+    let other = try watchers.takeSlot(for: Client(address: Address(high: 2, low: 1, port: 1)))
     withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && watchers.count == 3) }
   }
 }

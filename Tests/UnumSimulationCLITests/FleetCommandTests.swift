@@ -10,7 +10,7 @@ import Testing
 @Suite(.ownThreads) struct FleetCommandTests {
   private func situations(_ line: String) throws -> [String: [String: Double]] {
     let command = try FleetCommand.parse(line.split(separator: " ").map(String.init))
-    let object = try JSONSerialization.jsonObject(with: Data(command.object(of: command.results()).text.utf8))
+    let object = try JSONSerialization.jsonObject(with: Data(command.object(of: command.playSituations()).text.utf8))
     return try #require((object as? [String: Any])?["situations"] as? [String: [String: Double]])
   }
 
@@ -48,7 +48,7 @@ import Testing
 
   @Test func `the table fits eighty columns`() throws {
     let command = try FleetCommand.parse(["--nodes", "10"])
-    let lines = command.text(of: try command.results()).split(separator: "\n")
+    let lines = command.text(of: try command.playSituations()).split(separator: "\n")
     #expect(lines.count == 13)
     #expect(lines.allSatisfy { $0.count <= 80 })
   }

@@ -14,7 +14,7 @@ import UnumSimulation
   private static let few = ["--count", "4", "--seconds", "5", "--seed", "7"]
 
   private func json(_ arguments: [String]) async throws -> [String: Any] {
-    let text = Data(try await TrialsCommand.parse(arguments).report().json.utf8)
+    let text = Data(try await TrialsCommand.parse(arguments).runTrials().json.utf8)
     return try #require(try JSONSerialization.jsonObject(with: text) as? [String: Any])
   }
 
@@ -61,7 +61,7 @@ import UnumSimulation
   }
 
   @Test func `the text says what held, in eighty columns`() async throws {
-    let lines = try await TrialsCommand.parse(Self.few + ["--nodes", "4"]).report().text.split(separator: "\n")
+    let lines = try await TrialsCommand.parse(Self.few + ["--nodes", "4"]).runTrials().text.split(separator: "\n")
     #expect(lines.first == "4 trials of 4 nodes, 5s of faults, seeds 7 to 10")
     #expect(lines.contains("Held           4 of 4"))
     for name in ["Settled", "Simulated", "Hash", "Speed", "Faults"] {
@@ -108,6 +108,6 @@ import UnumSimulation
   }
 
   @Test func `the command that replays a trial names only what differs from the defaults`() {
-    #expect(TrialPlan().replay(of: 3) == "unum-sim trials --count 1 --seed 3 --trace")
+    #expect(TrialPlan().replayCommand(for: 3) == "unum-sim trials --count 1 --seed 3 --trace")
   }
 }

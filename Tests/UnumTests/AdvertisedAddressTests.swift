@@ -64,7 +64,7 @@ import UnumCore
     let own = try System.enumerateDevices().compactMap { $0.address.flatMap { Address($0) }?.with(port: 7000) }
     #expect(own.contains(found.address) || found.source == .loopback)
     #expect(found.address.port == 7000)
-    #expect(found.address.isReachable)
+    #expect(found.address.isValidDestination)
     #expect(!found.address.isLoopback || found.source == .loopback)
   }
 

@@ -26,7 +26,9 @@ extension History {
 
 extension [HistoryEntry] {
   /// Each entry's stamp, writer, and count of repetitions.
-  fileprivate var brief: [String] { map { "\($0.stamp.text) \($0.token ?? $0.origin.rawValue) +\($0.latest.count)" } }
+  fileprivate var brief: [String] {
+    map { "\($0.stamp.text) \($0.token ?? $0.origin.rawValue) +\($0.repetitions.count)" }
+  }
 }
 
 struct HistoryTests {

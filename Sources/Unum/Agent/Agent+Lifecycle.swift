@@ -44,7 +44,7 @@ extension Agent {
         ) { path, cause in log.write(LogFormatter.fileError(at: path, cause: cause)) }
       }.get()
     }
-    if let written = disk?.written { published.change(.value) { $0.stamp = written.stamp } }
+    if let written = disk?.restoredWrite { published.change(.value) { $0.stamp = written.stamp } }
     var boundTransport: UDPTransport?
     do {
       if let disk { try configuration.checkOwner(of: disk.votes, at: disk.path) }
@@ -101,7 +101,7 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let restored = disk?.written ?? StampWithLineage(configuration.given.initial)
+    let restored = disk?.restoredWrite ?? StampWithLineage(configuration.given.initial)
     let votes = configuration.isVoter ? disk?.votes : nil
     var system = SystemRandomNumberGenerator()
     let node = Node(

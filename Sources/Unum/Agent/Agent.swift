@@ -189,7 +189,7 @@ extension Agent {
       startup.http = http
       startup.workers = workers
     }
-    let source: History.Source = disk?.written == nil ? .initial : .disk
+    let source: History.Source = disk?.restoredWrite == nil ? .initial : .disk
     history.withLockedValue { $0.begin(with: stamp, from: source, at: Now.timeOfDay) }
     core.withLockedValue { $0.node = node }
   }

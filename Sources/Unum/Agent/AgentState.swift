@@ -75,7 +75,7 @@ struct AgentState {
     // A missing node is caught below, by optional chaining. Testing `node != nil` would copy the node at each event.
     guard !hasEnded else { return nil }
     let now = Now.system
-    if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
+    if recorder.needsNewSegment(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.append(event, at: now, moreFollow: moreFollow)
     let wasWaiting = node?.hasFinishedWaiting == false
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
@@ -84,7 +84,7 @@ struct AgentState {
     // The wait for the cluster's value has just ended, so streams may now show the value. Wake them explicitly: if the
     // node stays unready for another reason, no effect does so.
     if wasWaiting, node?.hasFinishedWaiting == true {
-      work.wakeups += published.wakeupsAfterChanging(.readiness) { _ in }
+      work.wakeups += published.changeDeferringWakeups(.readiness) { _ in }
     }
     if !moreFollow, let deadline = node?.nextDeadline, mustRescheduleTimer(for: deadline) {
       timerDeadline = deadline
@@ -108,10 +108,10 @@ struct AgentState {
   private func publish(_ effect: Effect, waking wakeups: inout [Wakeup]) {
     switch effect {
     case .publish(let stamp), .retract(let stamp):
-      wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
-    case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
-    case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
-    case .publishStatus(let round): wakeups += published.wakeupsAfterChanging(.status) { $0.statusRound = round }
+      wakeups += published.changeDeferringWakeups(.value) { $0.stamp = stamp }
+    case .readiness(let state): wakeups += published.changeDeferringWakeups(.readiness) { $0.show(state) }
+    case .publishMembers: wakeups += published.changeDeferringWakeups(.members) { $0.memberChanges += 1 }
+    case .publishStatus(let round): wakeups += published.changeDeferringWakeups(.status) { $0.statusRound = round }
     default: break
     }
   }

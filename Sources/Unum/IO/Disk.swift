@@ -71,7 +71,7 @@ package final class Disk: Sendable {
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
   /// The restored stamp if it came from a write; nil if it is only an earlier process's initial value (generation 0).
-  var written: StampWithLineage? {
+  var restoredWrite: StampWithLineage? {
     guard restored.stamp.generation > 0 else { return nil }
     return restored
   }
@@ -591,7 +591,7 @@ extension Disk {
     return text.split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let addressText = words.first else { return nil }
-      guard let address = HostPort(String(addressText), defaultPort: 0)?.address, address.isReachable else {
+      guard let address = HostPort(String(addressText), defaultPort: 0)?.address, address.isValidDestination else {
         return nil
       }
       let lostAt = words.count > 1 ? UInt64(words[1]) : nil

@@ -70,7 +70,7 @@ public final class UnumNode: Service {
     try await run { [self] in
       // We know only the port of the application's server, so assume that it listens on 0.0.0.0.
       let http = configuration.httpPort.map { Address(ipv4: 0, port: $0) }
-      begin(http: http, isOpen: false)
+      begin(http: http, allowsAnonymousWrites: false)
       try? await gracefulShutdown()
     }
   }
@@ -102,7 +102,7 @@ public final class UnumNode: Service {
   }
 
   /// Begins to join. `http` is where the node serves HTTP.
-  package func begin(http: Address?, isOpen allowsAnonymousWrites: Bool) {
+  package func begin(http: Address?, allowsAnonymousWrites: Bool) {
     guard let agent = openAgent else { return }
     agent.begin(http: http, allowsAnonymousWrites: allowsAnonymousWrites)
     phase.withLockedValue { $0 = .running(agent) }

@@ -53,7 +53,7 @@ extension ClusterClient {
         let nodes = selector.inPreferredOrder(resolver.nodes)
         switch event {
         case .succeeded(let node, let value):
-          selector.updatePreferredNode(from: .ready, of: node)
+          selector.recordState(.ready, of: node)
           return value
         case .failed(let node, let error):
           schedule.record(error, of: node)
@@ -67,7 +67,7 @@ extension ClusterClient {
         }
         // Any earlier attempt has been slow or has failed, so check whether the DNS names have new addresses.
         if schedule.hasAttempts { resolver.refresh(afterTrouble: true) }
-        if let node = schedule.next(among: nodes, at: .now) {
+        if let node = schedule.beginAttempt(among: nodes, at: .now) {
           let client = ClusterClient(of: node, like: self)
           tasks.addTask {
             do throws(StoreError) {
@@ -106,7 +106,7 @@ extension ClusterClient {
       case .pending: break
       }
     }
-    if let firstReadyNode { selector.updatePreferredNode(from: .ready, of: firstReadyNode) }
+    if let firstReadyNode { selector.recordState(.ready, of: firstReadyNode) }
     let haveAllFailed = failures.count == resolver.nodes.count
     if haveAllFailed { throw .unavailable(failures) }
   }

@@ -23,7 +23,7 @@ extension ClusterClient {
   /// cut off or not ready, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
-    let queried = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+    let queried = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
       let response = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.maximumStatusTime)
@@ -68,7 +68,7 @@ extension ClusterClient {
   /// The best node's own view of the cluster. The node asks no members, so the status has no verdict on health. It
   /// throws as ``members()`` does.
   package func localStatus(within time: Duration? = nil) async throws(StoreError) -> ClusterStatus {
-    try await selector.best { node throws(NodeError) in
+    try await selector.askBestNode { node throws(NodeError) in
       let response = try await ask(node, ClientRequest("members"), within: time)
       return (try response.decoded(), response.head.state)
     }
@@ -90,13 +90,13 @@ extension ClusterClient {
 
   /// Checks that some node is ready, and returns that node's one-line response to `/readyz`.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
-  package func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
+  package func requireReady() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
   private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError) -> String
   {
     var request = ClientRequest(path, query: query)
     request.accept = format.mediaType
-    return try await selector.best { node throws(NodeError) in
+    return try await selector.askBestNode { node throws(NodeError) in
       let response = try await ask(node, request)
       return (response.text, response.head.state)
     }
@@ -120,7 +120,7 @@ extension ClusterClient {
     request.isStream = true
     request.limit = .max
     // A trace has a long timeout, so probe first to detect a hung node.
-    let parts = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+    let parts = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: tuning.traceTimeout)
       return (parts, head.state)
     }

@@ -225,7 +225,7 @@ public final class ClusterClient: ValueStore, Service {
   /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
     try await withSeenStamp { seen throws(StoreError) in
-      let (reading, head): (Reading, NodeHeaders) = try await selector.best { node throws(NodeError) in
+      let (reading, head): (Reading, NodeHeaders) = try await selector.askBestNode { node throws(NodeError) in
         var request = ClientRequest("get")
         request.query["seen"] = seen?.text
         let response = try await ask(node, request)
@@ -255,7 +255,7 @@ public final class ClusterClient: ValueStore, Service {
     request.query["timeout"] = timeout?.asParameter
     let seen = seen.withLockedValue { $0.requiredStamp }
     let totalTimeout = self.timeout + (timeout ?? .zero)
-    return try await selector.best { node throws(NodeError) in
+    return try await selector.askBestNode { node throws(NodeError) in
       let response = try await ask(node, request, within: totalTimeout)
       let reading: Reading = try response.decoded()
       recordStamp(reading.stamp, fromCluster: response.head.cluster, after: seen)
@@ -279,7 +279,7 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   private func send(_ write: Write, seen: Stamp?) async throws(StoreError) -> WriteResult {
-    try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+    try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
       var request = ClientRequest(write.change)
       request.query["seen"] = seen?.text
       request.condition = write.condition
@@ -356,7 +356,7 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   private func forget(_ stamp: Stamp) {
-    let didForget = seen.withLockedValue { $0.forget(stamp) }
+    let didForget = seen.withLockedValue { $0.markLost(stamp) }
     guard didForget else { return }
     logger.warning(
       "the cluster has lost \(stamp.description), or has started over; going back to the value that it holds")
@@ -460,7 +460,7 @@ public final class ClusterClient: ValueStore, Service {
 
   private func learnClusterAndState(from head: NodeHeaders, of node: Endpoint) {
     learnCluster(named: head.cluster, of: node)
-    selector.updatePreferredNode(from: head.state, of: node)
+    selector.recordState(head.state, of: node)
   }
 
   private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }

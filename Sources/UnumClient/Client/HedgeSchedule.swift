@@ -34,7 +34,7 @@ struct HedgeSchedule {
 
   /// Records a new attempt, and returns its node: the first that has not been asked, or else the most overdue one.
   /// Returns nil if no node is due.
-  mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
+  mutating func beginAttempt(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
     let unasked = usable.first { attempts[$0.name] == nil }
     guard let node = unasked ?? earliestDue(among: usable, at: now) else { return nil }

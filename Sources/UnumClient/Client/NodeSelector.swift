@@ -34,7 +34,7 @@ final class NodeSelector: Sendable {
 
   /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
   /// the request is wrong.
-  func best<Result>(
+  func askBestNode<Result>(
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
@@ -69,7 +69,7 @@ final class NodeSelector: Sendable {
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
   /// - Parameter finalError: decides what follows a failed attempt. It returns an error to end the call, or nil to try
   ///   the next node.
-  func bestAfterProbing<Result>(
+  func probeThenAskBestNode<Result>(
     with probe: (Endpoint) async throws(NodeError) -> Readiness,
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness),
     finalError: (NodeError) -> StoreError? = NodeSelector.errorIfRequestIsWrong
@@ -120,7 +120,7 @@ final class NodeSelector: Sendable {
   }
 
   /// Prefers a node that reports being connected, until it reports otherwise.
-  func updatePreferredNode(from state: Readiness, of node: Endpoint) {
+  func recordState(_ state: Readiness, of node: Endpoint) {
     timedOutNames.withLockedValue { names in names.removeAll { $0 == node.name } }
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
@@ -134,7 +134,7 @@ final class NodeSelector: Sendable {
 
   /// Asks this node last from now on, until it responds.
   func recordTimeout(of node: Endpoint) {
-    updatePreferredNode(from: .unready, of: node)
+    recordState(.unready, of: node)
     let currentNames = resolver.nodes.map(\.name)
     timedOutNames.withLockedValue { names in
       names.removeAll { !currentNames.contains($0) }

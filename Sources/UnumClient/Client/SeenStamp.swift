@@ -35,7 +35,7 @@ struct SeenStamp {
   }
 
   /// Marks this stamp as lost. Returns false if it is marked already, or if the client has seen another stamp since.
-  mutating func forget(_ lost: Stamp) -> Bool {
+  mutating func markLost(_ lost: Stamp) -> Bool {
     guard lost == requiredStamp else { return false }
     isLost = true
     return true

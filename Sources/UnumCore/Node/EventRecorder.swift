@@ -84,7 +84,7 @@ package struct EventRecorder: Sendable {
 
   /// Whether to call `begin` before the next event. This check is separate from `begin`, because passing the node at
   /// every event would copy it.
-  package func isDue(at now: Instant) -> Bool {
+  package func needsNewSegment(at now: Instant) -> Bool {
     guard limit > 0 else { return false }
     guard let last = segments.last else { return true }
     // Leave out `startSize`: a long member list would fill each segment by itself, and be copied at every event.

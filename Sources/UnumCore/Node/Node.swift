@@ -82,7 +82,7 @@ package struct Node: Equatable, Sendable {
   /// - Parameter moreFollow: whether the caller has another event waiting, and will pass it in at once. Timers wait for
   ///   the last event, so that the node reads all its input before it suspects a member or pushes a stamp.
   package mutating func handle(_ event: Event, at realTime: Now, moreFollow: Bool = false) -> [Effect] {
-    let changesBefore = context.members.changes
+    let changesBefore = context.members.changeCount
     setTime(to: realTime)
     // Time alone can invalidate our stamp: a wrong wall clock was corrected, or a timed write has ended.
     let didRetractStamp = replica.retractStampIfAboveCeiling(context, into: &outbox)
@@ -95,7 +95,7 @@ package struct Node: Equatable, Sendable {
       // The parts' clock leaves out stalls (see `setTime`), but the caller's clock includes them.
       nextDeadline = deadline + context.stalled
     }
-    if context.members.changes != changesBefore { outbox.emit(.publishMembers) }
+    if context.members.changeCount != changesBefore { outbox.emit(.publishMembers) }
     hasFinishedWaiting = lifecycle.gate.isAuthoritative
     return emptyOutbox()
   }
@@ -390,7 +390,9 @@ package struct Node: Equatable, Sendable {
   /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
     let sizeLimit = gossip.antiEntropy.pathMTU.limit(at: context.time)
-    guard var builder = MessageBuilder(datagram, from: envelope(for: datagram), newsLimit: sizeLimit) else { return }
+    guard var builder = MessageBuilder(datagram, from: envelope(for: datagram), gossipSizeLimit: sizeLimit) else {
+      return
+    }
     // If we list the recipient as suspect or dead, tell it so, and it can refute that at once. But accuse nobody while
     // we hear from no member at all, because the fault is then probably ours.
     let isIsolated = detector.probe.isIsolated
@@ -402,7 +404,7 @@ package struct Node: Equatable, Sendable {
       let rumours = gossip.takeRumours(
         room: builder.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)
-      builder.addNews(rumours)
+      builder.addRumours(rumours)
     }
     let bytes = Wire.encode(builder.message, cluster: admission.cluster)
     if datagram.purpose == .join { admission.joinSent(bytes, nonce: datagram.nonce) }

@@ -310,7 +310,7 @@ extension WireEncoder {
       let tag: OperationTag = then == nil ? .setTimed : .setTimedThen
       put(tag.rawValue | flags)
       put(varint: value)
-      put(duration.wholeMilliseconds)
+      put(duration.millisecondsRoundedUp)
       if let then { put(varint: then) }
     }
   }

@@ -83,7 +83,7 @@ package enum Wire {
   /// The longest name of a member, in bytes of UTF-8. It is enough for any DNS label, which has at most 63.
   package static let maximumNameLength = 64
   /// How many digests an unfolded pull has.
-  package static let buckets = Membership.bucketCount
+  package static let bucketCount = Membership.bucketCount
   /// How many times a pull's digests may be folded to shorten the pull. A folding combines the upper half of the
   /// digests with the lower half, so a pull has 128, 64, 32 or 16 of them.
   package static let foldings = 0...3

@@ -168,7 +168,7 @@ struct WireDecoder {
     var after: Address?
     if flags & Wire.pullAddressFlag != 0 { after = try address() }
     var buckets: [UInt64] = []
-    let count = Wire.buckets >> foldings
+    let count = Wire.bucketCount >> foldings
     buckets.reserveCapacity(count)
     for _ in 0..<count { buckets.append(try integer()) }
     return .pull(after: after, buckets: buckets)
@@ -226,7 +226,7 @@ struct WireDecoder {
       guard !address.isIPv4 else { throw DecodeError(.address) }
     default: throw DecodeError(.malformed)
     }
-    guard address.isReachable else { throw DecodeError(.address) }
+    guard address.isValidDestination else { throw DecodeError(.address) }
     return address
   }
 

@@ -37,7 +37,7 @@ struct EventStream: Sendable {
 
   /// Writes events until the slot is cancelled, the client disconnects or the node stops.
   @concurrent func write(from node: UnumNode, with write: RouteResponse.Writer) async throws {
-    defer { slot.leave() }
+    defer { slot.release() }
     let changes = node.changes(of: topics)
     slot.cancellation.whenCancelled(changes.wakeup.finish)
     try await withThrowingTaskGroup(of: Void.self) { tasks in

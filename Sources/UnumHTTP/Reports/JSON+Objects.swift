@@ -34,7 +34,7 @@ extension JSON {
 
 extension Duration {
   /// Seconds with three decimals, rounded up, such as `29.950`.
-  var inDecimalSeconds: String { Self.decimal(thousandths: Int64(wholeMilliseconds)) }
+  var inDecimalSeconds: String { Self.decimal(thousandths: Int64(millisecondsRoundedUp)) }
 
   /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
   var inMilliseconds: String { Self.decimal(thousandths: microseconds) }

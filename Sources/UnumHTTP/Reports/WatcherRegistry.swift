@@ -37,7 +37,7 @@ final class WatcherRegistry: Sendable {
     @discardableResult
     mutating func remove(_ number: Int) -> Entry? {
       guard let entry = entries.removeValue(forKey: number) else { return nil }
-      entry.client.slots.withLockedValue { $0 -= 1 }
+      entry.client.slotCount.withLockedValue { $0 -= 1 }
       halfClosed.remove(number)
       failing[number] = nil
       names[number] = nil
@@ -75,14 +75,14 @@ final class WatcherRegistry: Sendable {
   final class Slot: Sendable {
     /// Cancelling this ends the wait, and the client gets its response.
     let cancellation: RequestCancellation
-    let leave: @Sendable () -> Void
+    let release: @Sendable () -> Void
 
     fileprivate init(cancellation: RequestCancellation, leave: @escaping @Sendable () -> Void) {
       self.cancellation = cancellation
-      self.leave = leave
+      self.release = leave
     }
 
-    deinit { leave() }
+    deinit { release() }
   }
 
   let limit: Int
@@ -118,7 +118,7 @@ final class WatcherRegistry: Sendable {
 
   /// Takes a slot, evicting another client if need be, or throws `overloaded`.
   /// - Parameter failingName: the untrusted name under which the client reports that it cannot apply the value.
-  func enter(_ client: Client, named name: String? = nil, failingAs failingName: String? = nil) throws(RouteError)
+  func takeSlot(for client: Client, named name: String? = nil, failingAs failingName: String? = nil) throws(RouteError)
     -> Slot
   {
     let failingDescription = failingName.map { name in
@@ -130,7 +130,7 @@ final class WatcherRegistry: Sendable {
     let number = state.withLockedValue { state -> Int? in
       if state.entries.count >= limit { evicted = state.makeRoom(for: entry.machine) }
       guard state.entries.count < limit else { return nil }
-      client.slots.withLockedValue { $0 += 1 }
+      client.slotCount.withLockedValue { $0 += 1 }
       state.lastNumber += 1
       let number = state.lastNumber
       state.entries[number] = entry
@@ -148,7 +148,7 @@ final class WatcherRegistry: Sendable {
     case .watchers:
       client.watchCancellation.whenCancelled(entry.cancellation.cancel)
     case .reads, .writes:
-      client.writeCancellation.whenCancelled(entry.cancellation.cancel)
+      client.requestCancellation.whenCancelled(entry.cancellation.cancel)
       // If the client closes its sending side, the request keeps waiting, but is the first to be evicted.
       client.watchCancellation.whenCancelled { [state] in
         state.withLockedValue { state in

@@ -96,7 +96,7 @@ extension RouteRequest {
       // This is never a valid value, but the error quotes it.
       default: arguments.joined(separator: "/")
       }
-    guard !text.isEmpty else { throw noValue }
+    guard !text.isEmpty else { throw missingValueError }
     guard let value = Int64(valueText: text) else {
       throw .badRequest(
         "A value is \(Self.valueDescription), as in \(specification.path)/5, and \(quoted(text)) is not.")
@@ -104,7 +104,7 @@ extension RouteRequest {
     return value
   }
 
-  var noValue: RouteError {
+  var missingValueError: RouteError {
     .badRequest(
       "Nothing was written, because there is no value: give one as in \(specification.path)/5, or as the body of POST "
         + "\(specification.path).")

@@ -102,7 +102,7 @@ final class RouteRequest: Sendable {
     let detail =
       if route == .set, method == .GET {
         // `GET /set/5` is allowed, so the mistake in `GET /set` is the missing value.
-        noValue.detail
+        missingValueError.detail
       } else {
         "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
       }

@@ -149,7 +149,7 @@ extension JSON {
     func encode(to encoder: any Encoder) throws {
       try object.encode(to: encoder)
       var fields = encoder.container(keyedBy: CodingKeys.self)
-      try fields.encodeIfPresent(timeLeft?.wholeMilliseconds, forKey: .leftMs)
+      try fields.encodeIfPresent(timeLeft?.millisecondsRoundedUp, forKey: .leftMs)
     }
   }
 }

@@ -41,7 +41,7 @@ final class LongPoll: Sendable {
 
   /// Waits in the caller's task. Only an application's own server does this; `UnumServer` uses its `Broadcaster`.
   func wait(at node: UnumNode) async {
-    defer { slot.leave() }
+    defer { slot.release() }
     let changes = node.changes(of: .value)
     slot.cancellation.whenCancelled(changes.wakeup.finish)
     _ = await changes.wait(atMost: time) { hasUpdate(at: node) }

@@ -69,7 +69,7 @@ extension UnumRoutes {
   /// Handles `/status`. The request waits for other members, but does not count towards the limit on watchers, because
   /// operators need the status most when a node is full.
   private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
-    guard let status = await pollMembers(until: request.client.writeCancellation) else {
+    guard let status = await pollMembers(until: request.client.requestCancellation) else {
       throw .retryable("not_ready", "This node has not started, or is stopping. Ask another node.")
     }
     return response(with: status, request.format) { StatusText.text($0) + "\n" }

@@ -80,7 +80,7 @@ extension UnumRoutes {
     // With `wait=`, the result comes only once other members have copies. Such a write takes one of a limited number of
     // slots, and is refused if it gets none.
     let waitsForCopies = write.copies != nil
-    let slot = waitsForCopies ? try waitingWrites.enter(request.client) : nil
+    let slot = waitsForCopies ? try waitingWrites.takeSlot(for: request.client) : nil
 
     let startWrite: ResponseOrWait.Operation = { [self] completion in
       let writer = History.Source.client(writer(of: request))
@@ -91,7 +91,7 @@ extension UnumRoutes {
       }
     }
     return perform(startWrite) { [self] result throws(RouteError) in
-      slot?.leave()
+      slot?.release()
       switch result {
       case .success(let written): return .ready(writeResponse(to: request, written, waitedForCopies: waitsForCopies))
       case .failure(let error): throw RouteError(error)

@@ -85,12 +85,12 @@ extension UnumRoutes {
   ) throws(RouteError) -> ResponseOrWait {
     let registry = request.isWrite ? waitingWrites : waitingReads
     // Without a free slot the request cannot wait, so it gets the same error as after a wait in vain.
-    guard let slot = try? registry.enter(request.client) else { throw .behind }
+    guard let slot = try? registry.takeSlot(for: request.client) else { throw .behind }
     return .task { [node] () async throws(RouteError) in
       let changes = node.changes(of: .value)
       slot.cancellation.whenCancelled(changes.wakeup.finish)
       let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
-      slot.leave()
+      slot.release()
       guard hasCaughtUp else { throw .behind }
       // A request that is much older than the wait allows means that the process has stalled. The client may have given
       // up and written something else since, so its old write must not begin now.
@@ -102,7 +102,7 @@ extension UnumRoutes {
   /// Takes a watcher's slot, and authorizes the request again. A change of the access tokens cancels all existing
   /// slots. So a change since the first authorization would have missed this request, which had no slot yet.
   func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
-    let slot = try watchers.enter(request.client, named: request["name"], failingAs: request["failing"])
+    let slot = try watchers.takeSlot(for: request.client, named: request["name"], failingAs: request["failing"])
     try authorize(request)
     return slot
   }

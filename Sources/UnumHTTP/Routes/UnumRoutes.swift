@@ -212,7 +212,7 @@ extension UnumRoutes {
     var result = isBodyTooLong ? refuse(request, .bodyTooLong) : handle(request)
     while true {
       switch result {
-      case .ready(let response): return finished(response, to: request)
+      case .ready(let response): return finalize(response, to: request)
       case .operation(let start, let next):
         let outcome = await withCheckedContinuation { continuation in
           start { outcome in continuation.resume(returning: outcome) }
@@ -230,25 +230,25 @@ extension UnumRoutes {
   }
 
   /// Adds the fields that do not come from the route, and counts the response.
-  func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+  func finalize(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
     if request.isEncryptedNotify { return statusOnlyResponse(response.status, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.corsFields(for: request))
     let isLongRunning = response.stream != nil || request["wait"] != nil
     let latency = isLongRunning ? nil : request.age
-    return finished(response, of: request.route, after: latency)
+    return finalize(response, of: request.route, latency: latency)
   }
 
   /// Makes and counts the response to an encrypted notify. It has only a status, because it is not encrypted, and an
   /// error's text may name stamps or members.
   private func statusOnlyResponse(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
-    var response = finished(RouteResponse(status: status), of: request.route, after: request.age)
+    var response = finalize(RouteResponse(status: status), of: request.route, latency: request.age)
     response.commonFields = ["Cache-Control": "no-store"]
     return response
   }
 
   /// Adds the common fields to any response, and counts it. `time` is its latency; nil if the client asked to wait.
-  func finished(_ response: consuming RouteResponse, of route: Route?, after time: Duration?) -> RouteResponse {
+  func finalize(_ response: consuming RouteResponse, of route: Route?, latency time: Duration?) -> RouteResponse {
     response.commonFields = prepared.commonFields(in: node.servingState)
     counts.count(route, status: response.status.code, after: time)
     return response

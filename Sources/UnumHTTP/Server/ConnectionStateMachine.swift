@@ -130,7 +130,7 @@ struct ConnectionStateMachine {
   /// and `busy` last.
   enum Activity: Comparable {
     /// The last response is written, and the client has not closed the connection yet.
-    case responded(since: Int)
+    case closing(since: Int)
     /// The connection is between two requests.
     case idle(since: Int)
     /// A request has begun to arrive, or the first one is on its way.
@@ -378,7 +378,7 @@ struct ConnectionStateMachine {
 
   private mutating func receive(_ framer: RequestFramer, at sweep: Int) -> Action? {
     var framer = framer
-    if let piece = framer.piece(from: &backlog) {
+    if let piece = framer.takePiece(from: &backlog) {
       // Letting go of an empty buffer lets NIO reuse it.
       if backlog.readableBytes == 0 { backlog = ByteBuffer() }
       state = .receiving(framer)
@@ -411,7 +411,7 @@ struct ConnectionStateMachine {
 
   func activity(at sweep: Int) -> Activity {
     switch state {
-    case .lingering, .aborted, .closed: .responded(since: since)
+    case .lingering, .aborted, .closed: .closing(since: since)
     case .responded, .flushing: .blocked(since: since)
     case _ where !isWritable: .blocked(since: since)
     // The first request of a connection that has just opened is probably on its way.
@@ -429,7 +429,7 @@ struct ConnectionStateMachine {
     case .busy: break
     case .unfinished:
       if elapsedSeconds >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }
-    case .responded:
+    case .closing:
       if elapsedSeconds >= HTTPLimits.lingerSeconds { enter(.aborted, at: sweep) }
     case .blocked:
       if elapsedSeconds >= HTTPLimits.blockedSeconds { enter(.aborted, at: sweep) }

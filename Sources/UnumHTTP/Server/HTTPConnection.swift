@@ -199,14 +199,14 @@ final class HTTPConnection: ChannelInboundHandler {
   private func refuse(with problem: RouteError, _ framing: ResponseFraming) {
     var format = ResponseFormat.text
     if let request { format = ResponseFormat(of: request.target, request.fields) }
-    let response = table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil)
+    let response = table.routes.finalize(RouteResponse(problem, format), of: request?.route, latency: nil)
     send(response, framing)
   }
 
   private func start(_ request: IncomingRequest) {
     guard let route = request.route else {
       let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
-      return responseReady(table.routes.finished(response, of: nil, after: .zero))
+      return responseReady(table.routes.finalize(response, of: nil, latency: .zero))
     }
     let routeRequest = RouteRequest(
       route, request.method, request.target, argumentCount: request.argumentCount, fields: request.fields,
@@ -217,7 +217,7 @@ final class HTTPConnection: ChannelInboundHandler {
   /// Sends a handler's response, or starts what the handler waits for and comes back here afterwards.
   private func proceed(_ request: RouteRequest, with result: ResponseOrWait) {
     switch result {
-    case .ready(let response): responseReady(table.routes.finished(response, to: request))
+    case .ready(let response): responseReady(table.routes.finalize(response, to: request))
     case .operation(let start, let next):
       start { [loopBoundSelf, routes = table.routes] outcome in
         loopBoundSelf.run { connection in
@@ -235,7 +235,7 @@ final class HTTPConnection: ChannelInboundHandler {
       handle(.pollBegan)
     case .events(let head, let stream):
       events = stream
-      responseReady(table.routes.finished(head, to: request))
+      responseReady(table.routes.finalize(head, to: request))
     }
   }
 
@@ -357,7 +357,7 @@ extension HTTPConnection: Watcher {
 
   private func unsubscribe() {
     guard let slot else { return }
-    slot.leave()
+    slot.release()
     waiting = nil
     events = nil
     table.unsubscribe(self)

@@ -65,7 +65,7 @@ struct RequestFramer {
   }
 
   /// Takes the next piece from the input; nil if there is no input, or the request has reached its maximum size.
-  mutating func piece(from input: inout ByteBuffer) -> ByteBuffer? {
+  mutating func takePiece(from input: inout ByteBuffer) -> ByteBuffer? {
     let maximumLength = min(input.readableBytes, remainingAllowance)
     guard maximumLength > 0 else { return nil }
     let length: Int

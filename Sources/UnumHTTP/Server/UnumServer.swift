@@ -88,7 +88,7 @@ public final class UnumServer: Service {
     loop = eventLoopGroup.next()
     certificate = NIOLockedValueBox(configuration.certificate)
     limits = HTTPLimits(
-      openFiles: configuration.openFiles ?? Machine.openFiles, watchers: max(configuration.routes.watchers, 0),
+      openFiles: configuration.openFiles ?? Machine.maximumOpenFiles, watchers: max(configuration.routes.watchers, 0),
       share: configuration.routes.connectionsPerClient)
     var routesConfiguration = configuration.routes
     routesConfiguration.watchers = limits.watchers
@@ -245,7 +245,7 @@ public final class UnumServer: Service {
     let anyoneCanWrite = routes.allows(.write) || routes.allows(.notify)
     let securePort = secureAddress?.port
     routes.securePort.withLockedValue { $0 = securePort }
-    node.begin(http: address, isOpen: anyoneCanWrite)
+    node.begin(http: address, allowsAnonymousWrites: anyoneCanWrite)
     guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",

@@ -9,9 +9,9 @@ package final class Client: Sendable {
   /// Ends the client's stream or long poll, once the client has closed its sending side, or the server stops.
   package let watchCancellation = RequestCancellation()
   /// Ends the client's other waits (for copies, `seen=` or `/status`) when the connection has to close.
-  let writeCancellation = RequestCancellation()
+  let requestCancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
-  let slots = NIOLockedValueBox(0)
+  let slotCount = NIOLockedValueBox(0)
   /// Whether the client uses TLS with `UnumServer`.
   let isSecure: Bool
   /// Whether the client is on the node's own machine.
@@ -33,11 +33,11 @@ package final class Client: Sendable {
     avoidsTLS = isOfferedTLS && !isSecure && !isLocal
   }
 
-  package var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }
+  package var isWaiting: Bool { slotCount.withLockedValue { $0 > 0 } }
 
   package func endAllWaits() {
     watchCancellation.cancel()
-    writeCancellation.cancel()
+    requestCancellation.cancel()
   }
 
   /// A key for the machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.

@@ -150,7 +150,7 @@ struct Invariants {
 
   /// How many writes of the host's process were lost, assuming that its stamp is final (see `Cluster.losses`).
   func losses(of host: Int) -> Int? {
-    if history.hasCollision { return nil }
+    if history.hasHashCollision { return nil }
     return processes[host].stamps.losses(history)
   }
 

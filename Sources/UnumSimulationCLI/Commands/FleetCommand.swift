@@ -34,7 +34,7 @@ struct FleetCommand: ParsableCommand {
   }
 
   func run() throws {
-    let results = try results()
+    let results = try playSituations()
     if json {
       try Output.write(object(of: results).text + "\n")
     } else {
@@ -42,7 +42,7 @@ struct FleetCommand: ParsableCommand {
     }
   }
 
-  func results() throws -> [Fleet.Result] {
+  func playSituations() throws -> [Fleet.Result] {
     let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed, limitsLoad: limitLoad)
     var situations = Fleet.Situation.allCases
     if let only { situations = [only] }

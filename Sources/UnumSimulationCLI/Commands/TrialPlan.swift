@@ -36,7 +36,7 @@ struct TrialPlan: Equatable, Sendable {
   }
 
   /// The command that replays the trial of this seed, with every option that its outcome depends on.
-  func replay(of seed: UInt64) -> String {
+  func replayCommand(for seed: UInt64) -> String {
     var line = "unum-sim trials --count 1 --seed \(seed)"
     if hasVoters { line += " --voters" }
     if let nodes { line += " --nodes \(nodes)" }

@@ -27,7 +27,7 @@ struct TrialReport {
     lines.append(row("Speed", "\(speed.inThreeDigits) simulated seconds per second"))
     lines += faultLines
     for broken in totals.broken.prefix(TrialReport.maximumListedFailures) {
-      lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replay(of: broken.seed))"]
+      lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replayCommand(for: broken.seed))"]
     }
     let unlistedCount = totals.broken.count - TrialReport.maximumListedFailures
     if unlistedCount > 0 { lines += ["", "and \(unlistedCount) more"] }
@@ -132,7 +132,7 @@ struct TrialReport {
     let broken = totals.broken.map { broken -> JSONObject in
       [
         "seed": broken.seed, "rule": broken.violation.rule.rawValue, "detail": broken.violation.description,
-        "replay": plan.replay(of: broken.seed),
+        "replay": plan.replayCommand(for: broken.seed),
       ]
     }
     let faults = Dictionary(uniqueKeysWithValues: self.faults)

@@ -61,13 +61,13 @@ struct TrialsCommand: AsyncParsableCommand {
         try Output.write(lines.joined(separator: "\n") + "\n")
       }
     }
-    let report = await report()
+    let report = await runTrials()
     let output = format == .json ? report.json : report.text
     try Output.write(output + "\n")
     if report.hasViolations || report.settledTooSlowly { throw ExitCode.failure }
   }
 
-  func report() async -> TrialReport {
+  func runTrials() async -> TrialReport {
     let start = ContinuousClock.now
     var bar = ProgressBar(isEnabled: Output.showsProgress, startedAt: start)
     let totals = await plan.run { shareDone in Output.showProgress(bar.update(to: shareDone, at: .now)) }

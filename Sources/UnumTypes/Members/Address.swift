@@ -43,7 +43,7 @@ public struct Address: Comparable, Hashable, Sendable {
 
   /// Whether a datagram may be sent there at all. Port 0 and the unspecified, multicast and broadcast addresses belong
   /// to nobody: sending to one fails at best and reaches unrelated hosts at worst.
-  @inlinable package var isReachable: Bool {
+  @inlinable package var isValidDestination: Bool {
     guard port != 0 else { return false }
     if isIPv4 {
       // 0.0.0.0/8 means "this network". From 224.0.0.0 on, addresses are multicast, reserved or broadcast.

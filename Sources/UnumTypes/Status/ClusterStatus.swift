@@ -90,7 +90,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     self.voters = voters
     self.proposer = proposer
     self.alarms = alarms
-    millisecondsLeft = timeLeft?.wholeMilliseconds
+    millisecondsLeft = timeLeft?.millisecondsRoundedUp
   }
 
   /// Decides whether the cluster is healthy. The members must just have been asked for their status.

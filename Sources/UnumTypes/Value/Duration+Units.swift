@@ -24,7 +24,7 @@ extension Duration {
 
   /// The whole milliseconds in this duration, rounded up so that no timer ends early. The result is clamped to 32 bits,
   /// or about 49 days.
-  package var wholeMilliseconds: UInt32 {
+  package var millisecondsRoundedUp: UInt32 {
     let attosecondsPerMillisecond: Int128 = 1_000_000_000_000_000
     var milliseconds = attoseconds / attosecondsPerMillisecond
     if attoseconds % attosecondsPerMillisecond > 0 { milliseconds += 1 }
@@ -42,13 +42,13 @@ extension Duration {
 
   /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.
   package var inLargestUnit: String {
-    let unit = Self.units.first { wholeMilliseconds.isMultiple(of: $0.milliseconds) } ?? ("ms", 1)
-    return "\(wholeMilliseconds / unit.milliseconds)\(unit.name)"
+    let unit = Self.units.first { millisecondsRoundedUp.isMultiple(of: $0.milliseconds) } ?? ("ms", 1)
+    return "\(millisecondsRoundedUp / unit.milliseconds)\(unit.name)"
   }
 
   /// What is left of a timer, rounded up to seconds, as in `1h 29m 5s`.
   package var asTimeLeft: String {
-    let totalSeconds = (Int(wholeMilliseconds) + 999) / 1000
+    let totalSeconds = (Int(millisecondsRoundedUp) + 999) / 1000
     let days = totalSeconds / 86_400
     let hours = totalSeconds / 3600 % 24
     let minutes = totalSeconds / 60 % 60

@@ -16,7 +16,7 @@ extension Stamp {
     /// Makes a timer, rounded up to whole milliseconds; nil unless the duration is within ``durations``.
     public init?(duration: Duration, then: Int64) {
       guard Timer.durations.contains(duration) else { return nil }
-      self.init(milliseconds: duration.wholeMilliseconds, then: then)
+      self.init(milliseconds: duration.millisecondsRoundedUp, then: then)
     }
 
     package init(milliseconds: UInt32, then: Int64) {

@@ -145,7 +145,7 @@ struct FuzzInput {
   /// Digests, all alike or of alternating kinds, of all buckets or of folded ones.
   mutating func buckets() -> [UInt64] {
     let pattern = byte()
-    return (0..<Wire.buckets >> (pattern >> 6)).map { UInt64(pattern) &* UInt64($0 & 3) }
+    return (0..<Wire.bucketCount >> (pattern >> 6)).map { UInt64(pattern) &* UInt64($0 & 3) }
   }
 }
 

@@ -98,7 +98,8 @@ struct NodeRules {
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
     case .notify(.member(let address, let http), _, _):
-      try expect(address.isReachable && http.high == address.high && http.low == address.low, "notify to \(http)")
+      try expect(
+        address.isValidDestination && http.high == address.high && http.low == address.low, "notify to \(http)")
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
     case .publishStatus(let round):
@@ -122,7 +123,7 @@ struct NodeRules {
     let mayBeLarge = kind == .pull || kind == .page || kind == .gossip
     try expect(
       bytes.count <= (mayBeLarge ? Wire.maximumPlainSize : Wire.safePlainSize), "a datagram of \(bytes.count) bytes")
-    try expect(to.isReachable, "a datagram to \(to)")
+    try expect(to.isValidDestination, "a datagram to \(to)")
     do {
       let message = try Wire.decode(bytes, cluster: FuzzInput.cluster)
       guard message.nonce != 0, !message.body.isResponse else { return }

@@ -69,14 +69,14 @@ enum OptionsTarget {
     for label in [agent.name, agent.cluster] { try checkLabel(label) }
     for address in [agent.bind, http] { try checkSpelling(address) }
     if case .literal(let advertise) = agent.advertise {
-      try expect(advertise.with(port: 1).isReachable, "\(advertise) is advertised")
+      try expect(advertise.with(port: 1).isValidDestination, "\(advertise) is advertised")
       try checkSpelling(advertise)
     }
     for host in agent.seeds + agent.notify {
       guard let parsed = HostPort(host, defaultPort: 1) else { throw BrokenRule("\(host) passed as a host") }
       try expect(parsed.port != 0, "\(host) has port 0")
       if let address = Address(ip: parsed.host, port: parsed.port) {
-        try expect(address.isReachable, "\(host) passed as a host")
+        try expect(address.isValidDestination, "\(host) passed as a host")
       }
     }
     try expect((1...10_000).contains(agent.settings.size ?? 1), "a size of \(agent.settings.size ?? 0)")

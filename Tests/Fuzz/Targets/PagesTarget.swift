@@ -128,7 +128,7 @@ private struct PageReader {
       guard address != peer, address != FuzzInput.node else { continue }
       // Buckets are folded modulo the number of digests.
       let bucket = Membership.bucket(of: address) % buckets.count
-      let folded = stride(from: bucket, to: Wire.buckets, by: buckets.count)
+      let folded = stride(from: bucket, to: Wire.bucketCount, by: buckets.count)
       if folded.reduce(0, { $0 &+ node.context.members.buckets[$1] }) != buckets[bucket] { expected.append(address) }
     }
     var found: [Address] = []
@@ -153,7 +153,7 @@ private struct PageReader {
     after: Address?, _ buckets: [UInt64]
   ) throws(BrokenRule) -> (records: [Address], more: Bool) {
     var request = message(.pull(after: after, buckets: buckets), nonce: 99, [])
-    request.paddedSize = buckets.count < Wire.buckets ? Wire.safePlainSize : Wire.maximumPlainSize
+    request.paddedSize = buckets.count < Wire.bucketCount ? Wire.safePlainSize : Wire.maximumPlainSize
     let size = Wire.encode(request, cluster: FuzzInput.cluster).count
     for case .send(let bytes, to: peer) in receive(request) {
       try expect(bytes.count <= size, "\(bytes.count) bytes in response to \(size)")

@@ -53,7 +53,7 @@ enum ServerTarget {
   ) {
     switch step {
     case .read(let bytes): _ = try? channel.writeInbound(ByteBuffer(bytes: bytes))
-    case .respond: connection.responseReady(table.routes.finished(RouteResponse(), of: nil, after: nil))
+    case .respond: connection.responseReady(table.routes.finalize(RouteResponse(), of: nil, latency: nil))
     case .halfClose: channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     case .flood: _ = try? channel.writeInbound(ByteBuffer(repeating: 0x20, count: 2 * HTTPLimits.receiveBuffer))
     case .enter(let phase): table.enter(max(phase, table.phase))
@@ -120,7 +120,7 @@ enum ServerTarget {
     }
     withExtendedLifetime(jobs) { _ = try? channel.finish() }
     loop.advanceTime(by: .seconds(10))
-    try expect(client.slots.withLockedValue { $0 } == 0, "a closed connection keeps a watcher's slot")
+    try expect(client.slotCount.withLockedValue { $0 } == 0, "a closed connection keeps a watcher's slot")
     return output
   }
 

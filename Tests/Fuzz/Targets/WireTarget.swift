@@ -66,7 +66,7 @@ enum WireTarget {
   }
 
   private static func checkAddress(_ address: Address) throws(BrokenRule) {
-    try expect(address.isReachable, "\(address) was decoded, and nobody can be there")
+    try expect(address.isValidDestination, "\(address) was decoded, and nobody can be there")
   }
 
   private static func checkIncarnation(_ incarnation: UInt64) throws(BrokenRule) {
@@ -119,7 +119,7 @@ enum WireTarget {
       incarnations.append(record.incarnation)
       if let accuser = record.accuser { addresses.append(accuser) }
     }
-    return addresses.allSatisfy(\.isReachable)
+    return addresses.allSatisfy(\.isValidDestination)
       && incarnations.allSatisfy((1...Wire.maximumIncarnation).contains)
       && message.stamp.generation <= Stamp.maximumGeneration
   }

@@ -16,7 +16,7 @@ struct MemberViewTests {
   @Test func `a member is behind only if we heard its older stamp after we got ours`() {
     var members = Context.withPeers(5).members
     for (index, stamp, second) in [(1, Self.stamp, 5), (2, .initial, 11), (3, .initial, 10), (5, Self.stamp, 21)] {
-      members.observe(at: index) {
+      members.updateObservations(at: index) {
         $0.recordStamp(stamp)
         $0.recordContact(at: start + .seconds(second), durability: .inMemory)
       }
@@ -58,7 +58,7 @@ struct MemberViewTests {
 
   @Test func `a member with the losing value of our generation is behind`() {
     var members = Context.withPeers(1).members
-    members.observe(at: 1) {
+    members.updateObservations(at: 1) {
       $0.recordStamp(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
       $0.recordContact(at: start + .seconds(11), durability: .inMemory)
     }
@@ -78,7 +78,7 @@ struct MemberViewTests {
 
   @Test func `a namesake that refutes a suspicion does not replace a member that ran beside it`() {
     var members = Context.withPeers(2).members
-    members.observe(at: 1) { $0.extendLifespan(to: start + .seconds(5)) }
+    members.updateObservations(at: 1) { $0.extendLifespan(to: start + .seconds(5)) }
     members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(6))
     for (state, later) in [(Record.State.suspect, 10), (.alive, 11)] {
       var namesake = Peer(2).record(state, incarnation: Peer(1).incarnation + UInt64(later))

@@ -14,7 +14,7 @@ struct MessageBuilderTests {
   private static func builder(_ body: Message.Body, _ change: (inout Outgoing) -> Void = { _ in }) -> MessageBuilder? {
     var datagram = Outgoing(body: body, destination: receiver.address)
     change(&datagram)
-    var builder = MessageBuilder(datagram, from: envelope(body), newsLimit: 900)
+    var builder = MessageBuilder(datagram, from: envelope(body), gossipSizeLimit: 900)
     builder?.addRecords(of: datagram, accusation: accusation, own: own)
     return builder
   }
@@ -24,7 +24,7 @@ struct MessageBuilderTests {
   @Test func `the accusation comes first and only once, then our introduction, then the other records`() throws {
     var builder = try #require(
       Self.builder(.join) { ($0.introducesUs, $0.priorityRecords) = (true, [Peer(3).record(), Self.accusation]) })
-    builder.addNews([Peer(4).record()])
+    builder.addRumours([Peer(4).record()])
     #expect(builder.message.rumours == [Self.accusation, Self.own, Peer(3).record(), Peer(4).record()])
     #expect(builder.room == 0)
   }

@@ -14,7 +14,7 @@ extension Context {
     change(&settings)
     let records = (0...peers).map { Peer($0).record() }
     guard var members = Membership(of: records) else { preconditionFailure("no members") }
-    for index in 0..<members.count { members.observe(at: index) { $0.markVerified(.direct(cookie: 1)) } }
+    for index in 0..<members.count { members.updateObservations(at: index) { $0.markVerified(.direct(cookie: 1)) } }
     return Context(
       identity: Identity(address: Peer(0).address, name: "p0", httpPort: 8080), settings: settings,
       now: Now(monotonic: start + time, wall: NodeFixture.wall), members: members)

@@ -62,7 +62,7 @@ struct AddressTests {
   func `nothing is sent to port 0, nor to unspecified, multicast or broadcast addresses`(
     address: Address, isReachable: Bool
   ) {
-    #expect(address.isReachable == isReachable)
+    #expect(address.isValidDestination == isReachable)
   }
 
   @Test func `only 127.x.x.x and ::1 are loopback`() {

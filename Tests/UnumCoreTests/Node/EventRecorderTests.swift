@@ -9,7 +9,7 @@ struct EventRecorderTests {
   private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: EventRecorder) {
     var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: limit))
     func happen(_ event: Event) {
-      if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
+      if recorder.needsNewSegment(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
       recorder.append(event, at: fixture.now)
       _ = fixture.node.handle(event, at: fixture.now)
     }
@@ -80,7 +80,7 @@ struct EventRecorderTests {
     let start = fixture.now.monotonic
     let datagram = Event.received(Array(repeating: 0, count: 100), from: Peer(9).address)
     for step in 0..<6000 {
-      if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
+      if recorder.needsNewSegment(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
       recorder.append(step.isMultiple(of: 2) ? .timePassed : datagram, at: fixture.now)
       fixture.time += 100_000
     }
@@ -94,7 +94,7 @@ struct EventRecorderTests {
     recorder.begin(fixture.node, at: fixture.now.monotonic)
     fixture.time += 1
     recorder.append(.timePassed, at: fixture.now)
-    #expect(!recorder.isDue(at: fixture.now.monotonic))
+    #expect(!recorder.needsNewSegment(at: fixture.now.monotonic))
   }
 
   @Test func `a large member list counts against the limit, but the previous segment always stays`() {

@@ -33,7 +33,7 @@ struct ReplayWindowTests {
         model.isSoon = (1001..<1100).contains(step)
         let reach = [3, 70, 1100, 5000][generator.below(4)]
         let number = UInt64(clamping: Int64(model.highest) + Int64(generator.below(reach) - reach * 2 / 3))
-        let (isTaken, isNew) = (window.take(number, at: Self.time(step)), model.take(number))
+        let (isTaken, isNew) = (window.recordIfNew(number, at: Self.time(step)), model.take(number))
         #expect(isTaken == isNew, "step \(step), number \(number)")
         guard step == 1000 else { continue }
         window.markFresh(number, at: Self.time(step))
@@ -49,16 +49,16 @@ struct ReplayWindowTests {
   @Test func `a datagram from before a proven one is refused, unless it is only slightly late`() {
     var window = ReplayWindow(at: 500)
     let proof = Self.time(100)
-    #expect([499, 0].map { window.take($0, at: proof) } == [true, false])
+    #expect([499, 0].map { window.recordIfNew($0, at: proof) } == [true, false])
     window.markFresh(500, at: proof)
     #expect(
-      [498, 499, 373, 372, 500].map { window.take($0, at: Self.time(199)) } == [true, false, true, false, false])
-    #expect([497, 501, 501].map { window.take($0, at: Self.time(200)) } == [false, true, false])
+      [498, 499, 373, 372, 500].map { window.recordIfNew($0, at: Self.time(199)) } == [true, false, true, false, false])
+    #expect([497, 501, 501].map { window.recordIfNew($0, at: Self.time(200)) } == [false, true, false])
   }
 
   @Test func `a late datagram may be a thousand behind`() {
     var window = ReplayWindow(at: 1)
     let oldest = 3001 - ReplayWindow.size
-    #expect([3000, oldest, oldest - 1].map { window.take($0, at: Self.time(0)) } == [true, true, false])
+    #expect([3000, oldest, oldest - 1].map { window.recordIfNew($0, at: Self.time(0)) } == [true, true, false])
   }
 }

@@ -82,7 +82,7 @@ extension AdvertisedAddress {
   private static func checked(_ configured: Address, bound: Address) throws(StartError) -> AdvertisedAddress {
     var address = configured
     if address.port == 0 { address = address.with(port: bound.port) }
-    guard address.isReachable else { throw .notReachable(address) }
+    guard address.isValidDestination else { throw .notReachable(address) }
     guard bound.canSend(to: address) else { throw .otherFamily(advertised: address, bound: bound) }
     return AdvertisedAddress(address: address, source: .configured)
   }

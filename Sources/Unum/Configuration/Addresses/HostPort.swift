@@ -34,7 +34,7 @@ extension Address {
 
   /// Whether the IP address names one host, rather than being unspecified, multicast or broadcast. Port 1 is a
   /// placeholder, because `isReachable` also rejects port 0.
-  var isUnicastHost: Bool { with(port: 1).isReachable }
+  var isUnicastHost: Bool { with(port: 1).isValidDestination }
 
   /// 127.0.0.1 with this port.
   static func ipv4Loopback(port: UInt16) -> Address { Address(ipv4: 0x7F00_0001, port: port) }
@@ -114,7 +114,7 @@ extension HostPort {
   /// text whose last label is a number is not a name (RFC 1123, section 2.1): `10.0.0.300` is a typing error.
   package static func isPlausible(_ text: String, defaultPort: UInt16) -> Bool {
     guard let parsed = HostPort(typed: text, defaultPort: defaultPort) else { return false }
-    if let address = parsed.address { return address.isReachable }
+    if let address = parsed.address { return address.isValidDestination }
     guard parsed.port != 0 else { return false }
     guard parsed.host.utf8.count <= maximumNameSize, !parsed.host.contains(":") else { return false }
     guard let lastLabel = parsed.host.split(separator: ".").last else { return false }

@@ -88,8 +88,8 @@ package final class NameResolver: Sendable {
   }
 
   private func usable(_ addresses: [Address]) -> Result<[Address], LookupError> {
-    let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
-    if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
+    let usable = addresses.filter { bound.canSend(to: $0) && $0.isValidDestination }
+    if usable.isEmpty, let other = addresses.first(where: \.isValidDestination) {
       let reason = "only to \(other.familyName), such as \(other), but this node is bound to \(bound)"
       return .failure(LookupError("\(reason): the bind address [::]:\(bound.port) takes both families"))
     }

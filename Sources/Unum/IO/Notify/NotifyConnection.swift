@@ -37,7 +37,7 @@ final class NotifyConnection: Sendable {
   static func open(
     _ addresses: [Address], on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
-    let usable = addresses.filter(\.isReachable).prefix(maximumAddresses)
+    let usable = addresses.filter(\.isValidDestination).prefix(maximumAddresses)
     guard let first = usable.first else { return loop.makeFailedFuture(NotifyError.noAddress) }
     var attempt = open(first, on: loop, times: times)
     for fallback in usable.dropFirst() {

@@ -16,5 +16,5 @@ package enum Machine {
   }
 
   /// How many files this process may open.
-  package static var openFiles: Int { sysconf(Int32(_SC_OPEN_MAX)) }
+  package static var maximumOpenFiles: Int { sysconf(Int32(_SC_OPEN_MAX)) }
 }

@@ -263,13 +263,13 @@ package struct History: Sendable {
         while count > 0, let place = unmarked.lastIndex(where: { entries[$0].stamp < stamp }) {
           let index = unmarked.remove(at: place)
           entries[index].outcome = .unknown
-          let writesInEntry = 1 + entries[index].latest.count
+          let writesInEntry = 1 + entries[index].repetitions.count
           count -= min(count, writesInEntry)
         }
       case .replaced(let last):
         for index in unmarked {
           let isPlainWrite = entries[index].forced != true
-          if isPlainWrite, entries[index].latest.generation <= last.generation {
+          if isPlainWrite, entries[index].repetitions.generation <= last.generation {
             entries[index].outcome = .replaced
           }
         }

@@ -101,10 +101,10 @@ public struct HistoryEntry: Codable, Sendable {
   private var knowsWriter: Bool { isWrite || token != nil }
 
   /// The repetitions. If there are none, the count is 0, and the generation and time are the entry's own.
-  var latest: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
+  var repetitions: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
 
   /// The stamp of the last repetition, or else the entry's own.
-  var lastStamp: Stamp { Stamp(generation: latest.generation, value: stamp.value, timer: stamp.timer) }
+  var lastStamp: Stamp { Stamp(generation: repetitions.generation, value: stamp.value, timer: stamp.timer) }
 
   func beginsOrEnds(with other: Stamp) -> Bool { other == stamp || other == lastStamp }
 
@@ -140,7 +140,7 @@ public struct HistoryEntry: Codable, Sendable {
   private static func markingCollisions(in entries: [HistoryEntry]) -> [HistoryEntry] {
     var marked = entries
     let unmarkedWrites = entries.indices.filter { entries[$0].isWrite && entries[$0].outcome == nil }
-    let byGeneration = Dictionary(grouping: unmarkedWrites) { entries[$0].latest.generation }
+    let byGeneration = Dictionary(grouping: unmarkedWrites) { entries[$0].repetitions.generation }
     for rivals in byGeneration.values {
       let distinctStamps = Set(rivals.map { entries[$0].lastStamp })
       guard distinctStamps.count > 1 else { continue }
@@ -168,7 +168,7 @@ public struct HistoryEntry: Codable, Sendable {
       after.time = resumption.time
     }
     // One repetition has become the second entry itself.
-    let remainingRepetitions = max(latest.count, 1) - 1
+    let remainingRepetitions = max(repetitions.count, 1) - 1
     after.extend(to: self, count: remainingRepetitions)
     return [before, after]
   }
@@ -192,7 +192,7 @@ public struct HistoryEntry: Codable, Sendable {
   private var lastRepetition: HistoryEntry {
     var last = self
     last.stamp = lastStamp
-    last.time = latest.time
+    last.time = repetitions.time
     last.repeatedUntil = nil
     return last
   }
@@ -217,7 +217,7 @@ public struct HistoryEntry: Codable, Sendable {
         kept.append(entry.lastRepetition)
       } else {
         // Both nodes may have counted the same repetitions, so do not add the counts. At least one is new.
-        kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
+        kept[last].extend(to: entry, count: max(kept[last].repetitions.count &+ 1, entry.repetitions.count))
       }
     }
     return kept
@@ -228,9 +228,9 @@ public struct HistoryEntry: Codable, Sendable {
     // Two nodes have the same entry if one has a copy of the other's data directory.
     let isCopy = later.stamp == stamp && later.time == time
     if isCopy {
-      extend(to: later, count: max(latest.count, later.latest.count))
+      extend(to: later, count: max(repetitions.count, later.repetitions.count))
     } else {
-      extend(to: later, count: latest.count &+ 1 &+ later.latest.count)
+      extend(to: later, count: repetitions.count &+ 1 &+ later.repetitions.count)
     }
   }
 
@@ -254,7 +254,7 @@ public struct HistoryEntry: Codable, Sendable {
 
   /// Sets the number of repetitions to `count`, and lets them end with the later of the two entries.
   private mutating func extend(to other: HistoryEntry, count: UInt64) {
-    let last = other.lastStamp > lastStamp ? other.latest : latest
+    let last = other.lastStamp > lastStamp ? other.repetitions : repetitions
     if count > 0 { repeatedUntil = Repetition(count: count, generation: last.generation, time: last.time) }
   }
 

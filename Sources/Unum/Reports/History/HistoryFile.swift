@@ -53,7 +53,7 @@ final class HistoryFile: Sendable {
       guard content.cluster == disk.cluster else { throw ContentError.otherCluster }
       // A history without a stored value means that the file `value` was removed. Generations may then start over, and
       // the old entries would sort after the new ones.
-      guard disk.written != nil else { throw ContentError.valueRemoved }
+      guard disk.restoredWrite != nil else { throw ContentError.valueRemoved }
       return content
     }
     restored = content?.entries ?? []

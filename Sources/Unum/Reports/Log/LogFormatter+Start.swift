@@ -73,7 +73,7 @@ extension LogFormatter {
   /// The lines about what the disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
     var content = "no value yet"
-    if let written = disk.written {
+    if let written = disk.restoredWrite {
       content = written.stamp.description
       if let timeLeft = disk.timeLeft { content += ", with \(timeLeft.asTimeLeft) left" }
     }

@@ -16,7 +16,7 @@ struct LogRateLimiter: Sendable {
   private var dropped: [(kind: String, level: Logger.Level, count: UInt64)] = []
 
   /// Takes a token for a line of this kind; returns false if there is none.
-  mutating func allows(_ kind: String, at now: Instant) -> Bool {
+  mutating func takeToken(for kind: String, at now: Instant) -> Bool {
     if let index = buckets.firstIndex(where: { $0.kind == kind }) { return buckets[index].bucket.take(at: now) }
     buckets.append((kind, TokenBucket(perSecond: 1, burst: Self.burst, at: now)))
     return buckets[buckets.count - 1].bucket.take(at: now)
@@ -29,7 +29,7 @@ struct LogRateLimiter: Sendable {
 
   /// Whether a line of this kind may be logged now. If not, the line is counted as dropped.
   mutating func admit(_ kind: String, level: Logger.Level, at now: Instant) -> Bool {
-    if allows(kind, at: now) { return true }
+    if takeToken(for: kind, at: now) { return true }
     countDropped(kind, level: level)
     return false
   }

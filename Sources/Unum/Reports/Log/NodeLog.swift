@@ -100,7 +100,7 @@ final class NodeLog: Sendable {
   }
 
   private func writeLimited(_ value: NewValue) {
-    let isAllowed = limits.withLockedValue { $0.allows(value.kind, at: .sinceBoot) }
+    let isAllowed = limits.withLockedValue { $0.takeToken(for: value.kind, at: .sinceBoot) }
     // At most one value waits in `unlogged`. Find out whether that one or the new one loses its line for good.
     let droppedKind = unlogged.withLockedValue { unlogged -> String? in
       if let unlogged, unlogged.stamp > value.stamp {

@@ -54,13 +54,13 @@ final class StatePublisher: Sendable {
 
   /// Changes the state, and wakes the subscribers to this topic.
   func change(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void = { _ in }) {
-    for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
+    for wakeup in changeDeferringWakeups(topic, body) { wakeup.yield() }
   }
 
   /// Changes the state, and returns the wakeups instead of yielding them. Yield them only after releasing the node's
   /// lock, or there may be a deadlock: waking a task takes that task's lock, and a task that is being cancelled holds
   /// its own lock while it waits for the node's.
-  func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [Wakeup] {
+  func changeDeferringWakeups(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [Wakeup] {
     state.withLockedValue { state in
       body(&state.published)
       state.version += 1

@@ -95,7 +95,7 @@ struct HealthCommand: AsyncParsableCommand {
   private func printReadiness(of client: ClusterClient, node: LocalNode?) async throws -> Bool {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
-      Self.printEscaped(try await client.readiness())
+      Self.printEscaped(try await client.requireReady())
       await printAlarms(of: client, node: node, until: deadline)
       return true
     } catch {

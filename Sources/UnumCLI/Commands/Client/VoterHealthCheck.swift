@@ -68,7 +68,7 @@ struct VoterHealthCheck {
 
   private func requireReady(_ voter: ClusterClient) async throws {
     // The request throws if the node is not ready.
-    _ = try await voter.readiness()
+    _ = try await voter.requireReady()
   }
 
   private func requireVoting(at voter: ClusterClient) async throws {

@@ -52,7 +52,7 @@ struct Context: Equatable, Sendable {
 
   var ceiling: GenerationCeiling { GenerationCeiling(wall: now.wall, released: settings.released) }
 
-  var retention: TombstonePolicy {
+  var tombstonePolicy: TombstonePolicy {
     TombstonePolicy(localAddress: localAddress, settings, ceiling: ceiling.forSecondHandIncarnations)
   }
 
@@ -95,7 +95,7 @@ struct Context: Equatable, Sendable {
     let isAfterUs = number.isMultiple(of: 2)
     // The ring wraps around, so the last member after us is the first one before us.
     let offset = isAfterUs ? distance : activePeerCount - 1 - distance
-    return members.active(UInt64(offset), after: localAddress)
+    return members.activeMember(atOffset: UInt64(offset), after: localAddress)
   }
 
   /// Up to `fanout` receivers of a push: our ring neighbours, and then random members (see `StampPush`).

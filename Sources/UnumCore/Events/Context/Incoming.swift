@@ -16,7 +16,7 @@ struct Incoming {
   var isFirstNotice = false
   /// The sender's index in the member list; nil if the sender is unlisted, or the message is not first-hand. After the
   /// list changes, call `locate` again.
-  private(set) var member: Int?
+  private(set) var senderIndex: Int?
   /// The stamp that we knew the sender to hold before this datagram.
   var previousStamp: Stamp?
 
@@ -45,16 +45,16 @@ struct Incoming {
   @inline(__always)
   mutating func locate(in context: Context) {
     if isFirstHand {
-      member = context.members.index(of: sender)
+      senderIndex = context.members.index(of: sender)
     } else {
-      member = nil
+      senderIndex = nil
     }
   }
 
   /// The sender's index in the member list; nil unless we list the very incarnation that sent the message. Another
   /// incarnation may be another process.
   func senderIndexIfSameIncarnation(in context: Context) -> Int? {
-    guard let index = member else { return nil }
+    guard let index = senderIndex else { return nil }
     guard context.members[index].incarnation == message.sender.incarnation else { return nil }
     return index
   }

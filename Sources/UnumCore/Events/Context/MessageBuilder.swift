@@ -10,7 +10,7 @@ struct MessageBuilder {
   /// Starts from `envelope`, the message without records; nil if even that exceeds the datagram's limit.
   /// - Parameter gossipSizeLimit: the largest datagram that paths are believed to carry, in bytes (see `PathMTU`).
   @inline(__always)
-  init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit gossipSizeLimit: @autoclosure () -> Int) {
+  init?(_ datagram: Outgoing, from envelope: consuming Message, gossipSizeLimit: @autoclosure () -> Int) {
     let envelopeSize = Wire.size(of: envelope)
     let defaultLimit =
       switch datagram.body {
@@ -46,7 +46,7 @@ struct MessageBuilder {
   }
 
   /// Adds rumours that were chosen to fit into `room`. Nothing can be added after them.
-  mutating func addNews(_ records: [Record]) {
+  mutating func addRumours(_ records: [Record]) {
     // Most datagrams have no rumours, and appending nothing is not free.
     if !records.isEmpty { message.rumours += records }
     room = 0

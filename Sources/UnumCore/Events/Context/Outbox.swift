@@ -117,7 +117,7 @@ struct Outbox: Equatable, Sendable {
 
   /// Asks whatever node is at this address to respond, and introduces us.
   mutating func join(_ address: Address, for purpose: PendingRequests.Purpose = .join) {
-    guard address.isReachable else { return }
+    guard address.isValidDestination else { return }
     ask(.join, address, for: purpose, introducesUs: true)
   }
 

@@ -48,7 +48,7 @@ package struct Counters: Equatable, Sendable {
   mutating func recordRoundTrip(_ time: Duration) { roundTrips.add(time) }
 
   /// Counts the bytes of a header that was sent in response to an incompatible peer.
-  mutating func countHeader() { bytesSent += UInt64(Wire.incompatibleResponseSize) }
+  mutating func countIncompatibleResponse() { bytesSent += UInt64(Wire.incompatibleResponseSize) }
 
   mutating func drop(_ reason: DropReason) { drops[reason.index] += 1 }
 

@@ -19,7 +19,7 @@ package struct Membership: Equatable, Sendable {
   /// The sum of the buckets.
   private(set) var digest: UInt64 = 0
   /// How often a member was added, removed or updated. Comparing it shows whether an event changed the list.
-  private(set) var changes = 0
+  private(set) var changeCount = 0
   /// The round trip to all members together, used for members that were not measured yet.
   private(set) var roundTrip = RoundTrip()
 
@@ -30,7 +30,7 @@ package struct Membership: Equatable, Sendable {
 
   var count: Int { list.count }
   var capacity: Int { list.capacity }
-  var tombstones: Int { tombstoneIndex.count }
+  var tombstoneCount: Int { tombstoneIndex.count }
   /// Active members, this node included.
   var activeCount: Int { list.count - tombstoneIndex.count }
   /// The member at this index. It is borrowed and not copied, because most callers read one or two fields.
@@ -63,7 +63,7 @@ package struct Membership: Equatable, Sendable {
     let index = insertionIndex(of: member.address)
     if list.count == list.capacity { makeRoom() }
     list.insert(member, at: index)
-    changes &+= 1
+    changeCount &+= 1
     tombstoneIndex.memberInserted(at: index, isTombstone: !member.isActive)
     updateDigest(for: member, adding: true)
     return index
@@ -75,21 +75,21 @@ package struct Membership: Equatable, Sendable {
 
   mutating func remove(at index: Int) {
     let member = list.remove(at: index)
-    changes &+= 1
+    changeCount &+= 1
     tombstoneIndex.memberRemoved(at: index)
     updateDigest(for: member, adding: false)
   }
 
   mutating func update(at index: Int, to record: Record, since now: Instant) {
     updateDigest(for: list[index], adding: false)
-    changes &+= 1
+    changeCount &+= 1
     list[index].apply(record, at: now)
     tombstoneIndex.set(at: index, isTombstone: !list[index].isActive)
     updateDigest(for: list[index], adding: true)
   }
 
   /// Changes our own observations of a member; the digest covers none of them.
-  mutating func observe(at index: Int, _ change: (inout MemberEntry) -> Void) {
+  mutating func updateObservations(at index: Int, _ change: (inout MemberEntry) -> Void) {
     assert(list.indices.contains(index))
     let address = list[index].address
     change(&list[index])
@@ -150,7 +150,7 @@ extension Membership {
   func active(_ number: Int) -> Address { list[tombstoneIndex.position(ofActive: number)].address }
 
   /// An active member after this address: the next one for offset 0, and so on. It wraps around, skipping the address.
-  func active(_ offset: UInt64, after address: Address) -> Address? {
+  func activeMember(atOffset offset: UInt64, after address: Address) -> Address? {
     guard activeCount > 1, let index = index(of: address) else { return nil }
     // Number the active members from zero, and find the first one after the address.
     var successor = index - tombstoneIndex.countBefore(index)

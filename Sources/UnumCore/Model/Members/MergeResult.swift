@@ -16,7 +16,7 @@
 /// The result of merging a claim.
 enum MergeResult: Equatable, Sendable {
   /// The claim says nothing new, or we ignore it.
-  case known
+  case noChange
   /// The sender lacks our current record, and should be told.
   case outdated
   /// The claim is older than our record, but only says that the member is alive: the sender need not be told.
@@ -63,7 +63,7 @@ enum MergeResult: Equatable, Sendable {
 
   private static func mergeUnlisted(_ claim: Record, isFirstHand: Bool, isReachable: Bool) -> MergeResult {
     // See rule 5.
-    if claim.state.isTombstone { return .known }
+    if claim.state.isTombstone { return .noChange }
     if isFirstHand { return .newcomer }
     // Ignore an address that our socket cannot send to, such as an IPv6 address if we have only IPv4.
     return isReachable ? .hint : .unreachable
@@ -82,7 +82,7 @@ enum MergeResult: Equatable, Sendable {
     case .alive: return mergeAlive(claim, over: current, isFirstHand: isFirstHand)
     case .suspect: return mergeSuspect(claim, over: current)
     case .dead: return mergeDead(claim, over: current)
-    case .left: return claim.outranks(current) ? .left : .known
+    case .left: return claim.outranks(current) ? .left : .noChange
     }
   }
 
@@ -91,7 +91,7 @@ enum MergeResult: Equatable, Sendable {
     if claim.outranks(current) { return .alive }
     let hasNewDetails = claim.name != current.name || claim.httpPort != current.httpPort
     if isFirstHand, hasNewDetails { return .introduced }
-    return .known
+    return .noChange
   }
 
   private static func mergeSuspect(_ claim: Record, over current: Record) -> MergeResult {
@@ -101,11 +101,11 @@ enum MergeResult: Equatable, Sendable {
       return .suspect(isReportedDead: false)
     }
     if current.state == .suspect, let accuser = claim.accuser { return .confirmed(by: accuser) }
-    return .known
+    return .noChange
   }
 
   private static func mergeDead(_ claim: Record, over current: Record) -> MergeResult {
-    guard claim.outranks(current) else { return .known }
+    guard claim.outranks(current) else { return .noChange }
     if current.state.isTombstone { return .stillDead }
     let isAlreadySuspect = current.state == .suspect && claim.incarnation == current.incarnation
     if isAlreadySuspect { return .deathReported }

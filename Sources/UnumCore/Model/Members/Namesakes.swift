@@ -13,7 +13,7 @@ struct Namesakes {
   private var entries: [Entry] = []
 
   init(in members: Membership) {
-    guard members.tombstones > 0 else { return }
+    guard members.tombstoneCount > 0 else { return }
     let indices = 0..<members.count
     let tombstoneNames = indices.filter { !members[$0].isActive }.map { members[$0].name }
     entries = tombstoneNames.sorted().map { Entry(name: $0) }

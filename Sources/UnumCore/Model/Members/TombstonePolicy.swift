@@ -29,7 +29,7 @@ struct TombstonePolicy {
 
   /// Removes the tombstones whose lifetime is over, and returns them.
   func forgetExpired(in members: inout Membership, at now: Instant) -> [MemberEntry] {
-    guard members.tombstones > 0 else { return [] }
+    guard members.tombstoneCount > 0 else { return [] }
     var forgotten: [MemberEntry] = []
     for index in (0..<members.count).reversed() where mayRemove(members[index]) {
       guard isExpired(members[index], at: now) else { continue }

@@ -175,7 +175,7 @@ package struct DiskFormat: Sendable {
     for field in fields + last.votes.words { DiskFormat.append(field, to: &record) }
     DiskFormat.pad(&record, to: Offset.timer)
     for field in last.stamp.timerWords { DiskFormat.append(field, to: &record) }
-    DiskFormat.append(UInt64(last.timeLeft?.wholeMilliseconds ?? 0), to: &record)
+    DiskFormat.append(UInt64(last.timeLeft?.millisecondsRoundedUp ?? 0), to: &record)
     for field in last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
     DiskFormat.pad(&record, to: Offset.checksum)
     DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)

@@ -27,7 +27,7 @@ struct AddressVerifier: Equatable, Sendable {
   enum Reason: Equatable, Sendable {
     /// The member is listed, or has just responded, but we need its own record, for example to check its incarnation or
     /// port.
-    case known
+    case recordNeeded
     /// A datagram with an unknown cookie uses a member's address: the member may have restarted.
     case unrecognised
     /// A newcomer claims the address.
@@ -43,7 +43,7 @@ struct AddressVerifier: Equatable, Sendable {
 
     fileprivate var pool: Pool {
       switch self {
-      case .known, .unrecognised: .members
+      case .recordNeeded, .unrecognised: .members
       case .claimed: .claims
       case .reported: .hints
       }
@@ -54,7 +54,7 @@ struct AddressVerifier: Equatable, Sendable {
       switch self {
       case .unrecognised, .reported: 0
       case .claimed: 1
-      case .known: 2
+      case .recordNeeded: 2
       }
     }
   }
@@ -117,7 +117,7 @@ struct AddressVerifier: Equatable, Sendable {
     /// Whether to ping once more.
     var mayPing: Bool {
       switch reason {
-      case .known: return attempts < AddressVerifier.maximumPings
+      case .recordNeeded: return attempts < AddressVerifier.maximumPings
       case .unrecognised: return attempts == 0
       case .claimed:
         let credit = claim?.credit ?? 0
@@ -288,7 +288,7 @@ struct AddressVerifier: Equatable, Sendable {
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
     request.isBrief = true
     switch entry.reason {
-    case .known: request.introducesUs = true
+    case .recordNeeded: request.introducesUs = true
     case .unrecognised:
       // The datagram that caused this ping leaves no budget for a record.
       request.expectedRecordSize = 0
@@ -310,14 +310,14 @@ struct AddressVerifier: Equatable, Sendable {
     guard let index = entries.firstIndex(where: { $0.address == sender.address }) else { return nil }
     let entry = entries[index]
     // Merging this ack has just started a new verification, whose ping has yet to be sent.
-    if entry.reason == .known, entry.attempts == 0 { return nil }
-    let hasSentLargePing = entry.reason == .known
+    if entry.reason == .recordNeeded, entry.attempts == 0 { return nil }
+    let hasSentLargePing = entry.reason == .recordNeeded
     if context.isActive(sender.address) || hasSentLargePing {
       let problem = entry.claim?.problem(afterAckFrom: sender)
       conclude(entry, problem: problem, context, into: &outbox)
     } else {
       // The record was missing, so ask for it again now.
-      entries[index].reason = .known
+      entries[index].reason = .recordNeeded
       entries[index].attempts = 0
       entries[index].deadline = context.time
     }

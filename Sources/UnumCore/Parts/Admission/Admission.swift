@@ -68,7 +68,7 @@ struct Admission: Equatable, Sendable {
       return screenIncompatible(bytes, from: source, at: context.time, into: &outbox)
     }
     outbox.counters.count(message.body.kind, .received, bytes: bytes.count)
-    guard source.isReachable else { return drop(.address, into: &outbox) }
+    guard source.isValidDestination else { return drop(.address, into: &outbox) }
     let sender = message.sender.address
     if sender == context.localAddress { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request =
@@ -111,9 +111,9 @@ struct Admission: Equatable, Sendable {
   private mutating func screenIncompatible(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
-    guard source.isReachable, let header = Header(bytes) else { return .nothing }
-    if bytes.count > Wire.incompatibleResponseSize, rateLimiter.admitsIncompatible(source, at: now) {
-      outbox.counters.countHeader()
+    guard source.isValidDestination, let header = Header(bytes) else { return .nothing }
+    if bytes.count > Wire.incompatibleResponseSize, rateLimiter.takeToken(forIncompatible: source, at: now) {
+      outbox.counters.countIncompatibleResponse()
       outbox.emit(.send(Header(cluster: cluster).response(to: bytes), to: source))
     }
     guard let joinTarget = requests.joinTarget(forResponse: bytes, from: source),
@@ -140,7 +140,9 @@ struct Admission: Equatable, Sendable {
     // Another process advertises our address. If it is trying to join, tell it that the address is taken.
     let isPaddedJoin = message.body == .join && size >= Wire.introductionSize
     guard isPaddedJoin, source != context.localAddress else { return drop(.address, into: &outbox) }
-    guard rateLimiter.admits(source, isKnown: false, at: context.time) else { return drop(.address, into: &outbox) }
+    guard rateLimiter.takeToken(for: source, isKnown: false, at: context.time) else {
+      return drop(.address, into: &outbox)
+    }
     outbox.notice(.taken, to: source, nonce: message.nonce)
     return .nothing
   }
@@ -160,7 +162,7 @@ struct Admission: Equatable, Sendable {
     // Only short pings use the generous share for pings. A padded ping also makes us verify its sender, so it is
     // limited like a `join`.
     let isShortPing = message.body.kind == .ping && size < Wire.introductionSize
-    guard rateLimiter.admits(source, isKnown: isKnown, isPing: isShortPing, at: context.time) else {
+    guard rateLimiter.takeToken(for: source, isKnown: isKnown, isPing: isShortPing, at: context.time) else {
       return sendChallenge(after: message, from: source, size: size, context, into: &outbox)
     }
     guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
@@ -231,7 +233,9 @@ struct Admission: Equatable, Sendable {
     return (0..<2).compactMap { number in
       // The hash spreads newcomers over the members.
       let offset = Hash.mix(Membership.hash(of: newcomer) &+ UInt64(number))
-      guard let contact = context.members.active(offset, after: context.localAddress) else { return nil }
+      guard let contact = context.members.activeMember(atOffset: offset, after: context.localAddress) else {
+        return nil
+      }
       return context.record(of: contact)
     }
   }
@@ -279,7 +283,7 @@ struct Admission: Equatable, Sendable {
     guard message.body == .ack, Admission.isUnverified(address, context),
       rateLimiter.isChallenge(message.nonce, to: address, at: context.time)
     else { return nil }
-    guard rateLimiter.admitsProven(address, at: context.time) else {
+    guard rateLimiter.takeToken(forProven: address, at: context.time) else {
       outbox.counters.drop(.flood)
       return nil
     }
@@ -315,7 +319,7 @@ struct Admission: Equatable, Sendable {
       // refute.
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
       let isListed = context.members.contains(incoming.sender)
-      let reason: AddressVerifier.Reason = isListed ? .known : .reported(by: request.target)
+      let reason: AddressVerifier.Reason = isListed ? .recordNeeded : .reported(by: request.target)
       verifications.verify(incoming.sender, because: reason, context)
     case (.indirectAck(let target, let incarnation), _) where verifications.hasMissedPings(target):
       outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
@@ -360,7 +364,7 @@ struct Admission: Equatable, Sendable {
       outbox.counters.drop(.address)
       return false
     }
-    guard rateLimiter.admitsHint(from: reporter, at: context.time) else {
+    guard rateLimiter.takeToken(forHintFrom: reporter, at: context.time) else {
       outbox.counters.drop(.flood)
       return false
     }
@@ -388,10 +392,10 @@ struct Admission: Equatable, Sendable {
   ) {
     var delay = Duration.zero
     if let reporter {
-      guard rateLimiter.admitsHint(from: reporter, at: context.time) else { return }
+      guard rateLimiter.takeToken(forHintFrom: reporter, at: context.time) else { return }
       delay = context.spreadDelay(using: &generator)
     }
-    verifications.verify(member, because: .known, after: delay, context)
+    verifications.verify(member, because: .recordNeeded, after: delay, context)
   }
 
   /// Stops verifying a corroborated member that has become suspect. `Suspicions` pings the member from now on, so

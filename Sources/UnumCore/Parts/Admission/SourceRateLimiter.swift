@@ -52,7 +52,7 @@ struct SourceRateLimiter: Equatable, Sendable {
 
   /// Whether to process a datagram from this address. Each known address has its own share, and so has each unknown
   /// machine. So a flood that forges one known address cannot lock out the other known addresses.
-  mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
+  mutating func takeToken(for source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
     if isKnown, known.take(for: FairShareLimiter.Source(exactly: source), at: now) { return true }
     let machine = FairShareLimiter.Source(machineAt: source)
     if isPing { return pings.take(for: machine, at: now) }
@@ -62,7 +62,7 @@ struct SourceRateLimiter: Equatable, Sendable {
   }
 
   /// Whether to verify an address because this member mentions it.
-  mutating func admitsHint(from member: Address, at now: Instant) -> Bool {
+  mutating func takeToken(forHintFrom member: Address, at now: Instant) -> Bool {
     hints.take(for: FairShareLimiter.Source(exactly: member), at: now)
   }
 
@@ -72,12 +72,12 @@ struct SourceRateLimiter: Equatable, Sendable {
   }
 
   /// Whether to admit an address that responded to a challenge.
-  mutating func admitsProven(_ address: Address, at now: Instant) -> Bool {
+  mutating func takeToken(forProven address: Address, at now: Instant) -> Bool {
     proven.take(for: FairShareLimiter.Source(machineAt: address), at: now)
   }
 
   /// Whether to respond to a node that we cannot understand.
-  mutating func admitsIncompatible(_ source: Address, at now: Instant) -> Bool {
+  mutating func takeToken(forIncompatible source: Address, at now: Instant) -> Bool {
     incompatible.take(for: FairShareLimiter.Source(machineAt: source), at: now)
   }
 

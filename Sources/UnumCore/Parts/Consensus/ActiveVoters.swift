@@ -26,13 +26,13 @@ struct ActiveVoters: Equatable, Sendable {
   /// Whether no active member has this seat's name.
   func isAway(_ seat: Int) -> Bool { addresses[seat].isEmpty }
 
-  func isStale(_ context: Context) -> Bool { seenChangeCount != context.members.changes }
+  func isStale(_ context: Context) -> Bool { seenChangeCount != context.members.changeCount }
 
   /// Rereads the member list if it has changed, and returns whether any voter's address has changed.
   mutating func update(_ context: Context) -> Bool {
     guard isStale(context) else { return false }
     let previousAddresses = addresses
-    seenChangeCount = context.members.changes
+    seenChangeCount = context.members.changeCount
     addresses = voters.names.map { _ in [] }
     if let ownSeat = voters.seat(of: context.identity.name) { addresses[ownSeat] = [context.localAddress] }
     for index in 0..<context.members.count {
@@ -62,7 +62,7 @@ struct ActiveVoters: Equatable, Sendable {
     if !hasMajority {
       let count = UInt64(min(ActiveVoters.membersPerCheck, context.members.activeCount))
       let turns = checkedCount..<checkedCount + count
-      candidates += turns.compactMap { context.members.active($0, after: context.localAddress) }
+      candidates += turns.compactMap { context.members.activeMember(atOffset: $0, after: context.localAddress) }
       checkedCount += count
     }
     for address in candidates where address != context.localAddress {

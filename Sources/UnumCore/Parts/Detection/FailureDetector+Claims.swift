@@ -39,7 +39,7 @@ extension FailureDetector {
     }
     // Merging may have added or moved the sender's entry.
     if !records.isEmpty { incoming.locate(in: context) }
-    if let index = incoming.member, FailureDetector.needsToRefute(sender, listedAs: context.members[index]) {
+    if let index = incoming.senderIndex, FailureDetector.needsToRefute(sender, listedAs: context.members[index]) {
       corrections.append(suspicions.withAccuser(context.members[index].record))
     }
     return (corrections, listChanged)
@@ -75,7 +75,7 @@ extension FailureDetector {
   /// Records the cookie of a member that has responded to us. If the member may have restarted, asks `Admission` to
   /// verify it again.
   func updateIdentity(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
-    guard let index = incoming.member else { return }
+    guard let index = incoming.senderIndex else { return }
     let sender = incoming.message.sender
     let listedIncarnation = context.members[index].incarnation
     // A response from an earlier incarnation means that the member restarted with its clock turned back. We need the
@@ -92,7 +92,7 @@ extension FailureDetector {
       // wrong, unless this datagram confirms the port.
       let hasNewCookie = context.members[index].verification != verification
       if hasNewCookie, !confirmsPort { needsVerification = true }
-      context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: confirmsPort) }
+      context.members.updateObservations(at: index) { $0.markVerified(verification, hasOwnPort: confirmsPort) }
     }
     if needsVerification { outbox.tell(.verificationNeeded(sender.address, by: nil)) }
   }
@@ -106,7 +106,7 @@ extension FailureDetector {
     let stamp = incoming.message.stamp
     let requestSentAt = incoming.request?.sentAt
     incoming.previousStamp = context.members[index].stamp
-    context.members.observe(at: index) { member in
+    context.members.updateObservations(at: index) { member in
       member.recordContact(at: now, durability: sender.durability, isLossy: sender.isLossy)
       if let requestSentAt { member.extendLifespan(to: requestSentAt) }
       if hasUsableStamp { member.recordStamp(stamp) }
@@ -119,7 +119,7 @@ extension FailureDetector {
     guard let index = context.members.index(of: ownRecord.address),
       context.members[index].incarnation == ownRecord.incarnation
     else { return }
-    context.members.observe(at: index) { $0.learn(version: ownRecord.version) }
+    context.members.updateObservations(at: index) { $0.learn(version: ownRecord.version) }
   }
 
   private mutating func recordContact(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
@@ -130,8 +130,8 @@ extension FailureDetector {
     // Report once if the member sends from another address than it advertises, as behind a port mapping. That is
     // harmless, but would be confusing in a packet capture.
     guard incoming.hasCookie, incoming.source != incoming.sender else { return }
-    guard let index = incoming.member, !context.members[index].hasUsedOtherSource else { return }
-    context.members.observe(at: index) { $0.recordOtherSource() }
+    guard let index = incoming.senderIndex, !context.members[index].hasUsedOtherSource else { return }
+    context.members.updateObservations(at: index) { $0.recordOtherSource() }
     outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
   }
 
@@ -145,8 +145,8 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
     if claim.address == context.localAddress { return mergeAboutLocalNode(claim, &context, into: &outbox) }
-    let changesBefore = context.members.changes
-    defer { if context.members.changes != changesBefore { listChanged = true } }
+    let changesBefore = context.members.changeCount
+    defer { if context.members.changeCount != changesBefore { listChanged = true } }
     let current = context.record(of: claim.address)
     let isFirstHand = claim.address == sender
     // A corroborated member is listed only because two members named it, so it may be invented. If we accepted
@@ -164,7 +164,7 @@ extension FailureDetector {
       claim, over: current, isFirstHand: isFirstHand, ceiling: context.ceiling.forSecondHandIncarnations,
       isReachable: isReachable)
     switch result {
-    case .known, .outdatedButAlive: suspicions.evidenceReported(in: claim, context)
+    case .noChange, .outdatedButAlive: suspicions.evidenceReported(in: claim, context)
     case .hint: hints.append(claim)
     case .outdated: return current.map(suspicions.withAccuser)
     case .implausible:
@@ -263,7 +263,7 @@ extension FailureDetector {
       return admit(record, because: .reported(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
-    context.members.observe(at: index) { $0.markVerified(.indirect) }
+    context.members.updateObservations(at: index) { $0.markVerified(.indirect) }
     change(to: record, because: .reported(by: helper), &context, using: &generator, into: &outbox)
   }
 
@@ -300,7 +300,7 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     assert(!context.members.contains(claim.address))
-    guard context.retention.makeRoom(in: &context.members) else { return outbox.counters.drop(.full) }
+    guard context.tombstonePolicy.makeRoom(in: &context.members) else { return outbox.counters.drop(.full) }
     var record = claim
     record.state = .alive
     let member = MemberEntry(record: record, since: context.time, verification: verification)
@@ -374,7 +374,9 @@ extension FailureDetector {
   mutating func refute(_ context: inout Context, into outbox: inout Outbox) -> Bool {
     guard refutation.deadline <= context.time else { return false }
     var ownRecord = context.ownRecord
-    guard let claim = refutation.take(own: ownRecord, at: context.time, context.settings) else { return false }
+    guard let claim = refutation.takeRecordToRefute(own: ownRecord, at: context.time, context.settings) else {
+      return false
+    }
     ownRecord.incarnation = claim.incarnation + 1
     context.members.update(at: context.ownIndex, to: ownRecord, since: context.time)
     outbox.counters.refutations += 1

@@ -60,7 +60,7 @@ struct FailureDetector: Equatable, Sendable {
 
   private mutating func forgetExpiredTombstones(_ context: inout Context, into outbox: inout Outbox) {
     nextTombstoneSweep = context.time + FailureDetector.forgetInterval
-    for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
+    for member in context.tombstonePolicy.forgetExpired(in: &context.members, at: context.time) {
       outbox.report(.memberForgotten(name: member.name, member.address))
     }
   }
@@ -179,7 +179,7 @@ struct FailureDetector: Equatable, Sendable {
     case .indirectAck(let target, let incarnation):
       // The target was still running when we asked the helper (see `Lifespan`).
       if let index = context.members.index(of: target), context.members[index].incarnation == incarnation {
-        context.members.observe(at: index) { $0.extendLifespan(to: request.sentAt) }
+        context.members.updateObservations(at: index) { $0.extendLifespan(to: request.sentAt) }
       }
       probe.helperResponded(sender)
       probe.ackReceived(from: target, sentAt: nil, context.settings)
@@ -205,7 +205,7 @@ struct FailureDetector: Equatable, Sendable {
       // We knew this member only from reports. We ask helpers only after it has missed our own pings, so it is now
       // *indirect-only*: helpers reach it, but we do not.
       guard context.members.mayListIndirectOnly else { return }
-      context.members.observe(at: index) { $0.markVerified(.indirect) }
+      context.members.updateObservations(at: index) { $0.markVerified(.indirect) }
     }
     suspicions.ackReceived(from: address)
     // An indirect-only member cannot send us its refutation, so we take its incarnation from the helper.
@@ -244,7 +244,7 @@ struct FailureDetector: Equatable, Sendable {
     monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
     let now = context.time
-    context.members.observe(at: index) { $0.keepTombstone(at: now) }
+    context.members.updateObservations(at: index) { $0.keepTombstone(at: now) }
   }
 
   mutating func connectionEnded(to address: Address, _ context: Context) {

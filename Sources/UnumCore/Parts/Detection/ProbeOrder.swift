@@ -35,7 +35,7 @@ struct ProbeOrder: Equatable, Sendable {
       return urgent
     }
     if let step = walkStep(context, localHealth: localHealth) {
-      return context.members.active(step, after: context.localAddress)
+      return context.members.activeMember(atOffset: step, after: context.localAddress)
     }
     if let target = nextInRound(context) { return target }
     // The round is over, so start a new one.

@@ -87,8 +87,8 @@ struct Refutation: Equatable, Sendable {
   }
 
   /// Removes and returns the record to refute now, if there is one and its wait is over.
-  mutating func take(own: Record, at now: Instant, _ settings: Settings) -> Record? {
-    guard deadline <= now, let record = take(at: now, settings) else { return nil }
+  mutating func takeRecordToRefute(own: Record, at now: Instant, _ settings: Settings) -> Record? {
+    guard deadline <= now, let record = dequeue(at: now, settings) else { return nil }
     let isStillRelevant = record.incarnation >= own.incarnation
     guard isStillRelevant, record.incarnation < Wire.maximumIncarnation else { return nil }
     return record
@@ -96,7 +96,7 @@ struct Refutation: Equatable, Sendable {
 
   /// Removes the queued record whose wait is over, and starts the next wait. A rival record goes first, because the
   /// incarnation that refutes it also refutes any queued accusation.
-  mutating func take(at now: Instant, _ settings: Settings) -> Record? {
+  mutating func dequeue(at now: Instant, _ settings: Settings) -> Record? {
     defer { updateDeadline() }
     if let record = rival, refuteRivalAt <= now {
       rival = nil

@@ -183,7 +183,7 @@ struct Suspicion: Equatable, Sendable {
   }
 
   /// Whether the port refuses us and the suspect has missed this many pings.
-  func isProven(by pings: Int) -> Bool { evidence == .refused && missedPings >= pings }
+  func isProvenDead(pingsNeeded pings: Int) -> Bool { evidence == .refused && missedPings >= pings }
 
   /// Records the first report of evidence, and brings the next ping forward.
   mutating func evidenceReported(at now: Instant) {

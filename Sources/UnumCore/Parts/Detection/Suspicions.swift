@@ -176,7 +176,7 @@ struct Suspicions: Equatable, Sendable {
       let expiry = suspicion.expiry(confirmationsNeeded: confirmationsNeeded, context.settings)
       let hasMissedEnough = suspicion.missedPings >= pingsToExpire(for: suspicion, pingsNeeded: pingsNeeded, context)
       let hasExpired = hasMissedEnough && expiry <= context.time
-      if hasExpired || suspicion.isProven(by: pingsNeeded) {
+      if hasExpired || suspicion.isProvenDead(pingsNeeded: pingsNeeded) {
         results.expired.append(suspicion.address)
         continue
       }

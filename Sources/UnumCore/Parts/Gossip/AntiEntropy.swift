@@ -120,8 +120,8 @@ struct AntiEntropy: Equatable, Sendable {
     _ digest: UInt64, with peer: Address, isOnRequest: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     let isEqual = digest == context.members.digest
-    let shouldPull = isTimeToPull(
-      from: peer, isEqual: isEqual, isOnRequest: isOnRequest, at: context.time, context.settings)
+    let shouldPull = recordComparison(
+      with: peer, isEqual: isEqual, isOnRequest: isOnRequest, at: context.time, context.settings)
     guard shouldPull else { return }
     requestPage(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
@@ -134,11 +134,11 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// Asks a peer whether its digest still differs, and repeats a pull that has timed out.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    if var peer = peerToAsk(at: context.time, context.settings) {
+    if var peer = takePeerToPing(at: context.time, context.settings) {
       if context.isLarge, isNew(at: context.time) {
         // Choose a random member instead, to spread the load of a mass start.
         let randomOffset = generator.next()
-        peer = context.members.active(randomOffset, after: context.localAddress) ?? peer
+        peer = context.members.activeMember(atOffset: randomOffset, after: context.localAddress) ?? peer
         difference?.peer = peer
       }
       if context.isActive(peer) { outbox.ask(.ping(target: peer), peer, for: .comparison) }
@@ -269,8 +269,8 @@ struct AntiEntropy: Equatable, Sendable {
   // MARK: Progress
 
   /// Records whether a member's digest differs from ours. True when it is time to pull from it.
-  mutating func isTimeToPull(
-    from peer: Address, isEqual: Bool, isOnRequest: Bool, at now: Instant, _ settings: Settings
+  mutating func recordComparison(
+    with peer: Address, isEqual: Bool, isOnRequest: Bool, at now: Instant, _ settings: Settings
   ) -> Bool {
     if isEqual {
       if difference?.peer == peer { difference = nil }
@@ -287,7 +287,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// Returns the peer to ping for its current digest, if that is due, and records the ping as sent. If an earlier ping
   /// has timed out instead, it forgets the difference.
-  mutating func peerToAsk(at now: Instant, _ settings: Settings) -> Address? {
+  mutating func takePeerToPing(at now: Instant, _ settings: Settings) -> Address? {
     guard pull == nil, deadline(settings) <= now, let current = difference else { return nil }
     guard current.pingSentAt == nil else {
       difference = nil

@@ -45,7 +45,7 @@ struct DeadMemberNotifier: Equatable, Sendable {
 
   private func chooseDeadMember(_ context: Context, using generator: inout Generator) -> MemberEntry? {
     let members = context.members
-    guard members.tombstones > 0 else { return nil }
+    guard members.tombstoneCount > 0 else { return nil }
     var candidates = (0..<members.count).filter { members[$0].state == .dead && members[$0].mayBeDialled }
 
     // Post to the responder again before its alarm expires. Among many dead members, a random choice might miss it.

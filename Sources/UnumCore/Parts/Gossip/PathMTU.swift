@@ -34,7 +34,7 @@ struct PathMTU: Equatable, Sendable {
 
   /// How many bucket digests a pull of this size carries. A small pull has 32, to leave room for the longest header.
   static func buckets(in size: Int) -> Int {
-    if size < Wire.maximumPlainSize { return Wire.buckets / 4 }
-    return Wire.buckets
+    if size < Wire.maximumPlainSize { return Wire.bucketCount / 4 }
+    return Wire.bucketCount
   }
 }

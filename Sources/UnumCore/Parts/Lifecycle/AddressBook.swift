@@ -95,7 +95,7 @@ struct AddressBook: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     guard seeds.indices.contains(seed) else { return }
-    let addresses = addresses.filter(\.isReachable)
+    let addresses = addresses.filter(\.isValidDestination)
     let wantsContact = seeds[seed].wantsContact(at: addresses)
     let failureToReport = seeds[seed].lookUpFinished(addresses, failure: failure, using: &generator)
     if let failureToReport {
@@ -199,7 +199,7 @@ struct AddressBook: Equatable, Sendable {
   /// Whether a seed is not resolved, or has an address that leads to no active member.
   private func hasMissingSeeds(_ context: Context) -> Bool {
     seeds.contains { seed in
-      guard let missingAddresses = seed.missing(context) else { return true }
+      guard let missingAddresses = seed.missingAddresses(context) else { return true }
       return !missingAddresses.isEmpty
     }
   }
@@ -254,7 +254,7 @@ struct AddressBook: Equatable, Sendable {
   /// because a seed that restarts may know nobody else, and must hear the value before it stops waiting.
   private func contactMissingSeeds(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for seed in seeds {
-      var missing = seed.missing(context) ?? []
+      var missing = seed.missingAddresses(context) ?? []
       generator.shuffle(&missing)
       for address in missing.prefix(SeedAddresses.perContact) { outbox.join(address) }
     }

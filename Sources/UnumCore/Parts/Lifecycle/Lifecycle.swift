@@ -124,7 +124,7 @@ struct Lifecycle: Equatable, Sendable {
       let bringsClusterValue = sender.isAuthoritative && incoming.isStampAccepted(context)
       if bringsClusterValue {
         gate.endWait()
-      } else if let senderIndex = incoming.member {
+      } else if let senderIndex = incoming.senderIndex {
         gate.datagramReceived(
           from: context.members[senderIndex], withholdsStamp: incoming.message.withholdsStamp, context)
       }
@@ -272,7 +272,7 @@ struct Lifecycle: Equatable, Sendable {
 
   /// Whether it makes sense to start over at this address.
   func canMove(to address: Address, _ context: Context) -> Bool {
-    !isLeaving && address != context.localAddress && address.isReachable
+    !isLeaving && address != context.localAddress && address.isValidDestination
   }
 
   /// Starts over at our new address, which may have been a lost member's.

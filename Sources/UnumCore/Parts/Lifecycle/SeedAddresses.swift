@@ -40,7 +40,7 @@ struct SeedAddresses: Equatable, Sendable {
   var hasBeenLookedUp: Bool { !entries.isEmpty || failures > 0 }
 
   /// The addresses that lead to no active member, as far as we know; nil before the name was resolved.
-  func missing(_ context: Context) -> [Address]? {
+  func missingAddresses(_ context: Context) -> [Address]? {
     guard !entries.isEmpty else { return nil }
     return entries.filter { !$0.leadsToActiveMember(context) }.map(\.address)
   }

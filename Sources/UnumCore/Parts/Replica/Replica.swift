@@ -265,9 +265,9 @@ package struct Replica: Equatable, Sendable {
       }
     }
     if isFromMember { copies.messageReceived(message, at: now) }
-    let isSenderClockAhead = message.sender.incarnation > context.ceiling.toleratedIncarnation
-    let isListedWithAnyIncarnation = incoming.member != nil
-    if isSenderClockAhead, isListedWithAnyIncarnation {
+    let isIncarnationInFuture = message.sender.incarnation > context.ceiling.toleratedIncarnation
+    let isListedWithAnyIncarnation = incoming.senderIndex != nil
+    if isIncarnationInFuture, isListedWithAnyIncarnation {
       skew.skewDetected(with: incoming.sender, claimedTime: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledgedPurpose == .copy { copies.ackReceived(at: now) }

@@ -22,7 +22,7 @@ struct Decryptor: Sendable {
     mutating func recordDatagram(
       _ counter: UInt64, _ keyID: KeyID, _ key: any ProcessKey, lastUse: UInt64, at now: () -> Instant
     ) -> Bool {
-      guard window.take(counter, at: now()) else { return false }
+      guard window.recordIfNew(counter, at: now()) else { return false }
       self.lastUse = lastUse
       isPlain = false
       if self.keyID != keyID {

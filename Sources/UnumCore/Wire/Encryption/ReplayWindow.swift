@@ -40,7 +40,7 @@ struct ReplayWindow: Sendable {
   }
 
   /// Records a number; false if it came before, or is too old to check. `now` is costly, and read only if needed.
-  mutating func take(_ number: UInt64, at now: @autoclosure () -> Instant) -> Bool {
+  mutating func recordIfNew(_ number: UInt64, at now: @autoclosure () -> Instant) -> Bool {
     if number <= highest {
       if number <= floor {
         let isLateArrival = floor - number < Self.maximumLateCount && now() < gracePeriodEnd

@@ -88,7 +88,7 @@ struct Adversary {
     case 3: .join
     case 4: .pingRequest(target: victim, deadline: 100)
     case 5: .page(more: generator.chance(0.5))
-    case 6: .pull(after: nil, buckets: (0..<Wire.buckets).map { _ in generator.next() })
+    case 6: .pull(after: nil, buckets: (0..<Wire.bucketCount).map { _ in generator.next() })
     case 7: .directMail
     default: .gossip
     }
@@ -244,7 +244,7 @@ struct Adversary {
     case .short: return Adversary.shortBody(sent % 4)
     case .anything:
       // The four short kinds in turn, and then a pull.
-      if sent % 5 == 4 { return .pull(after: nil, buckets: (0..<Wire.buckets).map { _ in generator.next() }) }
+      if sent % 5 == 4 { return .pull(after: nil, buckets: (0..<Wire.bucketCount).map { _ in generator.next() }) }
       return Adversary.shortBody(sent % 5)
     }
   }

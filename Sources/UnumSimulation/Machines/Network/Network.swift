@@ -67,7 +67,7 @@ struct Network {
   }
 
   /// Whether the path from one host to the other is free of impairments.
-  func isOpen(from: Int, to: Int) -> Bool { lossRate(from: from, to: to) == 0 }
+  func isUnimpaired(from: Int, to: Int) -> Bool { lossRate(from: from, to: to) == 0 }
 
   /// Whether the network as a whole is lossless and fast; single paths may still be impaired. Datagrams then arrive
   /// within a few milliseconds, or within some tens if they are reordered.

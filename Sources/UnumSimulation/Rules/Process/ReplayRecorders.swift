@@ -20,7 +20,7 @@ struct ReplayRecorders {
 
   /// Whether to call `saveCheckpoint` before the next event. This is a separate call because passing the node with
   /// every event would copy it.
-  func needsCheckpoint(_ host: Int, at time: Instant) -> Bool { recorders[host].isDue(at: time) }
+  func needsCheckpoint(_ host: Int, at time: Instant) -> Bool { recorders[host].needsNewSegment(at: time) }
 
   /// Saves this node as a starting point for replays.
   mutating func saveCheckpoint(_ host: Int, with node: Node, at time: Instant) { recorders[host].begin(node, at: time) }
@@ -31,7 +31,7 @@ struct ReplayRecorders {
   }
 
   /// Whether replaying a host's last minute reproduces the state of `node`. True if there is nothing to replay.
-  func endsIn(_ node: Node, on host: Int, at time: Instant) -> Bool {
+  func replayReproduces(_ node: Node, on host: Int, at time: Instant) -> Bool {
     guard let replayedNode = recorders[host].replay(since: time - .seconds(60), { _, _ in }) else { return true }
     return replayedNode == node
   }

@@ -35,7 +35,7 @@ struct DatagramRules {
       let kind = DatagramPreview(bytes)?.kind
       let maximumSize = DatagramRules.mayBeLarge(kind) ? Wire.maximumPlainSize : Wire.safePlainSize
       if bytes.count > maximumSize { findings.broken(.datagramSize, "\(bytes.count) bytes") }
-      if !address.isReachable { findings.broken(.datagramSize, "a datagram to \(address)") }
+      if !address.isValidDestination { findings.broken(.datagramSize, "a datagram to \(address)") }
       if address == source, DatagramRules.isResponse(kind) { responseBudget -= bytes.count }
       if responseBudget < 0 { findings.broken(.noAmplification, "\(-responseBudget) bytes more in answer than came") }
       guard Adversary.isUnverifiedPeer(address) else { continue }

@@ -25,7 +25,7 @@ struct PathHistory {
       while clearSince[host].count < count { clearSince[host].append(.distantFuture) }
     }
     func isOpenBothWays(_ one: Int, _ other: Int) -> Bool {
-      network.isOpen(from: one, to: other) && network.isOpen(from: other, to: one)
+      network.isUnimpaired(from: one, to: other) && network.isUnimpaired(from: other, to: one)
     }
     for one in 0..<count {
       for other in (one + 1)..<count {

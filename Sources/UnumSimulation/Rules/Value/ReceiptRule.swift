@@ -48,7 +48,7 @@ struct ReceiptRule: Sendable {
     if case .copiesWanted(_, _, _, let request, isForced: true) = step.event { forcedRequests.insert(request) }
     for case .complete(let request, .copied(let receipt)) in step.effects {
       // Nodes cannot tell colliding stamps apart, so their receipts may then be wrong.
-      if history.hasCollision { continue }
+      if history.hasHashCollision { continue }
       let isForced = forcedRequests.remove(request) != nil
       let keepingStamps = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
       let holders = processes.filter { $0.stamps.contains(where: keepingStamps.contains) }

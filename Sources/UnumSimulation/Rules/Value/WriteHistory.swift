@@ -147,7 +147,7 @@ struct WriteHistory {
 
   /// Whether two stamps of one generation have the same `Lineage` hash, as one pair in 65,535 does. Nodes cannot tell
   /// such stamps apart.
-  var hasCollision: Bool {
+  var hasHashCollision: Bool {
     let stampsByGeneration = Dictionary(grouping: written.union(parents.keys), by: \.generation)
     return stampsByGeneration.values.contains { stamps in
       let distinctHashes = Set(stamps.map { Lineage.hash(of: $0) })

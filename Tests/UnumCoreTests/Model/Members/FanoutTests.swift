@@ -134,7 +134,7 @@ struct FanoutTests {
       case let index?: list.remove(at: index)
       }
       let live = (0..<list.count).map { list[$0] }.filter(\.isActive).map(\.address)
-      guard list.activeCount == live.count, list.tombstones == list.count - live.count,
+      guard list.activeCount == live.count, list.tombstoneCount == list.count - live.count,
         live.indices.allSatisfy({ list.active($0) == live[$0] }),
         Self.walks(list, from: generator.below(list.count), places: UInt64(step), live)
       else {
@@ -148,8 +148,8 @@ struct FanoutTests {
   private static func walks(_ list: Membership, from index: Int, places: UInt64, _ live: [Address]) -> Bool {
     let start = list[index].address
     let others = live.filter { $0 > start } + live.filter { $0 < start }
-    guard live.count > 1 else { return list.active(places, after: start) == nil }
-    return list.active(places, after: start) == others[Int(places % UInt64(live.count - 1))]
+    guard live.count > 1 else { return list.activeMember(atOffset: places, after: start) == nil }
+    return list.activeMember(atOffset: places, after: start) == others[Int(places % UInt64(live.count - 1))]
   }
 }
 

@@ -32,7 +32,7 @@ struct MembershipTests {
     suspect.name = "other"
     let position = list.index(of: suspect.address)!
     list.update(at: position, to: suspect, since: Instant(microseconds: 1))
-    list.observe(at: position) { $0.recordContact(at: Instant(microseconds: 9), durability: .stored) }
+    list.updateObservations(at: position) { $0.recordContact(at: Instant(microseconds: 9), durability: .stored) }
     #expect(list.digest == before)
     var dead = suspect
     dead.state = .dead
@@ -116,19 +116,19 @@ struct MembershipTests {
     for (state, live) in [(Record.State.suspect, 4), (.dead, 3), (.left, 3), (.alive, 4), (.left, 3), (.suspect, 4)] {
       list.update(at: 1, to: Peer(1).record(state), since: Instant(microseconds: 1))
       #expect(list.activeCount == live)
-      #expect(list.tombstones == 4 - live)
+      #expect(list.tombstoneCount == 4 - live)
     }
   }
 
   @Test func `the walk goes round in address order, and skips dead members and this node`() {
     let dead = Peer(3).record(.dead)
     let list = Self.list([1, 2, 4, 5].map { Peer($0).record() } + [dead])
-    let walked = (0..<6).map { list.active($0, after: Peer(0).address) }
+    let walked = (0..<6).map { list.activeMember(atOffset: $0, after: Peer(0).address) }
     #expect(walked == [1, 2, 4, 5, 1, 2].map { Peer($0).address })
-    #expect(list.active(1, after: Peer(4).address) == Peer(0).address)
-    #expect(list.active(1_000_000_000_001, after: Peer(2).address) == Peer(5).address)
-    #expect(Self.list([]).active(3, after: Peer(0).address) == nil)
-    #expect(Self.list([dead]).active(3, after: Peer(0).address) == nil)
+    #expect(list.activeMember(atOffset: 1, after: Peer(4).address) == Peer(0).address)
+    #expect(list.activeMember(atOffset: 1_000_000_000_001, after: Peer(2).address) == Peer(5).address)
+    #expect(Self.list([]).activeMember(atOffset: 3, after: Peer(0).address) == nil)
+    #expect(Self.list([dead]).activeMember(atOffset: 3, after: Peer(0).address) == nil)
   }
 
   @Test func `at any step of the walk all nodes reach different members, with or without tombstones`() {
@@ -137,7 +137,7 @@ struct MembershipTests {
       let list = Self.list(others)
       let live = [Peer(0).address] + others.filter { $0.state < .dead }.map(\.address)
       for places in UInt64(0)..<12 {
-        let targets = live.compactMap { list.active(places, after: $0) }
+        let targets = live.compactMap { list.activeMember(atOffset: places, after: $0) }
         #expect(Set(targets) == Set(live))
         #expect(zip(live, targets).allSatisfy { $0 != $1 })
       }
@@ -164,7 +164,7 @@ struct MembershipTests {
 
   @Test func `buckets are chosen by address alone and fill evenly`() {
     let used = (1...1280).map { Membership.bucket(of: Peer($0).address) }
-    let counts = (0..<Wire.buckets).map { bucket in used.count { $0 == bucket } }
+    let counts = (0..<Wire.bucketCount).map { bucket in used.count { $0 == bucket } }
     #expect(counts.allSatisfy { (1...25).contains($0) })
   }
 
@@ -174,7 +174,7 @@ struct MembershipTests {
   ) {
     var list = Self.list((1...others).map { Peer($0).record() })
     for number in 1...others where number > indirectOnly {
-      list.observe(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
+      list.updateObservations(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
     }
     #expect(list.mayListIndirectOnly == mayList)
   }
@@ -197,15 +197,15 @@ struct MembershipTests {
 
   @Test func `removing a member moves the list's change counter`() throws {
     var members = try #require(Membership(of: (0...3).map { Peer($0).record() }))
-    let before = members.changes
+    let before = members.changeCount
     members.remove(at: 2)
-    #expect(members.changes != before)
+    #expect(members.changeCount != before)
   }
 
   @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
     var members = Context.withPeers(4).members
     for (index, generation) in [(1, UInt64(7)), (2, 101), (3, 9), (4, 5)] {
-      members.observe(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
+      members.updateObservations(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)
     #expect(members.greatestStamp(upTo: 100) == Stamp(generation: 7, value: 1))

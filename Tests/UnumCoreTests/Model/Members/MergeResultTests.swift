@@ -36,7 +36,8 @@ struct MergeResultTests {
       let isChange: Bool
       switch merge {
       case .alive, .suspect, .stillDead, .left, .deathReported: isChange = true
-      case .known, .outdated, .outdatedButAlive, .implausible, .unreachable, .newcomer, .introduced, .hint, .confirmed:
+      case .noChange, .outdated, .outdatedButAlive, .implausible, .unreachable, .newcomer, .introduced, .hint,
+        .confirmed:
         isChange = false
       }
       // If we list a member as gone and others say that it runs, we ping it. Only a first-hand record counts.
@@ -64,7 +65,7 @@ struct MergeResultTests {
   @Test func `an accuser confirms a suspicion, a death confirms it fully, and an anonymous claim does not`() {
     let held = Self.record(.suspect, 2, accuser: nil)
     #expect(Self.merge(Self.record(.suspect, 2), over: held) == .confirmed(by: Peer(9).address))
-    #expect(Self.merge(Self.record(.suspect, 2, accuser: nil), over: held) == .known)
+    #expect(Self.merge(Self.record(.suspect, 2, accuser: nil), over: held) == .noChange)
     #expect(Self.merge(Self.record(.dead, 2), over: held) == .deathReported)
     #expect(Self.merge(Self.record(.dead, 3), over: held) == .suspect(isReportedDead: true))
   }
@@ -73,10 +74,10 @@ struct MergeResultTests {
     for state in [Record.State.dead, .left] {
       #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2)) == .hint)
       #expect(Self.merge(Self.record(.alive, 3), over: Self.record(state, 2)) == .hint)
-      #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2), isFirstHand: true) == .known)
+      #expect(Self.merge(Self.record(.alive, 2), over: Self.record(state, 2), isFirstHand: true) == .noChange)
       #expect(Self.merge(Self.record(.alive, 3), over: Self.record(state, 2), isFirstHand: true) == .alive)
     }
-    #expect(Self.merge(Self.record(.alive, 2), over: Self.record(.suspect, 2)) == .known)
+    #expect(Self.merge(Self.record(.alive, 2), over: Self.record(.suspect, 2)) == .noChange)
   }
 
   @Test func `a member's own name and port replace those of an earlier incarnation`() {
@@ -84,15 +85,16 @@ struct MergeResultTests {
       var claim = Self.record(.alive, 2)
       change(&claim)
       #expect(Self.merge(claim, over: Self.record(.alive, 2), isFirstHand: true) == .introduced)
-      #expect(Self.merge(claim, over: Self.record(.alive, 2)) == .known)
+      #expect(Self.merge(claim, over: Self.record(.alive, 2)) == .noChange)
       #expect(Self.merge(claim, over: Self.record(.alive, 3), isFirstHand: true) == .outdatedButAlive)
     }
   }
 
   @Test func `an active record of an unknown address is a hint from others, and a newcomer from itself`() {
     for state in Record.State.allCases {
-      #expect(Self.merge(Self.record(state, 2), over: nil) == (state < .dead ? .hint : .known))
-      #expect(Self.merge(Self.record(state, 2), over: nil, isFirstHand: true) == (state < .dead ? .newcomer : .known))
+      #expect(Self.merge(Self.record(state, 2), over: nil) == (state < .dead ? .hint : .noChange))
+      #expect(
+        Self.merge(Self.record(state, 2), over: nil, isFirstHand: true) == (state < .dead ? .newcomer : .noChange))
     }
     for (isFirstHand, expected) in [(false, MergeResult.unreachable), (true, .newcomer)] {
       let merge = MergeResult(

@@ -72,7 +72,7 @@ struct HandshakeTests {
 
   /// The pages that so many newcomers get, which pull at the same moment.
   private static func pages(_ count: Int, from fixture: inout NodeFixture, nonce: UInt64 = 1) -> [Message] {
-    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
+    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.bucketCount))
     let effects = (900..<900 + count).flatMap { fixture.receive(empty, from: Peer($0), nonce: nonce, padded: 1184) }
     return effects.sent(.page).map(\.message)
   }
@@ -100,7 +100,7 @@ struct HandshakeTests {
     #expect(Self.pages(5, from: &small).allSatisfy { $0.body == .page(more: true) })
     var fixture = NodeFixture.crowded(200)
     _ = Self.pages(5, from: &fixture)
-    let later = Message.Body.pull(after: Peer(5).address, buckets: Array(repeating: 0, count: Wire.buckets))
+    let later = Message.Body.pull(after: Peer(5).address, buckets: Array(repeating: 0, count: Wire.bucketCount))
     #expect(
       fixture.receive(later, from: Peer(1), nonce: 1, padded: 1184).sent(.page).first?.message.body == .page(more: true)
     )

@@ -58,7 +58,7 @@ struct VerificationTests {
     var outbox = Outbox()
     verifications.verify(Peer(9).address, because: .reported(by: Peer(1).address), Context.withPeers(2))
     for time in 0...after { _ = verifications.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
-    verifications.verify(Peer(9).address, because: .known, Context.withPeers(2, at: .milliseconds(after)))
+    verifications.verify(Peer(9).address, because: .recordNeeded, Context.withPeers(2, at: .milliseconds(after)))
     #expect(verifications.deadline == start + .milliseconds(after + wait))
   }
 
@@ -66,7 +66,7 @@ struct VerificationTests {
     var verifications = AddressVerifier()
     var outbox = Outbox()
     let context = Context.withPeers(2)
-    verifications.verify(Peer(1).address, because: .known, context)
+    verifications.verify(Peer(1).address, because: .recordNeeded, context)
     _ = verifications.ackReceived(from: Peer(1).message(.ack).sender, context, into: &outbox)
     _ = verifications.advance(context, into: &outbox)
     #expect(outbox.sent.count == 1)

@@ -46,7 +46,7 @@ struct ConnectionInquiryTests {
     var outbox = Outbox()
     let member = try #require(monitoredMembers.monitored.first)
     let index = try #require(context.members.index(of: member))
-    context.members.observe(at: index) { for _ in 1...4 { $0.ackReceived(after: .milliseconds(80)) } }
+    context.members.updateObservations(at: index) { for _ in 1...4 { $0.ackReceived(after: .milliseconds(80)) } }
     monitoredMembers.connectionEnded(to: member, context)
     monitoredMembers.dialCompleted(to: member, isOpen: false)
     while monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {

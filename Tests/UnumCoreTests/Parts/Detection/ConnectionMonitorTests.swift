@@ -224,7 +224,7 @@ struct ConnectionMonitorTests {
     }
     #expect(context.evidenceTimeout(for: context.members[index]) == .milliseconds(100))
     // One slow ack may have come in a busy moment.
-    context.members.observe(at: index + 2) { $0.ackReceived(after: .milliseconds(80)) }
+    context.members.updateObservations(at: index + 2) { $0.ackReceived(after: .milliseconds(80)) }
     #expect(context.evidenceTimeout(for: context.members[index + 2]) == .milliseconds(10))
     #expect(context.evidenceTimeout(for: context.members[index + 1]) == .milliseconds(10))
   }

@@ -96,7 +96,7 @@ struct ProbeTests {
       // Up to the next deadline, so that a ping goes out at the end.
       let effects = fixture.pass(.microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
       let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
-      let walk = fixture.node.context.members.active(period / 2, after: Peer(0).address)
+      let walk = fixture.node.context.members.activeMember(atOffset: period / 2, after: Peer(0).address)
       probes += effects.sent(.ping).map { ($0.to, walk) }
     }
     return probes
@@ -158,7 +158,9 @@ struct ProbeTests {
   @Test func `the times of a probe follow the measured round trip`() {
     var fixture = NodeFixture.settled(3)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
-    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) } }
+    fixture.node.context.members.updateObservations(at: index) {
+      for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) }
+    }
     let stretch = fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index])
     #expect((3.3...3.4).contains(stretch), "\(stretch)")
     // Its first acks alone say little if all others are quick.
@@ -169,7 +171,9 @@ struct ProbeTests {
       #expect((multiplier > 1.5) == (number == 4), "\(multiplier) after \(number) acks")
     }
     // The node waits for a member on another continent, but not for ever.
-    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .seconds(20)) } }
+    fixture.node.context.members.updateObservations(at: index) {
+      for _ in 0..<50 { $0.ackReceived(after: .seconds(20)) }
+    }
     #expect(fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index]) == 10)
   }
 
@@ -201,7 +205,9 @@ struct ProbeTests {
     var fixture = NodeFixture.settled(3)
     for peer in 1...3 {
       let index = fixture.node.context.members.index(of: Peer(peer).address)!
-      fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.ackReceived(after: .milliseconds(700)) } }
+      fixture.node.context.members.updateObservations(at: index) {
+        for _ in 0..<50 { $0.ackReceived(after: .milliseconds(700)) }
+      }
     }
     let probes = fixture.pass(.seconds(4)).sent(.ping).count
     // One in each period, although each had ten times as long.

@@ -23,11 +23,11 @@ struct RefutationTests {
   @Test func `an accusation is refuted at once, even at the start, and the next one a period later`() {
     var refutation = Refutation(at: at(0))
     refutation.enqueue(Self.record(5), own: 5)
-    #expect(refutation.take(at: at(0), Self.settings) == Self.record(5))
+    #expect(refutation.dequeue(at: at(0), Self.settings) == Self.record(5))
     refutation.enqueue(Self.record(6), own: 6)
     #expect(refutation.deadline == at(400))
-    #expect(refutation.take(at: at(399), Self.settings) == nil)
-    #expect(refutation.take(at: at(400), Self.settings) == Self.record(6))
+    #expect(refutation.dequeue(at: at(399), Self.settings) == nil)
+    #expect(refutation.dequeue(at: at(400), Self.settings) == Self.record(6))
   }
 
   @Test func `accusations alone never double the wait, or packet loss would kill an active member`() {
@@ -35,7 +35,7 @@ struct RefutationTests {
     var times: [Int64] = []
     for millisecond in stride(from: Int64(0), to: 4_000, by: 10) {
       refutation.enqueue(Self.record(5), own: 5)
-      if refutation.take(at: at(millisecond), Self.settings) != nil { times.append(millisecond) }
+      if refutation.dequeue(at: at(millisecond), Self.settings) != nil { times.append(millisecond) }
     }
     #expect(times == Array(stride(from: 0, to: 4_000, by: 400)))
   }
@@ -45,7 +45,7 @@ struct RefutationTests {
     var refutation = Refutation(at: at(0))
     return stride(from: Int64(0), to: end, by: Int.Stride(interval)).filter { millisecond in
       refutation.enqueue(Self.record(UInt64(10 + millisecond)), own: 5)
-      return refutation.take(at: at(millisecond), Self.settings) != nil
+      return refutation.dequeue(at: at(millisecond), Self.settings) != nil
     }
   }
 
@@ -66,11 +66,11 @@ struct RefutationTests {
     var time: Int64 = 0
     for _ in 0..<6 {
       refutation.enqueue(Self.record(UInt64(10 + time)), own: 5)
-      while refutation.take(at: at(time), Self.settings) == nil { time += 10 }
+      while refutation.dequeue(at: at(time), Self.settings) == nil { time += 10 }
     }
     time += 12_800 + 60_001
     refutation.enqueue(Self.record(9), own: 5)
-    #expect(refutation.take(at: at(time), Self.settings) != nil)
+    #expect(refutation.dequeue(at: at(time), Self.settings) != nil)
     refutation.enqueue(Self.record(11), own: 5)
     #expect(refutation.deadline == at(time + 400))
   }
@@ -79,18 +79,18 @@ struct RefutationTests {
     var refutation = Refutation(at: at(0))
     for time in [0, 400, 1_200] as [Int64] {
       refutation.enqueue(Self.record(9), own: 5)
-      #expect(refutation.take(at: at(time), Self.settings) != nil)
+      #expect(refutation.dequeue(at: at(time), Self.settings) != nil)
     }
     refutation.enqueue(Self.record(9), own: 5)
     refutation.enqueue(Self.record(5), own: 5)
-    #expect(refutation.take(at: at(1_300), Self.settings) == Self.record(5))
+    #expect(refutation.dequeue(at: at(1_300), Self.settings) == Self.record(5))
   }
 
   @Test func `the highest of several records is the one that is outbid`() {
     var refutation = Refutation(at: at(0))
     for incarnation in [5, 9, 7] as [UInt64] { refutation.enqueue(Self.record(incarnation), own: 5) }
     #expect(refutation.deadline == at(0))
-    #expect(refutation.take(at: at(1), Self.settings) == Self.record(9))
+    #expect(refutation.dequeue(at: at(1), Self.settings) == Self.record(9))
     // It also outbids the accusation.
     #expect(refutation.deadline == .distantFuture)
   }
@@ -101,7 +101,7 @@ struct RefutationTests {
     #expect(refutation.deadline == .distantFuture)
     refutation.enqueue(Self.record(5), own: 5)
     refutation.enqueue(Self.record(Wire.maximumIncarnation), own: 5)
-    #expect(refutation.take(at: at(1), Self.settings) == Self.record(5))
+    #expect(refutation.dequeue(at: at(1), Self.settings) == Self.record(5))
   }
 
   @Test(arguments: [Record.State.suspect, .dead, .left])
@@ -154,7 +154,7 @@ struct RefutationTests {
     var refutation = Refutation(at: start)
     refutation.enqueue(Peer(0).record(.dead), own: Peer(0).incarnation)
     refutation.enqueue(Peer(0).record(.suspect), own: Peer(0).incarnation)
-    let refuted = refutation.take(at: refutation.deadline, settings)
+    let refuted = refutation.dequeue(at: refutation.deadline, settings)
     #expect(refuted?.state == .dead)
     #expect(refutation.deadline == .distantFuture)
   }
@@ -164,7 +164,7 @@ struct RefutationTests {
     var refutation = Refutation(at: start)
     let own = Peer(0).record(incarnation: 10)
     #expect(refutation.merge(Peer(0).record(.suspect, incarnation: 10), own: own) == .disputed)
-    #expect(refutation.take(own: Peer(0).record(incarnation: 11), at: start, Settings()) == nil)
+    #expect(refutation.takeRecordToRefute(own: Peer(0).record(incarnation: 11), at: start, Settings()) == nil)
   }
 
   @Test func `in a fight over its address a node spreads no record of itself until it may outbid`() {

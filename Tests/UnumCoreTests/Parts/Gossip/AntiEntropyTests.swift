@@ -284,19 +284,19 @@ struct AntiEntropyTests {
     let settings = Settings()
     var antiEntropy = AntiEntropy(at: start, settings)
     func differs(from peer: Peer, at now: Instant) {
-      let isTime = antiEntropy.isTimeToPull(
-        from: peer.address, isEqual: false, isOnRequest: false, at: now, settings)
+      let isTime = antiEntropy.recordComparison(
+        with: peer.address, isEqual: false, isOnRequest: false, at: now, settings)
       #expect(!isTime)
     }
     differs(from: Peer(1), at: start)
     let due = antiEntropy.deadline(settings)
-    var asked = antiEntropy.peerToAsk(at: due, settings)
+    var asked = antiEntropy.takePeerToPing(at: due, settings)
     #expect(asked == Peer(1).address)
     let late = antiEntropy.deadline(settings)
-    asked = antiEntropy.peerToAsk(at: late, settings)
+    asked = antiEntropy.takePeerToPing(at: late, settings)
     #expect(asked == nil)
     differs(from: Peer(2), at: late)
-    asked = antiEntropy.peerToAsk(at: antiEntropy.deadline(settings), settings)
+    asked = antiEntropy.takePeerToPing(at: antiEntropy.deadline(settings), settings)
     #expect(asked == Peer(2).address)
   }
 
@@ -308,10 +308,10 @@ struct AntiEntropyTests {
     ] {
       var antiEntropy = AntiEntropy(at: start, settings)
       let peer = Peer(1).address
-      let first = antiEntropy.isTimeToPull(
-        from: peer, isEqual: false, isOnRequest: false, at: start, settings)
-      let second = antiEntropy.isTimeToPull(
-        from: peer, isEqual: false, isOnRequest: isOnRequest, at: at, settings)
+      let first = antiEntropy.recordComparison(
+        with: peer, isEqual: false, isOnRequest: false, at: start, settings)
+      let second = antiEntropy.recordComparison(
+        with: peer, isEqual: false, isOnRequest: isOnRequest, at: at, settings)
       #expect(!first)
       #expect(second == isTime)
     }
@@ -328,14 +328,14 @@ struct AntiEntropyTests {
   @Test func `an old mismatch does not shorten the backoff after fruitless pulls`() {
     var antiEntropy = AntiEntropy(at: start - .seconds(20), Settings())
     for _ in 0..<5 { antiEntropy.endPull(didChangeList: false, at: start, Settings()) }
-    _ = antiEntropy.isTimeToPull(from: Peer(1).address, isEqual: false, isOnRequest: false, at: start, Settings())
+    _ = antiEntropy.recordComparison(with: Peer(1).address, isEqual: false, isOnRequest: false, at: start, Settings())
     #expect(antiEntropy.deadline(Settings()) == antiEntropy.notBefore)
     #expect(antiEntropy.notBefore > start + .seconds(10))
   }
 
   @Test func `an unverified peer's pull gets a response where it came from, and not at the address that it claims`() {
     var fixture = NodeFixture()
-    let buckets = [UInt64](repeating: 1, count: Wire.buckets)
+    let buckets = [UInt64](repeating: 1, count: Wire.bucketCount)
     let effects = fixture.receive(
       .pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
     #expect(effects.sent(.page).map(\.to) == [Peer(77).address])

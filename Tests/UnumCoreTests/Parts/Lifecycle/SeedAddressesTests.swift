@@ -35,7 +35,7 @@ struct SeedAddressesTests {
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
     seed.recordResponder(Peer(1).address, at: Peer(8).address)
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
-    #expect(seed.missing(Context.withPeers(1)) == [Peer(9).address])
+    #expect(seed.missingAddresses(Context.withPeers(1)) == [Peer(9).address])
   }
 
   @Test func `all of a name's thousands of addresses are tried in the end`() {
