@@ -83,6 +83,15 @@ struct ConnectionMonitorTests {
     #expect(Set(effects.notifiedMembers).isSuperset(of: monitored))
   }
 
+  @Test func `another member replaces a monitored one that leaves`() throws {
+    var fixture = Self.fixture()
+    let leaver = try Self.victim(of: fixture)
+    fixture.receive(from: leaver, rumours: [leaver.record(.left)])
+    fixture.pass(.milliseconds(150))
+    #expect(Self.monitored(by: fixture).count == 3)
+    #expect(!Self.monitored(by: fixture).contains(leaver.address))
+  }
+
   @Test func `while the list changes all the time, a node chooses once a second`() {
     var fixture = NodeFixture { $0.monitoredMembers = 3 }
     var choices: [Int] = []

@@ -66,6 +66,17 @@ struct DeadMemberNotifierTests {
     #expect(blocked.unreadable == nil)
   }
 
+  @Test func `a blocked member that has returned raises no alarm at its next death`() {
+    var fixture = Self.withDeadPeer(peers: 2)
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    var returned = Peer(1)
+    returned.incarnation += 1
+    fixture.receive(from: returned, rumours: [returned.record()])
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.node.health.blockedMember == nil)
+  }
+
   @Test func `a blocked member stays so among many that are really dead`() {
     var fixture = NodeFixture.settled(10)
     fixture.responding.removeFirst(7)

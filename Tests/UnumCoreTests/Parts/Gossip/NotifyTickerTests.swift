@@ -57,6 +57,21 @@ struct NotifyTickerTests {
     #expect(pairs.count == 21, "every pair of the seven members is chosen")
   }
 
+  @Test func `a lone node notifies its extra peers`() {
+    var fixture = NodeFixture { $0.notifyPeers = ["one"] }
+    #expect(Self.notifies(fixture.pass(.seconds(6))) == 3)
+  }
+
+  @Test func `a member that has never sent us an ack gets no notify`() {
+    var context = Context.withPeers(1)
+    _ = context.members.insert(MemberEntry(record: Peer(2).record(), since: context.time, verification: .indirect))
+    var ticker = NotifyTicker(at: context.time)
+    var generator = Generator(seed: 1)
+    var outbox = Outbox()
+    _ = ticker.tick(.initial, context, using: &generator, into: &outbox)
+    #expect(outbox.effects.notifiedMembers == [Peer(1).address])
+  }
+
   @Test func `a node that leaves posts to nobody`() {
     var fixture = NodeFixture.settled(2) { $0.notifyPeers = ["one"] }
     _ = fixture.handle(.leaveRequested)
