@@ -7,7 +7,6 @@ rule here asks for an operator's operands. Nor do the rules know types: a mutant
 import collections
 import dataclasses
 import itertools
-import re
 
 import tree_sitter
 import tree_sitter_swift
@@ -310,12 +309,10 @@ def describe(mutant, node, source):
 
 
 def parse(path, source):
-    # The grammar cannot read a line that begins with `*`, so it is joined to the one before. No offset changes.
-    joined = re.sub(r"\n(?= +\* )", " ", source)
     # One byte for each character, so that the tree's offsets fit the source. Only comments and strings go beyond ASCII.
-    root = PARSER.parse(joined.encode("ascii", "replace")).root_node
+    root = PARSER.parse(source.encode("ascii", "replace")).root_node
     if root.has_error:
-        line = source.count("\n", 0, max(node.start_byte for node in walk(root) if node.has_error)) + 1
+        line = max(node.start_point.row for node in walk(root) if node.has_error) + 1
         raise SystemExit(f"{path}:{line}: tree-sitter-swift cannot read this. Write it another way, or update the grammar.")
     return root
 

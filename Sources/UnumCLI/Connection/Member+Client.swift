@@ -11,21 +11,26 @@ extension Member {
   /// - Parameter securePort: the HTTPS port of a node that we have reached, which we assume for this member too; nil if
   ///   that node has no TLS.
   func clients(like client: ClusterClient, securePort: UInt16?) -> [ClusterClient] {
+    guard let securePort else { return plainClients(like: client) }
     var target = address
-    target.port = securePort ?? httpPort
-    guard let securePort else {
-      // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
-      // would bypass the proxy, and send the token in cleartext.
-      let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
-      let servesHTTP = httpPort != 0
-      guard servesHTTP, !expectsTLS else { return [] }
-      guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }
-      return [plainClient]
-    }
+    target.port = securePort
     let isHostName = name.lowercased().utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789.-".utf8.contains($0) }
     var urls: [String] = []
     if client.hasAuthorities, isHostName { urls.append("https://\(name):\(securePort)") }
     urls.append("https://\(target)")
     return urls.compactMap { try? ClusterClient(of: $0, at: address.host, like: client) }
+  }
+
+  /// A client for the member's cleartext port, if it has one that is safe to use.
+  private func plainClients(like client: ClusterClient) -> [ClusterClient] {
+    // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
+    // would bypass the proxy, and send the token in cleartext.
+    let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
+    let servesHTTP = httpPort != 0
+    guard servesHTTP, !expectsTLS else { return [] }
+    var target = address
+    target.port = httpPort
+    guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }
+    return [plainClient]
   }
 }

@@ -98,7 +98,8 @@ struct Endpoint: Sendable {
     let hostAndPort = rest.prefix { !"/?#".contains($0) }
     origin += hostAndPort
     let pathAndQuery = rest.dropFirst(hostAndPort.count)
-    origin += pathAndQuery.prefix(1)
+    let delimiter = pathAndQuery.prefix(1)  // "/", "?" or "#", if any
+    origin += delimiter
     if pathAndQuery.count > 1 { origin += "…" }
     return origin
   }

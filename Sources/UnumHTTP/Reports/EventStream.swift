@@ -23,13 +23,14 @@ struct EventStream: Sendable {
   /// Whether the stream has another piece without a further change.
   var hasMore: Bool { !position.unsent.isEmpty }
 
-  /// The events that the client does not have yet. If there are none, returns a heartbeat if one is due, and otherwise
-  /// nil. If the tokens have changed, cancels the slot and returns nil instead of the events.
+  /// Returns what to send next.
+  /// - Without new events: a heartbeat if one is due, or else nil.
+  /// - With new events: those events. But if the tokens have changed, cancels the slot and returns nil.
   mutating func nextPiece(isHeartbeatDue: Bool) -> StreamPiece? {
     guard let piece = encoder.advance(&position) else {
       return isHeartbeatDue ? Self.heartbeat : nil
     }
-    // Check only after reading the node's state. Otherwise the client could see a value written after its revocation.
+    // Check the tokens after `advance`, so that the client never sees a value written after its token was revoked.
     if areTokensUnchanged() { return piece }
     slot.cancellation.cancel()
     return nil

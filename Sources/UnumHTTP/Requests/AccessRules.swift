@@ -39,6 +39,8 @@ struct AccessRules: Equatable, Sendable {
     anonymousRights = rights
   }
 
+  var rightsWithoutToken: AccessRights { rights([]) }
+
   /// The rights of a client with these Authorization values. If `requiresSignedNotifies`, an unsigned notify needs a
   /// token, even if writes need none.
   func rights(_ authorization: [String] = [], requiresSignedNotifies: Bool = false) -> AccessRights {

@@ -80,7 +80,7 @@ extension UnumRoutes {
 
   /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
   private func streamPath(for request: RouteRequest) -> String? {
-    guard allows(Route.watch.specification.rights) else { return nil }
+    guard allowsWithoutToken(Route.watch.specification.rights) else { return nil }
     return request.prefix + "/watch?flags"
   }
 

@@ -137,12 +137,11 @@ extension UnumRoutes {
       node.merge(notify.stamp, notify.lineage, from: notify.notifier, via: writer(of: request), completion: completion)
     }
     return perform(startMerge) { [self, generation = notify.stamp.generation] result throws(RouteError) in
-      // An error that must stay hidden is reported as success.
+      // Throw only errors that the sender may see. The others fall through to 200.
       if case .failure(let error) = result, mayReveal(error, to: request) {
         throw mergeError(error, generation: generation)
       }
-      // Send no body. The notifier of the Go tutorial (see the README) never reads bodies, and an unread body would
-      // keep it from reusing its connection.
+      // Send no body: some Go notifiers never read it, and then cannot reuse their connection.
       return .ready(RouteResponse(status: .ok))
     }
   }

@@ -92,15 +92,15 @@ extension UnumRoutes {
       let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
       slot.release()
       guard hasCaughtUp else { throw .behind }
-      // A request that is much older than the wait allows means that the process has stalled. The client may have given
-      // up and written something else since, so its old write must not begin now.
+      // If the request is much older than the longest wait, the process has stalled. The client may have given up and
+      // written something else since, so its old write must not begin now.
       guard request.age < WaitTime.forSeen * 2 else { throw .behind }
       return try next(nil)
     }
   }
 
-  /// Takes a watcher's slot, and authorizes the request again. A change of the access tokens cancels all existing
-  /// slots. So a change since the first authorization would have missed this request, which had no slot yet.
+  /// Takes a watcher's slot, and authorizes the request again. New access tokens cancel only requests that already have
+  /// a slot. This request had none until now, so its token may have been revoked unnoticed.
   func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
     let slot = try watchers.takeSlot(for: request.client, named: request["name"], failingAs: request["failing"])
     try authorize(request)

@@ -34,8 +34,9 @@ public final class UnumRoutes: Sendable {
     /// The names (`/watch?name=`) of the watchers that must be connected. The node raises an alarm if one is missing.
     package var expectedWatches: [String] = []
     /// How long a request waits in an application's router before we start to detect a disconnect. Detection prevents
-    /// reuse of the connection (see `DisconnectDetector`), and most writes that wait for copies end within a second.
-    /// A longer delay would let clients that are gone fill the slots.
+    /// reuse of the connection (see `DisconnectDetector`). With a shorter delay, writes that wait for copies would lose
+    /// their connections; most end within a second. With a longer delay, disconnected clients would use up the limit on
+    /// waiting requests.
     package var disconnectDetectionDelay: Duration = .seconds(1)
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
@@ -100,7 +101,7 @@ public final class UnumRoutes: Sendable {
     let old = access.withLockedValue { rules in exchange(&rules, with: new) }
     guard new != old else { return }
     watchers.cancelAll()
-    let newAnonymousRights = new.rights().subtracting(old.rights())
+    let newAnonymousRights = new.rightsWithoutToken.subtracting(old.rightsWithoutToken)
     guard !newAnonymousRights.isEmpty else { return }
     let action = newAnonymousRights.contains(.write) ? "write" : "read"
     node.logger.warning(
@@ -112,7 +113,7 @@ public final class UnumRoutes: Sendable {
   /// Warns if some of these routes, which an application serves, let anybody change the value.
   package func warnIfOpen(_ routes: Set<UnumRoute>) {
     let writingRoutes = routes.map(\.specification).filter { $0.effect != .reads }
-    let openPaths = writingRoutes.filter { allows($0.rights) }.map(\.path)
+    let openPaths = writingRoutes.filter { allowsWithoutToken($0.rights) }.map(\.path)
     if !openPaths.isEmpty { warn(thatAnyoneCanWriteAt: openPaths.sorted().joined(separator: " or ")) }
   }
 
@@ -151,7 +152,12 @@ extension UnumRoutes {
   /// been revoked meanwhile, so a read is authorized again. That check comes after the step, so that the client cannot
   /// get a value that was written after the revocation.
   func resume(_ request: RouteRequest, with step: () throws(RouteError) -> ResponseOrWait) -> ResponseOrWait {
-    let result = Result(catching: step)
+    reauthorize(request, thenReturn: Result(catching: step))
+  }
+
+  private func reauthorize(_ request: RouteRequest, thenReturn result: Result<ResponseOrWait, RouteError>)
+    -> ResponseOrWait
+  {
     do {
       if request.specification.effect == .reads { try authorize(request) }
       return try result.get()
@@ -164,9 +170,9 @@ extension UnumRoutes {
   @concurrent func resume(_ request: RouteRequest, after work: ResponseOrWait.Work) async -> ResponseOrWait {
     do {
       let result = try await work()
-      return resume(request) { result }
+      return reauthorize(request, thenReturn: .success(result))
     } catch {
-      return resume(request) { () throws(RouteError) in throw error }
+      return reauthorize(request, thenReturn: .failure(error))
     }
   }
 
@@ -270,8 +276,10 @@ extension UnumRoutes {
 // MARK: Access
 
 extension UnumRoutes {
-  /// Whether a client with these Authorization values has the rights. Without any, whether anybody has them.
-  func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
+  func allowsWithoutToken(_ needed: AccessRights) -> Bool { allows(needed, with: []) }
+
+  /// Whether a client with these Authorization values has the rights.
+  func allows(_ needed: AccessRights, with authorization: [String]) -> Bool {
     let requiresSignedNotifies = needed.contains(.notify) && node.notifyKeys?.areRequired == true
     let granted = access.withLockedValue { $0.rights(authorization, requiresSignedNotifies: requiresSignedNotifies) }
     return granted.contains(needed)
@@ -314,11 +322,11 @@ extension UnumRoutes {
     let authorization = request.fields.values("authorization")
     if authorization.isEmpty { return (request.client.address, nil) }
     let name = access.withLockedValue { $0.nameOfToken(in: authorization) }
-    // "admin" is not a person, but a name that `unum keygen` gives.
-    let namesPerson = name != nil && name != "admin"
     // The CLI may borrow a token from the node's own token file, and then sends Unum-Shared-Token. That token may be
     // another person's, so the history omits its name. We believe the header only from local clients, or a thief could
     // hide the name of a stolen token.
+    // The name "admin", which `unum keygen` gives, identifies nobody, so it may stay.
+    let namesPerson = name != nil && name != "admin"
     if namesPerson, request.fields["unum-shared-token"] == "true", request.isFromThisMachine {
       return (request.client.address, "a shared file")
     }

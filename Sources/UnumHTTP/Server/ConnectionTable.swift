@@ -1,4 +1,5 @@
-// Tracks open connections, starts their writes and flushes them together, and chooses which to evict at the limit.
+// Tracks open connections, batches their requests to change the value, flushes their responses together, and chooses
+// which connection to evict at the limit.
 //
 // A new connection is always admitted, if need be in place of another. If we refused new connections, a thousand silent
 // clients could keep out the health probes. The orchestrator would then kill the process, and the value would be lost
@@ -52,9 +53,10 @@ final class ConnectionTable {
   /// The last Host field that was found valid. Most clients send the same one, also on a new connection.
   var knownHost = ""
   private var listeners: [any Channel] = []
-  /// The connections that have a write to start, or output to flush, at the end of the loop's turn: once the loop has
-  /// read all sockets that were ready.
+  /// The connections with a request to change the value, such as `/set`. The node gets these requests at the end of the
+  /// loop's turn: once the loop has read all sockets that were ready.
   private var writers = CircularBuffer<HTTPConnection>()
+  /// The connections with output to flush at the end of the loop's turn.
   private var unflushed = CircularBuffer<HTTPConnection>()
   private var isEndOfTurnScheduled = false
   /// The number of calls of `sweep`, one a second. Connections measure their timeouts with it.
@@ -75,9 +77,10 @@ final class ConnectionTable {
   private var caughtUpAt = Instant(microseconds: 0)
 
   /// The gap between sweeps that counts as a stall. Sweeps are a second apart, so the loop has then stood still for at
-  /// least a second. Shorter stalls do not matter, because few clients give up so soon. After a stall, we allow the
-  /// same time for reading the input that has piled up.
+  /// least a second. Shorter stalls do not matter, because few clients give up so soon.
   private static let stallThreshold: Duration = .seconds(2)
+  /// The time that we allow after a stall for reading the input that has piled up.
+  private static let catchUpTime: Duration = .seconds(2)
   /// How often a stop checks whether an accept queue is empty. The stop takes at most this much longer for it.
   private static let queueCheckInterval: TimeAmount = .milliseconds(10)
 
@@ -149,7 +152,8 @@ final class ConnectionTable {
   func sweep() {
     sweepCount += 1
     let now = clock()
-    if now - lastSweep > ConnectionTable.stallThreshold { caughtUpAt = now + ConnectionTable.stallThreshold }
+    let isSweepOverdue = now - lastSweep > ConnectionTable.stallThreshold
+    if isSweepOverdue { caughtUpAt = now + ConnectionTable.catchUpTime }
     lastSweep = now
     for entry in unsubscribed.values { entry.connection.handle(.swept) }
     broadcaster.visitAll()
@@ -217,7 +221,7 @@ final class ConnectionTable {
     let isExpendable = rank.isOverShare && !rank.activity.isBusy
     let hardLimit = limits.connections + limits.spare
     guard isExpendable || nonWatcherCount >= hardLimit else { return }
-    countRefusal()
+    countRefusal()  // The metrics count an eviction as a refusal.
     remove(connection)
     connection.handle(.aborted(.evicted))
   }

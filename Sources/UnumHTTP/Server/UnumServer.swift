@@ -242,7 +242,7 @@ public final class UnumServer: Service {
 
   /// Starts the node. Called once all listeners are open, so that a node that cannot bind its ports never joins.
   private func startNode() {
-    let anyoneCanWrite = routes.allows(.write) || routes.allows(.notify)
+    let anyoneCanWrite = routes.allowsWithoutToken(.write) || routes.allowsWithoutToken(.notify)
     let securePort = secureAddress?.port
     routes.securePort.withLockedValue { $0 = securePort }
     node.begin(http: address, allowsAnonymousWrites: anyoneCanWrite)

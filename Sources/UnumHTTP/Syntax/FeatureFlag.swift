@@ -79,8 +79,8 @@ private struct FlagEvaluationRequest: Decodable {
 
 private struct AnyJSON: Decodable { init(from decoder: any Decoder) {} }
 
-/// The metadata of an OFREP result, which tells an application how far it can trust the flag. SDKs pass metadata on,
-/// unlike response headers.
+/// The metadata of a result in the OpenFeature Remote Evaluation Protocol (OFREP). It tells an application how far it
+/// can trust the flag. SDKs show the application this metadata, but not our response headers.
 struct FeatureFlagMetadata: Encodable {
   /// The node's state, as in `Unum-State`.
   let state: Readiness

@@ -71,7 +71,8 @@ enum MemberBugs {
         }
       }
     },
-    PlantedBug("a refutation counts only when it comes again", .firstHandClaimCounts, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("a refutation counts only when it comes again", .firstHandClaimCounts, under: suspicious, onlyIt: true) {
+      bug in
       var known: [Address: UInt64] = [:]
       bug.plant(hearing: { event in
         guard let (message, from) = event.message, from == message.sender.address else { return event }
@@ -157,7 +158,8 @@ enum MemberBugs {
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },
     PlantedBug(
-      "an ack counts only from where it was asked", .firstHandClaimCounts, under: [.portMapping, .writes], for: .seconds(60)
+      "an ack counts only from where it was asked", .firstHandClaimCounts, under: [.portMapping, .writes],
+      for: .seconds(60)
     ) { bug in
       bug.event = { _, event in
         guard let (message, from) = event.message, message.body == .ack, from != message.sender.address else {

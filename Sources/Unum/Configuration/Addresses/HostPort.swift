@@ -33,7 +33,7 @@ extension Address {
   var familyName: String { isIPv4 ? "IPv4" : "IPv6" }
 
   /// Whether the IP address names one host, rather than being unspecified, multicast or broadcast. Port 1 is a
-  /// placeholder, because `isReachable` also rejects port 0.
+  /// placeholder, because `isValidDestination` also rejects port 0.
   var isUnicastHost: Bool { with(port: 1).isValidDestination }
 
   /// 127.0.0.1 with this port.

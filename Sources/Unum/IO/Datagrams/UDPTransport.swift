@@ -50,8 +50,9 @@ package final class UDPTransport: Sendable {
   /// The buffer size for reading one datagram. It exceeds our largest valid datagram, so a datagram that is truncated
   /// to this size is still rejected as too long.
   private static let readSizePerDatagram = 2048
-  /// The receive buffer: room for about 2,700 datagrams while the process is paused. The kernel doubles this number,
-  /// and charges 768 bytes for each small datagram. It grants what `net.core.rmem_max` allows, and allocates on demand.
+  /// The receive buffer. We ask for 1 MiB, which the kernel doubles. At 768 bytes for each small datagram, that holds
+  /// about 2,700 while the process is paused. The kernel grants what `net.core.rmem_max` allows, and allocates on
+  /// demand.
   private static let receiveBuffer = 1 << 20
   /// The send buffer. A datagram to an unused address in the local network occupies this buffer for three seconds,
   /// while the kernel looks for the host. Pings to such addresses could fill a smaller buffer, leaving no room to
@@ -136,17 +137,23 @@ package final class UDPTransport: Sendable {
   /// Sends datagrams on any socket of our address family, and counts the failures. Runs on the loop.
   func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on socket: ChannelSocket?) {
     let isV6 = !localAddress.isIPv4
-    let wasOpen = socket?.withDescriptor { descriptor in
+    var wasOpen = false
+    socket?.withDescriptor { descriptor in
+      wasOpen = true
       for (bytes, target) in datagrams {
-        guard let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) else { continue }
-        count(failure, times: 1)
-        let isBufferFull = failure == .wouldBlock || failure == .noBufferSpace
-        if isBufferFull { continue }
-        counts.withLockedValue { $0.refusals[target] = Refusal(error: failure, target: target) }
+        if let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) {
+          recordFailure(failure, sendingTo: target)
+        }
       }
-      return true
     }
-    if wasOpen != true { count(.socketNotConnected, times: datagrams.count) }
+    if !wasOpen { count(.socketNotConnected, times: datagrams.count) }
+  }
+
+  private func recordFailure(_ failure: Errno, sendingTo target: Address) {
+    count(failure, times: 1)
+    let isBufferFull = failure == .wouldBlock || failure == .noBufferSpace
+    if isBufferFull { return }
+    counts.withLockedValue { $0.refusals[target] = Refusal(error: failure, target: target) }
   }
 
   /// Returns the recent refusals in address order, and forgets the older ones.

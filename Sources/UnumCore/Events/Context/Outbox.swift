@@ -13,8 +13,9 @@ struct Outgoing: Equatable, Sendable {
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
-  /// The member that the datagram is meant for, if not the destination. An accusation of that member goes first, so
-  /// that it can refute at once (Lifeguard's "buddy system", section IV.C).
+  /// The receiver's address in the member list. It may differ from `destination` when we respond to a datagram's source
+  /// address. An accusation of that member goes first, so that it can refute at once (Lifeguard's "buddy system",
+  /// section IV.C).
   var recipient: Address?
   /// The records to include before any rumours, most important first.
   var priorityRecords: [Record] = []
@@ -22,8 +23,10 @@ struct Outgoing: Equatable, Sendable {
   var limit: Int?
   /// Whether the datagram carries our record, asks for the receiver's, and is padded to `Wire.introductionSize`.
   var introducesUs = false
-  /// The maximum size of the receiver's record, if we ask for it. The request is padded to the size of the response
-  /// with that record. With 0, a ping stays minimal: it gets no records and no padding for one.
+  /// The maximum size of the receiver's record.
+  /// - nil: we do not ask for the record.
+  /// - 0: a ping stays minimal. It carries no records, and is not padded for a record in the response.
+  /// - Otherwise: the request is padded to the size of a response with a record this large.
   var expectedRecordSize: Int?
   /// Whether the datagram goes without piggybacked rumours and without a timed stamp. That is needed if its size was
   /// fixed beforehand, or its receiver may not have verified us.
@@ -138,19 +141,19 @@ struct Outbox: Equatable, Sendable {
 
   /// Orders the effects of a node in a cluster with voters, once its datagrams are among them.
   ///
-  /// Clients' results come before the reports of new values, so that the log knows which values were written here.
-  /// Results and reports normally come before the datagrams. But if a round begins, the datagrams go first, so that the
-  /// other voters can sync while we respond to clients.
+  /// The usual order is: clients' results, reports of new values, datagrams. Results precede reports so that the log
+  /// knows which values were written here. When a round begins, the datagrams move to the front, so that the other
+  /// voters can sync while we respond to clients.
   mutating func orderAgreedResults() {
-    let completions = effects.filter { $0.completesRequest }
-    guard !completions.isEmpty else { return }
-    let results = completions + effects.filter { $0.reportsNewValue }
+    let results = effects.filter { $0.completesRequest }
+    guard !results.isEmpty else { return }
+    let resultsAndReports = results + effects.filter { $0.reportsNewValue }
     effects.removeAll { $0.completesRequest || $0.reportsNewValue }
     let beginsRound = effects.contains { $0.storesVotes }
     if !beginsRound, let firstDatagram = effects.firstIndex(where: { $0.sendsDatagram }) {
-      effects.insert(contentsOf: results, at: firstDatagram)
+      effects.insert(contentsOf: resultsAndReports, at: firstDatagram)
     } else {
-      effects.append(contentsOf: results)
+      effects.append(contentsOf: resultsAndReports)
     }
   }
 }

@@ -60,7 +60,6 @@ package struct Record: Equatable, Sendable {
       address: identity.address, incarnation: incarnation, state: .alive, name: identity.name,
       httpPort: identity.httpPort, version: identity.version)
   }
-
 }
 
 extension Record.State {

@@ -210,10 +210,8 @@ struct AddressVerifier: Equatable, Sendable {
     for hint in hints where hint.address != sample {
       guard let index = entries.lastIndex(where: { $0.address == hint.address }) else { continue }
       entries[index].sampled = SampledHint(hint: hint, sample: sample)
-      // Leave the sample time for both of its pings.
-      entries[index].deadline =
-        max(entries[index].deadline, samplePingAt) + AddressVerifier.pingInterval(context)
-        * AddressVerifier.pingsPerHint
+      let timeForSamplePings = AddressVerifier.pingInterval(context) * AddressVerifier.pingsPerHint
+      entries[index].deadline = max(entries[index].deadline, samplePingAt) + timeForSamplePings
     }
     updateDeadline()
   }

@@ -161,8 +161,8 @@ struct Forwarder: Equatable, Sendable {
     // The voter times out a little before we do, so that its verdict still reaches us. It may know that the batch was
     // not applied, whereas our own timeout could only report an unknown outcome.
     let margin = min(timeLeft / 10, Forwarder.maximumMargin)
-    let millisecondsRoundedUp = (timeLeft - margin).microseconds / 1000
-    let timeout = Duration.milliseconds(millisecondsRoundedUp)
+    let wholeMilliseconds = (timeLeft - margin).microseconds / 1000
+    let timeout = Duration.milliseconds(wholeMilliseconds)
     lastBatchID.number += 1
     batch = ForwardedBatch(
       id: lastBatchID, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)

@@ -110,8 +110,8 @@ struct SimulatedDisk: Sendable {
   /// Picks a byte of the stored records. Flips one of its bits, or zeroes the aligned 4, 16 or 64 KiB block around it.
   private static func damage(_ file: inout [UInt8], using generator: inout Generator) {
     let offsetInBothCopies = generator.below(2 * DiskFormat.copySize)
-    let copy = offsetInBothCopies / DiskFormat.copySize
-    let position = DiskFormat.copyOffsets[copy] + offsetInBothCopies % DiskFormat.copySize
+    let (copy, offsetInCopy) = offsetInBothCopies.quotientAndRemainder(dividingBy: DiskFormat.copySize)
+    let position = DiskFormat.copyOffsets[copy] + offsetInCopy
     let losesBlock = generator.chance(0.5)
     if losesBlock {
       let blockSize = generator.pick([4096, 16_384, 65_536])

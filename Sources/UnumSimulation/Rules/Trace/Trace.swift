@@ -39,13 +39,8 @@ package struct Trace: Sendable {
     if case .received(let bytes, _) = step.event { add(bytes) }
     // Sum the effects' hashes, so that their order does not count. Only the order of datagrams matters, and a change of
     // that order shows in the hashes of later steps.
-    // `add` mixes into `hash`, so the loop borrows that property to hash each effect from zero.
     var sum = hash
-    for effect in step.effects {
-      hash = 0
-      add(effect)
-      sum &+= hash
-    }
+    for effect in step.effects { sum &+= separateHash(of: effect) }
     hash = Hash.mix(sum)
     guard let tracing else { return }
     let prefix = "\(step.time.description) n\(step.host)"
@@ -158,6 +153,15 @@ package struct Trace: Sendable {
     }
   }
 
+  /// The hash of one effect alone. `add` mixes into `hash`, so this saves the run's hash and restores it afterwards.
+  private mutating func separateHash(of effect: Effect) -> UInt64 {
+    let runHash = hash
+    defer { hash = runHash }
+    hash = 0
+    add(effect)
+    return hash
+  }
+
   /// A number for the case in the low bits, with its payload shifted above them.
   private static func code(of reason: StatusChangeReason) -> UInt64 {
     switch reason {
@@ -170,7 +174,7 @@ package struct Trace: Sendable {
     case .suspicionExpired(let pings): 5 ^ (UInt64(pings) << 3)
     case .announced: 6
     case .connectionLost: 7
-    case .portRefused(let pings): 8 ^ (UInt64(pings) << 4)
+    case .portRefused(let pings): 8 ^ (UInt64(pings) << 4)  // 8 needs four bits.
     }
   }
 }
