@@ -12,7 +12,7 @@ from unum_harness.waiting import until
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
 STARTS = 5            # The median survives two starts that something else disturbed.
 SETTLE_SECONDS = 10   # News of the joins still travels for a few seconds.
-IDLE_SECONDS = 10     # 25 probe periods: a member's share of bursts evens out.
+IDLE_SECONDS = 20     # Each monitored connection gets a post in this time, and a member's share of probes evens out.
 
 
 def idle(nodes):
