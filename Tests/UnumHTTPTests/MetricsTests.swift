@@ -115,7 +115,7 @@ struct MetricsPage {
 
 @Suite(.ownThreads) struct MetricsTests {
   private func page(_ sample: Sample, _ shell: [Metric] = []) throws -> MetricsPage {
-    try MetricsPage(MetricsText.render(Metric.all(of: sample.status(), sample.readiness) + shell))
+    try MetricsPage(MetricsText.render(Metric.all(of: sample.status(), isReady: sample.isReady) + shell))
   }
 
   @Test func `values are those of the node`() throws {
@@ -125,7 +125,7 @@ struct MetricsPage {
       Sample.member("a", 1, isSelf: true), Sample.member("b", 2), Sample.member("c", 3),
       Sample.member("d", 4, status: .dead),
     ]
-    sample.readiness = .starting
+    sample.isReady = false
     let page = try page(sample)
     #expect(page.value("unum_value") == -7)
     #expect(page.value("unum_generation") == 9)

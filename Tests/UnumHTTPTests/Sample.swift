@@ -4,14 +4,14 @@
 
 struct Sample {
   var stamp = Stamp.initial
-  var readiness = DetailedReadiness.ready(.first)
+  var isReady = true
   var members: [Member] = []
   var overwrittenWrites: UInt64 = 0
   var unknownWrites: UInt64 = 0
 
   func status() -> StatusSnapshot {
     StatusSnapshot(
-      stamp: stamp, readiness: .first, addressProblem: nil, isLeaving: false, members: members,
+      stamp: stamp, state: NodeState(), members: members,
       convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7,
       overwrittenWrites: overwrittenWrites, unknownWrites: unknownWrites, clocksAhead: 0, retractions: 0,
       localHealth: 2, counters: Counters())

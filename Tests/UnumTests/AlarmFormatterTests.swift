@@ -17,7 +17,9 @@ struct AlarmFormatterTests {
   ) -> [Alarm] {
     var configuration = UnumNode.Configuration.test()
     configuration.size = size
-    var health = HealthSnapshot(readiness: .ready(.first), isCutOff: false, activeCount: 1, latest: .initial)
+    var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
+    health.state.waitReason = nil
+    health.state.connectivity = .first
     change(&health)
     let formatter = AlarmFormatter(
       configuration: configuration, advertised: AdvertisedAddress(address: address, source: source),
@@ -39,29 +41,34 @@ struct AlarmFormatterTests {
 
   @Test func `the disk and the voters say what is wrong with them`() {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
-    expect(faults { $0.diskFailure = "no room" }, .diskFailed, says: "the disk failed (no room)")
+    expect(faults { $0.state.diskFailure = "no room" }, .diskFailed, says: "the disk failed (no room)")
     expect(faults { $0.consensus = consensus(.noMajority) }, .noQuorum, says: "no quorum (n2 is away)")
     expect(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, says: "Stop the writers")
     expect(faults { $0.consensus = consensus(.noSeat) }, .noSeat, says: "has a new disk")
   }
 
   @Test func `a cut-off node says what it lacks`() {
-    expect(faults { $0.isCutOff = true }, .cutOff, says: "no other member is active")
-    expect(faults(size: 5) { ($0.isCutOff, $0.activeCount) = (true, 2) }, .cutOff, says: "2 of 5 members are active")
-    expect(faults { ($0.isCutOff, $0.consensus) = (true, consensus(nil)) }, .cutOff, says: "no majority of the voters")
+    expect(faults { $0.state.connectivity = .alone }, .cutOff, says: "no other member is active")
+    expect(
+      faults(size: 5) { ($0.state.connectivity, $0.activeCount) = (.alone, 2) }, .cutOff,
+      says: "2 of 5 members are active")
+    expect(
+      faults { ($0.state.connectivity, $0.consensus) = (.alone, consensus(nil)) }, .cutOff,
+      says: "no majority of the voters")
   }
 
   @Test func `a node that waits for a majority or for silent seeds is cut off`() {
-    expect(faults { $0.readiness = .withoutMajority(met: 1, needed: 2) }, .cutOff, says: "has met 1 of the 2 nodes")
-    #expect(faults { $0.readiness = .starting }.isEmpty)
-    let silent = faults { ($0.readiness, $0.areSeedsSilent) = (.starting, true) }
+    expect(
+      faults { $0.state.waitReason = .withoutMajority(met: 1, needed: 2) }, .cutOff, says: "has met 1 of the 2 nodes")
+    #expect(faults { $0.state.waitReason = .starting }.isEmpty)
+    let silent = faults { ($0.state.waitReason, $0.areSeedsSilent) = (.starting, true) }
     expect(silent, .cutOff, says: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
   @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
     #expect(faults { $0.areSeedsSilent = true }.isEmpty)
     let peer = IncompatiblePeer(.cluster, address)
-    let incompatible = faults { ($0.isCutOff, $0.areSeedsSilent, $0.incompatiblePeer) = (true, true, peer) }
+    let incompatible = faults { ($0.state.connectivity, $0.areSeedsSilent, $0.incompatiblePeer) = (.alone, true, peer) }
     #expect(incompatible.first?.detail?.contains("no seed") == false)
   }
 
@@ -74,11 +81,13 @@ struct AlarmFormatterTests {
 
   @Test func `the advice about an address depends on the complaint, and on where the address came from`() {
     let unreachable = AddressComplaint(problem: .unreachable, reporter: address)
-    let bound = faults { $0.addressComplaint = unreachable }
+    let bound = faults { $0.state.addressComplaint = unreachable }
     expect(bound, .addressUnreachable, says: "cannot reach this node at its advertised address 10.0.0.1:7946")
     expect(bound, .addressUnreachable, says: "leads to the node; see the setting advertise")
-    expect(faults(source: .configured) { $0.addressComplaint = unreachable }, .addressUnreachable, says: "--dport 7946")
-    let taken = faults { $0.addressComplaint = AddressComplaint(problem: .taken, reporter: address) }
+    expect(
+      faults(source: .configured) { $0.state.addressComplaint = unreachable }, .addressUnreachable, says: "--dport 7946"
+    )
+    let taken = faults { $0.state.addressComplaint = AddressComplaint(problem: .taken, reporter: address) }
     expect(taken, .addressUnreachable, says: "find another process")
   }
 
@@ -86,7 +95,7 @@ struct AlarmFormatterTests {
     let peer = IncompatiblePeer(.otherKey, address)
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. After a")
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "Otherwise change a key")
-    let held = faults { ($0.incompatiblePeer, $0.readiness) = (peer, .blockedByPeer(peer)) }
+    let held = faults { ($0.incompatiblePeer, $0.state.waitReason) = (peer, .blockedByPeer(peer)) }
     expect(held, .seedIncompatible, says: "waits for a member")
   }
 

@@ -189,9 +189,9 @@ import UnumCore
     for await state in one.node.readinessUpdates where state != .starting {
       #expect(state == .unready)
       #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
-      let readiness = DetailedReadiness.withoutMajority(met: 1, needed: 2)
-      await #expect(throws: StoreError.notReady(readiness)) { try await one.node.set(1) }
-      await #expect(throws: StoreError.notRead(readiness)) { try await one.node.read() }
+      let reason = UnreadyReason.withoutMajority(met: 1, needed: 2)
+      await #expect(throws: StoreError.notReady(reason)) { try await one.node.set(1) }
+      await #expect(throws: StoreError.notRead(reason)) { try await one.node.read() }
       break
     }
     let waiting = Task { try await one.node.waitUntilReady() }

@@ -39,13 +39,12 @@ private var events: [Event] {
   return events
 }
 
-private var states: [DetailedReadiness] {
-  var states: [DetailedReadiness] = [
-    .starting, .withoutMajority(met: 1, needed: 2), .notStoring("full", serving: nil), .leaving,
+private var unreadyReasons: [UnreadyReason] {
+  var reasons: [UnreadyReason] = [
+    .starting, .withoutMajority(met: 1, needed: 2), .withoutSeat, .notStoring("full"), .leaving,
   ]
-  for connectivity in connectivities { states += [.ready(connectivity), .withoutSeat(connectivity)] }
-  for problem in AdvertisedAddressProblem.allCases { states.append(.unreachable(problem, by: peer)) }
-  return states + incompatiblePeers.map(DetailedReadiness.blockedByPeer)
+  for problem in AdvertisedAddressProblem.allCases { reasons.append(.unreachable(problem, by: peer)) }
+  return reasons + incompatiblePeers.map(UnreadyReason.blockedByPeer)
 }
 
 private var results: [RequestResult] {
@@ -55,7 +54,7 @@ private var results: [RequestResult] {
     .aboveCeiling(9), .overloaded, .notStored("full"),
   ]
   for problem in ConsensusProblem.allCases { results += [.notApplied(problem), .unknown(problem)] }
-  return results + states.map(RequestResult.notReady)
+  return results + unreadyReasons.map(RequestResult.notReady)
 }
 
 private var reports: [Report] {
@@ -84,7 +83,7 @@ private var effects: [Effect] {
     .storeVotes(votes, stamp, timeLeft: .seconds(1)), .resolve(seed: 0), .left(confirmed: 1),
   ]
   for result in results { effects.append(.complete(request, result)) }
-  return effects + states.map(Effect.readiness) + reports.map(Effect.report)
+  return effects + [.publishState(NodeState())] + reports.map(Effect.report)
 }
 
 private var consensusMessages: [ConsensusMessage] {
@@ -140,7 +139,7 @@ struct TraceWordingTests {
   }
 
   @Test func `no event, effect or message reads like Swift code`() {
-    for code in ["\(DetailedReadiness.ready(.first))", "\(ConsensusProblem.noSeat)", "\(request)"] {
+    for code in ["\(UnreadyReason.notStoring("full"))", "\(ConsensusProblem.noSeat)", "\(request)"] {
       #expect(looksLikeSwift(code))
     }
     var lines = events.map(\.description) + effects.map(\.description) + messages.map(\.description)
@@ -149,7 +148,7 @@ struct TraceWordingTests {
   }
 
   @Test(arguments: [
-    "Events/Event", "Events/Effect", "Events/RequestResult", "Events/Status/DetailedReadiness", "Wire/Message",
+    "Events/Event", "Events/Effect", "Events/RequestResult", "Events/Status/UnreadyReason", "Wire/Message",
     "Wire/ConsensusMessage",
   ])
   func `the samples have every case that the core declares`(file: String) throws {

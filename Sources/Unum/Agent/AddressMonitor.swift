@@ -37,7 +37,7 @@ struct AddressMonitor: Sendable {
   /// Returns where to move, and why; nil if the node should stay, or if the addresses cannot be listed.
   private func prepareMove(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
     guard let localAddresses = try? InterfaceAddress.all() else { return nil }
-    let isRefused = if case .unreachable = agent.published.readiness { true } else { false }
+    let isRefused = agent.published.node.addressComplaint != nil
     guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
       return nil
     }

@@ -26,13 +26,13 @@ extension Agent {
   /// Looks for faults, and logs and publishes the alarms that have changed. Runs on the loop.
   func checkAlarms() {
     alarmCheck.value.deadline = loop.now + Agent.alarmInterval
-    guard let health = read({ $0.node?.health }), health.readiness != .leaving else { return }
+    guard let health = read({ $0.node?.health }), !health.state.isLeaving else { return }
     let formatter = AlarmFormatter(
       configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
       unresolved: workers?.resolver.unresolved ?? [:])
     // A node that is a majority by itself needs no seed, so silent seeds raise no alarm. We still warn once, because a
     // seed may be mistyped.
-    let isMajorityByItself = health.readiness == .ready(.first)
+    let isMajorityByItself = health.state.unreadyReason == nil && health.state.connectivity == .first
     if health.areSeedsSilent, isMajorityByItself, !alarmCheck.value.hasLoggedSilentSeeds {
       alarmCheck.value.hasLoggedSilentSeeds = true
       let text = "This node is a majority by itself, but \(formatter.silentSeeds)"

@@ -187,8 +187,8 @@ extension Agent {
     let backstop = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [leaveAnnounced] in
       _ = leaveAnnounced.open()
     }
-    // `Connectivity.first` is a node that needs no peers. Read it now, because the leave resets `serving`.
-    let isStandalone = published.serving == .first
+    // `Connectivity.first` is a node that needs no peers. Read it now, before the leave changes the member list.
+    let isStandalone = published.node.connectivity == .first
     handle(.leaveRequested)
     await leaveAnnounced.wait()
     backstop.cancel()

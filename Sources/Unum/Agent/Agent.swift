@@ -124,16 +124,13 @@ extension Agent {
   var currentHistory: History { history.withLockedValue { $0 } }
   var historyEntries: [HistoryEntry] { currentHistory.entries(of: identity.name) }
   var timedWriteCount: UInt64 { timedWrites.withLockedValue { $0 } }
-  var isLeaving: Bool { published.readiness == .leaving }
+  var isLeaving: Bool { published.node.readiness == .leaving }
 
   /// Reads the node's state. The protocol waits meanwhile, so the query must be short, and must not call the agent.
   func read<Value>(_ query: (AgentState) -> Value) -> Value { core.withLockedValue { query($0) } }
 
   /// Returns once the node's lock is free.
   func checkLiveness() { core.withLockedValue { _ in } }
-
-  /// Whether the node has finished waiting for the cluster's value, and holds this stamp.
-  func hasSettled(on stamp: Stamp) -> Bool { read { $0.node?.hasFinishedWaiting == true && $0.node?.stamp == stamp } }
 
   /// The time left on the timer of the node's stamp.
   var timeLeft: Duration? { read { $0.node?.timeLeft(at: .system) } }
@@ -275,8 +272,8 @@ extension Agent {
       core.lastRequestID += 1
       let id = RequestID(core.lastRequestID)
       guard var work = core.handle(event(id), moreFollow: core.openBatches > 0) else {
-        let readiness: DetailedReadiness = core.hasEnded ? .leaving : .starting
-        return (id, AgentState.PendingWork(), .notReady(readiness))
+        let reason: UnreadyReason = core.hasEnded ? .leaving : .starting
+        return (id, AgentState.PendingWork(), .notReady(reason))
       }
       if let result = work.takeResult(of: id) { return (id, work, result) }
       core.waiting[id] = client
@@ -332,7 +329,7 @@ extension Agent {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .publishMembers, .publishStatus: break
-      case .readiness: loop.execute { [self] in checkAlarms() }
+      case .publishState: loop.execute { [self] in checkAlarms() }
       case .confirmFresh: encryption.confirmFresh(datagram)
       case .complete(let request, let result):
         // Send the earlier datagrams first, to keep the order of the effects.

@@ -77,15 +77,9 @@ struct AgentState {
     let now = Now.system
     if recorder.needsNewSegment(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.append(event, at: now, moreFollow: moreFollow)
-    let wasWaiting = node?.hasFinishedWaiting == false
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var work = PendingWork(effects: effects)
     for effect in effects { publish(effect, waking: &work.wakeups) }
-    // The wait for the cluster's value has just ended, so streams may now show the value. Wake them explicitly: if the
-    // node stays unready for another reason, no effect does so.
-    if wasWaiting, node?.hasFinishedWaiting == true {
-      work.wakeups += published.changeDeferringWakeups(.readiness) { _ in }
-    }
     if !moreFollow, let deadline = node?.nextDeadline, mustRescheduleTimer(for: deadline) {
       timerDeadline = deadline
       work.mustArmTimer = true
@@ -109,7 +103,7 @@ struct AgentState {
     switch effect {
     case .publish(let stamp), .retract(let stamp):
       wakeups += published.changeDeferringWakeups(.value) { $0.stamp = stamp }
-    case .readiness(let state): wakeups += published.changeDeferringWakeups(.readiness) { $0.show(state) }
+    case .publishState(let state): wakeups += published.changeDeferringWakeups(.readiness) { $0.show(state) }
     case .publishMembers: wakeups += published.changeDeferringWakeups(.members) { $0.memberChanges += 1 }
     case .publishStatus(let round): wakeups += published.changeDeferringWakeups(.status) { $0.statusRound = round }
     default: break

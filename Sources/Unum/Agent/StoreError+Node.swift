@@ -26,8 +26,8 @@ extension RequestResult {
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
     case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
     case (.overloaded, _): .failure(.overloaded)
-    case (.notReady(let state), .read): .failure(.notRead(state))
-    case (.notReady(let state), _): .failure(.notReady(state))
+    case (.notReady(let reason), .read): .failure(.notRead(reason))
+    case (.notReady(let reason), _): .failure(.notReady(reason))
     // `notStored` usually means a failed disk. But a stopping agent gives it to all waiting clients, even readers.
     case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
     case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
@@ -98,16 +98,17 @@ extension StoreError {
 
   static let abandoned = StoreError.undecided(because: "the request was cancelled")
 
-  static func notReady(_ state: DetailedReadiness) -> StoreError {
+  static func notReady(_ reason: UnreadyReason) -> StoreError {
     var remedy = "Write to another node."
-    if case .withoutMajority = state {
+    if case .withoutMajority = reason {
       remedy += " Without voters, you can force a whole value; if timed, with 'then'."
     }
-    return StoreError(.notReady, "Nothing was written, because this node is not ready: \(state.description). \(remedy)")
+    return StoreError(
+      .notReady, "Nothing was written, because this node is not ready: \(reason.description). \(remedy)")
   }
 
-  static func notRead(_ state: DetailedReadiness) -> StoreError {
-    .notDone(.notReady, because: "this node is not ready: \(state.description)")
+  static func notRead(_ reason: UnreadyReason) -> StoreError {
+    .notDone(.notReady, because: "this node is not ready: \(reason.description)")
   }
 
   static func aboveCeiling(_ ceiling: UInt64) -> StoreError {

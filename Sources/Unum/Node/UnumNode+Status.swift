@@ -10,12 +10,12 @@ extension UnumNode {
   public func status() async throws(StoreError) -> ClusterStatus {
     await waitBrieflyForStart()
     // Read this before the snapshot, whose stamp could otherwise predate the value that the node has learnt.
-    let knewValue = current != nil
+    let hasValue = current != nil
     guard let snapshot = await agent?.pollMembers() else {
       if Task.isCancelled { throw .cancelled }
-      throw .notRead(detailedReadiness)
+      throw .notRead(refusalReason)
     }
-    var status = status(from: snapshot, knowsValue: knewValue)
+    var status = status(from: snapshot, hasValue: hasValue)
     status.judge(sizeSetting: configuration.nameOfSetting(.size))
     return status
   }
@@ -23,12 +23,12 @@ extension UnumNode {
   /// The status from the node's own knowledge; nil before its start. It asks no members, so it has no verdict on the
   /// cluster.
   package var localStatus: ClusterStatus? {
-    let knewValue = current != nil
-    return snapshot.map { status(from: $0, knowsValue: knewValue) }
+    let hasValue = current != nil
+    return snapshot.map { status(from: $0, hasValue: hasValue) }
   }
 
-  private func status(from snapshot: StatusSnapshot, knowsValue: Bool) -> ClusterStatus {
-    let stamp = knowsValue ? snapshot.stamp : nil
+  private func status(from snapshot: StatusSnapshot, hasValue: Bool) -> ClusterStatus {
+    let stamp = hasValue ? snapshot.stamp : nil
     var status = ClusterStatus(
       cluster: configuration.cluster, size: configuration.size, stamp: stamp,
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
@@ -48,18 +48,17 @@ extension UnumNode {
     // Only this node's own alarms have a detail.
     let localAlarmKinds = alarms.filter { $0.detail != nil }.map(\.kind)
     var problems: [String] = []
-    let readiness = detailedReadiness
-    // A draining node still serves its clients, so that is not a problem.
-    let isDraining = readiness == .leaving && serving != nil
-    if !readiness.isReady, !isDraining {
-      problems.append(configuration.message("Not ready: \(readiness.description)", about: readiness.settings))
+    // Use the protocol's state, which leaves out a drain: a draining node still serves its clients.
+    let state = snapshot.state
+    if state.unreadyReason != nil {
+      problems.append(configuration.message("Not ready: \(state.description)", about: state.settings))
     }
     if let problem = snapshot.consensus?.problem, !localAlarmKinds.contains(.noQuorum),
       !localAlarmKinds.contains(.noSeat)
     {
       problems.append("Writes fail: \(problem.description)")
     }
-    if snapshot.readiness == .alone, !localAlarmKinds.contains(.cutOff) {
+    if state.isCutOff, !localAlarmKinds.contains(.cutOff) {
       problems.append("Cut off: too few members are active, so the value may be out of date")
     }
     return problems

@@ -9,7 +9,7 @@ extension UnumNode: ValueStore {
   public func read() async throws(StoreError) -> Stamp {
     if readiness == .starting { await waitBriefly(until: { readiness != .starting }) }
     guard !Task.isCancelled else { throw .cancelled }
-    guard serving != nil else { throw .notRead(detailedReadiness) }
+    guard state.valueState != .unready else { throw .notRead(refusalReason) }
     return heldStamp
   }
 
@@ -52,7 +52,7 @@ extension UnumNode {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
-    guard let agent = agentIfWritable else { return completion(.failure(.notReady(detailedReadiness))) }
+    guard let agent = agentIfWritable else { return completion(.failure(.notReady(refusalReason))) }
     agent.write(write, by: writer, completion: completion)
   }
 
@@ -98,7 +98,7 @@ extension UnumNode {
     _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion
   ) {
-    guard let agent else { return completion(.failure(.notReady(detailedReadiness))) }
+    guard let agent else { return completion(.failure(.notReady(refusalReason))) }
     agent.notify(stamp, lineage, by: notifier, via: client, completion: completion)
   }
 
@@ -111,15 +111,18 @@ extension UnumNode {
       return completion(.failure(.invalidTimeout(timeout)))
     }
     guard let agent = agentIfWritable else {
-      if operation.change == .read { return completion(.failure(.notRead(detailedReadiness))) }
-      return completion(.failure(.notReady(detailedReadiness)))
+      if operation.change == .read { return completion(.failure(.notRead(refusalReason))) }
+      return completion(.failure(.notReady(refusalReason)))
     }
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
 
   /// The agent, unless the disk has failed. Refusing a write here tells the client that nothing was written. The core
   /// would refuse it too, but would report its outcome as unknown.
-  private var agentIfWritable: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
+  private var agentIfWritable: Agent? { state.diskFailure == nil ? agent : nil }
+
+  /// The reason to give for a refused request. A node that shows none was still starting when the request came.
+  var refusalReason: UnreadyReason { state.unreadyReason ?? .starting }
 }
 
 extension UnumNode {

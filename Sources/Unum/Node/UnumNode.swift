@@ -58,7 +58,7 @@ public final class UnumNode: Service {
   ) {
     self.configuration = configuration
     self.logger = logger
-    published = StatePublisher(configuration.initial)
+    published = StatePublisher(configuration)
     loop = eventLoopGroup.next()
     threads = threadPool
   }
@@ -96,7 +96,7 @@ public final class UnumNode: Service {
     } catch {
       if !hasBegun { phase.withLockedValue { $0 = .failed(error) } }
       await opened?.stop()
-      published.change(.readiness) { $0.show(.leaving) }
+      published.change(.readiness) { $0.showStopped() }
       throw error
     }
   }
@@ -138,17 +138,11 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while the node has only its initial value and may still learn another. The node first reads its disk. If
-  /// it has seeds or a size above 1, it then waits until it hears the cluster's value, or gives up.
+  /// It is nil while the node has only its initial value, has never been ready, and may still learn another value from
+  /// its disk, its seeds or the other nodes of its size.
   ///
-  /// Before the node is ready, this may be an outdated value from its disk.
-  public var current: Stamp? {
-    let stamp = heldStamp
-    if stamp.generation > configuration.initialGeneration { return stamp }
-    if isProvisional(stamp) { return nil }
-    // Read again, because the node may have learnt the cluster's value since the first reading.
-    return heldStamp
-  }
+  /// Unless ``readiness`` is `ready`, the value may be out of date, for example because it comes from the disk.
+  public var current: Stamp? { published.current }
 
   /// The time until ``current`` expires, as this node measures it. It is nil unless the node has started and holds a
   /// timed write. With voters, it stays at zero until they have agreed that the write has expired.
@@ -165,13 +159,13 @@ extension UnumNode {
   public var updates: Updates<Stamp> { Updates(of: [.value, .readiness], in: published) { [self] _ in current } }
 
   /// Whether the node's value can be trusted now.
-  public var readiness: Readiness { Readiness(published.readiness) }
+  public var readiness: Readiness { state.readiness }
 
   /// The reason for ``readiness``, for people: "it has met 1 of the 2 nodes that are a majority".
-  public var readinessReason: String { published.readiness.description }
+  public var readinessReason: String { state.description }
 
   /// The current readiness, and then the newest after each change. The sequence ends as ``updates`` does.
-  public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { Readiness($0.readiness) } }
+  public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { $0.node.readiness } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
@@ -200,8 +194,10 @@ extension UnumNode {
   /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
   /// ``MetricsReporter`` hands them to swift-metrics.
   public var metrics: [Metric] {
+    // Read this before the snapshot, whose stamp could otherwise predate the value that the node has learnt.
+    let hasValue = current != nil
     guard let snapshot else { return [] }
-    return metrics(with: snapshot)
+    return metrics(with: snapshot, hasValue: hasValue)
   }
 }
 
@@ -215,7 +211,9 @@ extension UnumNode {
   /// Returns once the node is `ready` or `alone`. That takes milliseconds in a running cluster, or three seconds if no
   /// seed responds. If a size is configured and the node has no value, it waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
-  public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
+  public func waitUntilReady() async throws {
+    try await wait { hasBegun && [.ready, .alone].contains(readiness) }
+  }
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
@@ -249,7 +247,7 @@ extension UnumNode {
 extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
-  package var detailedReadiness: DetailedReadiness { published.readiness }
+  package var state: NodeState { published.node }
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp. An untimed stamp takes no lock.
   package func timeLeft(of stamp: Stamp) -> Duration? {
@@ -257,30 +255,8 @@ extension UnumNode {
     return agent?.timeLeft(of: stamp)
   }
 
-  /// The node's connectivity if it serves clients, which a draining node still does; otherwise nil.
-  package var serving: Connectivity? { published.serving }
-
-  /// Whether the node's value may be shown to clients. See `PublishedState.knowsValue`.
-  package var knowsValue: Bool { published.knowsValue }
-
   /// The node's stamp. Unlike ``current``, it shows the initial value while the node waits for the cluster's.
   package var heldStamp: Stamp { published.stamp }
-
-  /// Whether `stamp`, just read from ``heldStamp``, is only an initial value that the disk or the cluster may yet
-  /// replace. For a written stamp, this takes no lock.
-  private func isProvisional(_ stamp: Stamp) -> Bool {
-    guard stamp.generation <= configuration.initialGeneration else { return false }
-    let size = configuration.size ?? 1
-    let expectsPeers = size > 1 || !configuration.seeds.isEmpty
-    guard expectsPeers else {
-      // Only the disk could hold another value, and the node reads it before it begins.
-      return configuration.dataDirectory != nil && !hasBegun
-    }
-    if knowsValue { return false }
-    guard let agent else { return true }
-    // The end of the wait is not enough: a newer stamp may have ended it just now, and `stamp` is then out of date.
-    return !agent.hasSettled(on: stamp)
-  }
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
   package var sendingProblem: String? { agent?.sendingFault?.detail }
@@ -299,15 +275,14 @@ extension UnumNode {
 
   package var memberChanges: UInt64 { published.memberChanges }
 
-  private func metrics(with status: StatusSnapshot) -> [Metric] {
+  private func metrics(with status: StatusSnapshot, hasValue: Bool) -> [Metric] {
     // The label is not called `cluster`. On Kubernetes, scrape targets often have a label of that name, and Prometheus
     // would then rename ours.
     let clusterInfo = Metric.gauge(
       "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,
       labels: [("unum_cluster", configuration.cluster)])
-    let hidesValue = isProvisional(status.stamp)
-    var metrics = Metric.all(of: status, detailedReadiness)
-    if hidesValue { metrics.removeAll { $0.name == "unum_value" || $0.name == "unum_generation" } }
+    var metrics = Metric.all(of: status, isReady: state.unreadyReason == nil)
+    if !hasValue { metrics.removeAll { $0.name == "unum_value" || $0.name == "unum_generation" } }
     metrics.append(clusterInfo)
     if let size = configuration.size {
       metrics.append(.gauge("unum_cluster_size", "The stated size of the cluster.", size))

@@ -3,7 +3,7 @@
 package import UnumCore
 
 extension Metric {
-  package static func all(of status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
+  package static func all(of status: StatusSnapshot, isReady: Bool) -> [Metric] {
     var metrics = value(status)
     metrics += timer(status)
     metrics += members(status)
@@ -13,7 +13,7 @@ extension Metric {
     if let consensus = status.consensus {
       metrics += voters(consensus, localMember: status.members.first(where: \.isSelf))
     }
-    metrics += health(status, readiness)
+    metrics += health(status, isReady: isReady)
     return metrics
   }
 
@@ -180,10 +180,10 @@ extension Metric {
     }
   }
 
-  private static func health(_ status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
+  private static func health(_ status: StatusSnapshot, isReady: Bool) -> [Metric] {
     [
       gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
-      flag("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady),
+      flag("unum_ready", "Whether this node is ready, as in /readyz.", isReady),
     ]
   }
 }

@@ -40,8 +40,8 @@ package enum Effect: Equatable, Sendable {
   case complete(RequestID, RequestResult)
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
-  /// Respond to `/readyz` with this from now on.
-  case readiness(DetailedReadiness)
+  /// Show this state to clients from now on. It is boxed, because it is large and rare.
+  indirect case publishState(NodeState)
   /// Write this to the log.
   case report(Report)
   /// Stop: the node has left, and `confirmed` members are known to have heard of it.

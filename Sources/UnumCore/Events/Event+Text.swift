@@ -51,7 +51,7 @@ extension Effect {
     case .storeVotes(let record, _, _): "stores \(record.description)"
     case .store(let stamp, _, _): "stores \(stamp.description)"
     case .resolve(let seed): "looks up seed \(seed)"
-    case .readiness(let state): "is \(state.stateDescription)"
+    case .publishState(let state): "is \(state.stateDescription)"
     case .report: ""
     case .left(let confirmed): "has left, confirmed by \(confirmed)"
     }
@@ -71,24 +71,30 @@ extension RequestResult {
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.description)"
     case .aboveCeiling(let ceiling): "above generation \(ceiling)"
     case .overloaded: "too many are waiting"
-    case .notReady(let state): "this node is \(state.stateDescription)"
+    case .notReady(let reason): "this node is \(reason.stateDescription)"
     case .notStored(let reason): "the disk failed (\(reason))"
     case .notAgreed: "the voters have not agreed on that"
     }
   }
 }
 
-extension DetailedReadiness {
+extension NodeState {
+  /// The words after "the node is".
+  fileprivate var stateDescription: String { unreadyReason?.stateDescription ?? valueState.rawValue }
+}
+
+extension UnreadyReason {
   /// The words after "the node is".
   fileprivate var stateDescription: String {
     switch self {
-    case .starting, .ready, .leaving: Readiness(self).rawValue
+    case .starting: "starting"
+    case .leaving: "leaving"
     case .unreachable(.unreachable, let member): "unreachable for \(member)"
     case .unreachable(.taken, let member): "at an address where \(member) finds another process"
     case .blockedByPeer(let peer): "unable to learn the value from \(peer.node)"
     case .withoutMajority(let met, let needed): "without a majority, having met \(met) of \(needed)"
     case .withoutSeat: "a voter without its seat"
-    case .notStoring(let reason, _): "without a working disk (\(reason))"
+    case .notStoring(let reason): "without a working disk (\(reason))"
     }
   }
 }

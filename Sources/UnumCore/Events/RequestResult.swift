@@ -21,7 +21,7 @@ package enum RequestResult: Equatable, Sendable {
   /// Too many writes or clients are already waiting.
   case overloaded
   /// This node does not know the value, or its writes would not reach the cluster.
-  case notReady(DetailedReadiness)
+  case notReady(UnreadyReason)
   /// The voters have not applied the operation, and never will. A linearizable read that fails always ends like this.
   case notApplied(ConsensusProblem)
   /// The voters may have applied the write, or may still do so, once at most.

@@ -39,8 +39,6 @@ package struct Node: Equatable, Sendable {
   private(set) var outbox = Outbox()
   /// Call `handle` again by this time, with `.timePassed` if nothing else happens. Any event may change this deadline.
   package private(set) var nextDeadline: Instant
-  /// Whether the wait for the cluster's value is over. It is stored, to avoid copying the node.
-  package private(set) var hasFinishedWaiting: Bool
 
   /// Creates a node that knows no other member yet.
   /// - Parameters:
@@ -75,7 +73,6 @@ package struct Node: Equatable, Sendable {
     summaries = SummaryReporter(at: start, settings)
     self.generator = generator
     nextDeadline = start
-    hasFinishedWaiting = lifecycle.gate.isAuthoritative
   }
 
   /// Handles an event and returns what to do about it, in order.
@@ -89,14 +86,13 @@ package struct Node: Equatable, Sendable {
     if didRetractStamp { detector.clockWasWrong(&context) }
     replica.advanceTimedWrite(context, into: &outbox)
     dispatch(event)
-    passOnNewsAndUpdateReadiness()
+    passOnNewsAndUpdateState()
     if !moreFollow {
       let deadline = runTimers()
       // The parts' clock leaves out stalls (see `setTime`), but the caller's clock includes them.
       nextDeadline = deadline + context.stalled
     }
     if context.members.changeCount != changesBefore { outbox.emit(.publishMembers) }
-    hasFinishedWaiting = lifecycle.gate.isAuthoritative
     return emptyOutbox()
   }
 
@@ -132,7 +128,7 @@ package struct Node: Equatable, Sendable {
       submit(ConsensusOperation(change), request, within: nil)
     case .writeRequested(let change, let request, let isForced):
       replica.set(
-        Write(change, isForced: isForced), request, readiness: lifecycle.readiness,
+        Write(change, isForced: isForced), request, state: lifecycle.state,
         isAuthoritative: lifecycle.gate.isAuthoritative, context,
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
@@ -162,7 +158,7 @@ package struct Node: Equatable, Sendable {
   /// Submits a client's operation to the voters.
   private mutating func submit(_ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?) {
     precondition(context.settings.voters != nil, "only voters agree")
-    consensus?.request(operation, request, within: timeout, readiness: lifecycle.readiness, context, into: &outbox)
+    consensus?.request(operation, request, within: timeout, state: lifecycle.state, context, into: &outbox)
   }
 
   private mutating func storeFailed(_ reason: String) {
@@ -240,19 +236,18 @@ package struct Node: Equatable, Sendable {
 
   // MARK: News
 
-  /// Delivers pending news, updates the node's readiness, and releases the writes that waited for readiness.
-  private mutating func passOnNewsAndUpdateReadiness() {
+  /// Delivers pending news, updates the node's state, and releases the writes that waited for readiness.
+  private mutating func passOnNewsAndUpdateState() {
     passOnNews()
     lifecycle.hasVoterQuorum = consensus?.listsMajority(context)
     // A seat is a place in the voter set. A voter with a new disk has to be given one.
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
-    lifecycle.updateReadiness(
-      diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
+    lifecycle.updateState(diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
     replica.releaseEarlyWrites(
-      readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
+      state: lifecycle.state, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
-    // Releasing a forced write ends the wait for a majority, so update the readiness again.
-    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { passOnNewsAndUpdateReadiness() }
+    // Releasing a forced write ends the wait for a majority, so update the state again.
+    if case .withoutMajority = lifecycle.state.waitReason, lifecycle.gate.isAuthoritative { passOnNewsAndUpdateState() }
   }
 
   @inline(__always)
@@ -329,11 +324,11 @@ package struct Node: Equatable, Sendable {
     guard earliest <= now else { return earliest }
     if replica.timedWriteDeadline(context) <= now {
       replica.advanceTimedWrite(context, into: &outbox)
-      passOnNewsAndUpdateReadiness()
+      passOnNewsAndUpdateState()
     }
     if lifecycle.deadline(context) <= now {
       lifecycle.advance(context, using: &generator, into: &outbox)
-      passOnNewsAndUpdateReadiness()
+      passOnNewsAndUpdateState()
     }
     if admission.deadline <= now {
       admission.advance(context, using: &generator, into: &outbox)
@@ -341,21 +336,21 @@ package struct Node: Equatable, Sendable {
     }
     if detector.deadline(context.settings) <= now {
       detector.advance(&context, using: &generator, into: &outbox)
-      passOnNewsAndUpdateReadiness()
+      passOnNewsAndUpdateState()
     }
     let consensusDeadline = consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context)
     if let consensusDeadline, consensusDeadline <= now {
       consensus?.advance(
         shown: replica.register.stamp, timeLeft: replica.timeLeft(at: context.uptime),
         isAuthoritative: lifecycle.gate.isAuthoritative, context, using: &generator, into: &outbox)
-      passOnNewsAndUpdateReadiness()
+      passOnNewsAndUpdateState()
     }
     if gossip.deadline(context.settings) <= now {
       gossip.advance(replica.register.current, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
-      replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)
-      passOnNewsAndUpdateReadiness()
+      replica.advance(state: lifecycle.state, context, using: &generator, into: &outbox)
+      passOnNewsAndUpdateState()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
     return earliestDeadline()

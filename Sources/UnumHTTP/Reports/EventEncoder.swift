@@ -106,7 +106,7 @@ final class EventEncoder: Sendable {
   private func valueEvents(advancing position: inout StreamPosition) -> String {
     var text = ""
     if position.topics.contains(.readiness) {
-      let state = node.servingState
+      let state = node.state.valueState
       if state != position.state {
         position.state = state
         text += event("state", ["state": state])
@@ -162,8 +162,7 @@ final class EventEncoder: Sendable {
     case .changed(var member):
       // Omit the role. A change of role causes no event, so the client's copy would become stale.
       member.role = nil
-      let knowsValue = node.current != nil
-      if !knowsValue { member.stamp = nil }
+      if node.current == nil { member.stamp = nil }
       return event("member", member)
     case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
     }
@@ -185,13 +184,5 @@ extension Stamp {
     // `GenerationCeiling`): the client has then made a mistake, or holds a stamp that the cluster has discarded.
     let ceiling = GenerationCeiling(wall: Now.timeOfDay, released: Settings().released)
     return clientStamp.generation > ceiling.forMembers
-  }
-}
-
-extension UnumNode {
-  /// The value of `Unum-State`.
-  var servingState: Readiness {
-    guard let serving else { return .unready }
-    return Readiness(.ready(serving))
   }
 }

@@ -30,14 +30,13 @@ extension UnumRoutes {
     if isUnknownKey {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
     }
-    guard node.knowsValue else {
-      let readiness = node.detailedReadiness
-      let details = node.configuration.message(
-        "This node is not ready: \(readiness.description).", about: readiness.settings)
+    // Read the state first, so that a value from the disk is never labelled with a later state.
+    let state = node.state
+    guard let stamp = node.current else {
+      let details = node.configuration.message("This node is not ready: \(state.description).", about: state.settings)
       return failure(.serviceUnavailable, "GENERAL", details)
     }
-    let stamp = node.heldStamp
-    let metadata = FeatureFlagMetadata(state: node.servingState, generation: stamp.generation)
+    let metadata = FeatureFlagMetadata(state: state.valueState, generation: stamp.generation)
     guard let flag else { return allFlags(request, of: stamp, metadata) }
     let evaluation = flag.evaluate(stamp.value, for: request.body).with(metadata)
     return prepared.response(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {

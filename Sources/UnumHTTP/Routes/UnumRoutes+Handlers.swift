@@ -116,13 +116,13 @@ extension UnumRoutes {
   /// Handles `/readyz`. Anybody may ask. A client with read access also gets the cluster's name, so that it can choose
   /// nodes of the right cluster.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
-    let state = node.detailedReadiness
+    let state = node.state
     let format = request.format
     var reason = node.configuration.message(state.description, about: state.settings)
     if let sendingProblem = node.sendingProblem { reason += "; \(sendingProblem)" }
 
     var response: RouteResponse
-    if state.isReady {
+    if state.unreadyReason == nil {
       response = RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
     } else {
       let detail = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."

@@ -52,7 +52,7 @@ extension UnumRoutes {
     // A timed value (`/set/5?for=30m`) is not cached, because the time left differs for each client.
     if stamp.timer != nil { return makeResponse() }
     let kind = PreparedResponses.Kind.value(isJSON: format == .json)
-    return prepared.response(kind, at: stamp, in: node.servingState, otherwise: makeResponse)
+    return prepared.response(kind, at: stamp, in: node.state.valueState, otherwise: makeResponse)
   }
 
   private func emptyResponse(_ status: HTTPResponse.Status, about stamp: Stamp) -> RouteResponse {

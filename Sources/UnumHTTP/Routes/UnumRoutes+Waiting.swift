@@ -32,7 +32,7 @@ extension UnumRoutes {
       await node.waitBrieflyForValue()
       if let stamp = node.current { return try next(stamp) }
       throw .retryable(
-        "not_ready", "This node does not know the value yet: \(node.detailedReadiness.description). Ask another node.")
+        "not_ready", "This node does not know the value yet: \(node.state.description). Ask another node.")
     }
   }
 

@@ -180,7 +180,7 @@ extension UnumRoutes {
   /// error, the ETag is that write's stamp.
   private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
     var problem = problem
-    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.detailedReadiness.settings }
+    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.state.settings }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)
     // Client errors quote the request, which may contain a token. Conflicts and server errors are left alone, because
     // they name the cluster or its members, whose names may merely look like tokens.
@@ -255,7 +255,7 @@ extension UnumRoutes {
 
   /// Adds the common fields to any response, and counts it. `time` is its latency; nil if the client asked to wait.
   func finalize(_ response: consuming RouteResponse, of route: Route?, latency time: Duration?) -> RouteResponse {
-    response.commonFields = prepared.commonFields(in: node.servingState)
+    response.commonFields = prepared.commonFields(in: node.state.valueState)
     counts.count(route, status: response.status.code, after: time)
     return response
   }

@@ -28,7 +28,7 @@ extension Cluster {
       lastReceipt = receipt
       if receipt.outcome == .copied { confirmedWaits += 1 }
     case .publishStatus(let round): statusRounds[host] = round
-    case .publish, .retract, .complete, .readiness, .report, .publishMembers, .confirmFresh: break
+    case .publish, .retract, .complete, .publishState, .report, .publishMembers, .confirmFresh: break
     }
   }
 

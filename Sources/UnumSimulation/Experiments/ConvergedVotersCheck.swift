@@ -72,7 +72,7 @@ enum ConvergedVotersCheck {
         cluster.recordViolation(
           .consensusResumes, on: host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
       }
-      if case .ready = cluster.nodes[host].readinessState { continue }
+      if cluster.nodes[host].state.unreadyReason == nil { continue }
       cluster.recordViolation(.readyInTheEnd, on: host, "serves writes, and is not ready")
     }
     checkReads(&cluster)

@@ -42,9 +42,9 @@ enum ConvergenceRules {
   private static func checkReady(_ view: NodeView, _ findings: inout ViolationCollector) {
     if view.isLeaving {
       findings.broken(.leaveEnds, "was asked to leave and has not")
-    } else if view.status.readiness == nil {
+    } else if view.status.state.waitReason != nil {
       findings.broken(.readyInTheEnd, "is not ready")
-    } else if let problem = view.status.addressProblem {
+    } else if let problem = view.status.state.addressComplaint?.problem {
       findings.broken(.readyInTheEnd, "is reported unreachable at its address: \(problem)")
     }
     if !view.isLeaving, view.hasPendingRequest { findings.broken(.completedOnce, "owes an answer") }

@@ -108,7 +108,7 @@ struct NodeRules {
     case .publishMembers, .confirmFresh: break
     case .keepConnections(let members):
       try expect(members.count <= node.settings.monitoredMembers, "monitors \(members.count) members")
-    case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
+    case .notify(.peer, _, _), .resolve, .publishState, .report, .store: break
     case .storeVotes: throw BrokenRule("a node without voters stores votes")
     }
   }

@@ -134,7 +134,7 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
     assert response.status == 200 and all(part["metadata"] == alone for part in [response.json, *response.json["flags"]])
 
 
-def test_a_node_that_is_not_ready_gives_no_flags_and_one_that_drains_still_does(start, sdk):
+def test_a_node_without_a_value_gives_no_flags_and_one_that_drains_still_does(start, sdk):
     waiting = start("--size", "2", "--join", "127.0.0.1:9", "--drain", "60")
     client = sdk(waiting)
     details = client.get_integer_details("value", 7)

@@ -29,15 +29,6 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     assert one.statuses() == {"n1": "alive"} and one.is_ready()
 
 
-def test_a_stream_gets_the_value_when_the_wait_ends_although_the_node_stays_unready(start):
-    waiting = start("--size", "5")
-    lost = start("--join", waiting.address, "--advertise", "127.0.3.11:9")
-    chunks = (connection := lost.connect().send("GET /watch")).chunks()
-    assert connection.head().status == 200
-    until(lambda: b"id: 0.42" in next(chunks))
-    assert "cannot reach this node" in lost.ask("GET /readyz").text
-
-
 def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
     lost = start("--advertise", "127.0.3.10:9")
     until(lost.is_ready)

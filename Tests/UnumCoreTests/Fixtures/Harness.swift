@@ -152,7 +152,7 @@ struct Harness {
         handle(index, .resolved(seed: seed, [address], failure: nil))
       case .storeVotes(let votes, let stamp, _): (hosts[index].disk, isStoring) = ((votes, stamp), true)
       case .left: hosts[index].isRunning = false
-      case .notify, .keepConnections, .dial, .publish, .retract, .complete, .readiness, .report, .store,
+      case .notify, .keepConnections, .dial, .publish, .retract, .complete, .publishState, .report, .store,
         .publishMembers,
         .publishStatus, .confirmFresh:
         break

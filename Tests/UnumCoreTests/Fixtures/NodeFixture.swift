@@ -283,7 +283,21 @@ struct NodeFixture {
   }
 }
 
+extension NodeState {
+  /// The state of a ready node without any fault.
+  static func ready(_ connectivity: Connectivity) -> NodeState {
+    var state = NodeState()
+    state.waitReason = nil
+    state.hasBeenReady = true
+    state.connectivity = connectivity
+    return state
+  }
+}
+
 extension [Effect] {
+  var states: [NodeState] { compactMap { if case .publishState(let state) = $0 { state } else { nil } } }
+  var unreadyReasons: [UnreadyReason?] { states.map(\.unreadyReason) }
+
   /// The datagrams, decoded; whatever a node sends must be valid. A header alone is for nodes that cannot read more.
   var sent: [Sent] {
     compactMap { effect in

@@ -82,7 +82,7 @@ struct Transcript {
   private func status(_ name: String) -> String {
     let status = harness.status(on: name)
     let members = status.members.map { "\(self.name($0.address)) \($0.status.rawValue)" }
-    let ready = status.readiness.map { "\($0)" } ?? "not ready"
+    let ready = status.state.waitReason == nil ? "\(status.state.connectivity)" : "not ready"
     let lost = status.overwrittenWrites > 0 ? ", \(status.overwrittenWrites) overwritten" : ""
     return "\(name): \(text(status.stamp)), \(ready)\(lost): \(members.joined(separator: ", "))"
   }
@@ -122,9 +122,10 @@ struct Transcript {
       return shown.contains("monitor") ? "monitors \(members.map(name).joined(separator: " "))" : nil
     case .dial(let member, _): return shown.contains("monitor") ? "tries the port of \(name(member))" : nil
     case .left(let confirmed): return shown.contains("left") ? "has left, \(confirmed) know it" : nil
-    case .readiness(.withoutSeat): return shown.contains("seat") ? "is not ready, because it has no seat" : nil
-    case .readiness(.ready) where shown.contains("seat"): return "is ready"
-    case .readiness(let state): return shown.contains("readiness") ? "says \(state)" : nil
+    case .publishState(let state):
+      guard shown.contains("seat") else { return nil }
+      if state.unreadyReason == .withoutSeat { return "is not ready, because it has no seat" }
+      return state.unreadyReason == nil ? "is ready" : nil
     case .report(.summary): return nil
     case .report(let report): return shown.contains("report") ? text(report) : nil
     case .resolve: return shown.contains("resolve") ? "resolves a seed" : nil

@@ -17,29 +17,29 @@ struct HealthTests {
     fixture.responding.removeLast(5 - active)
     fixture.pass(.seconds(60))
     let health = fixture.node.health
-    #expect(health.readiness == .ready(expected))
+    #expect(health.state == .ready(expected))
     #expect(health.activeCount == active)
-    #expect(health.isCutOff == (expected == .alone))
+    #expect(health.state.isCutOff == (expected == .alone))
     #expect(fixture.handle(.setRequested(5, RequestID(1))).results == [.done(Stamp(generation: 1, value: 5))])
     fixture.join([Peer(9)])
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `with voters only they count, whatever the size`() {
     var voting = VoterFixture.seated { $0.size = 9 }
     voting.bury(Peer(2))
-    #expect(!voting.fixture.node.health.isCutOff)
+    #expect(!voting.fixture.node.health.state.isCutOff)
     voting.fixture.join((30..<36).map { Peer($0) })
-    #expect(voting.bury(Peer(1)).contains(.readiness(.ready(.alone))))
+    #expect(voting.bury(Peer(1)).contains(.publishState(.ready(.alone))))
     _ = voting.fixture.handle(.storeFailed("no room"))
-    #expect(voting.fixture.node.health.isCutOff, "another fault does not hide it")
+    #expect(voting.fixture.node.health.state.isCutOff, "another fault does not hide it")
   }
 
   @Test func `a first node is not cut off, and neither is one that still waits`() {
     for size in [nil, 3] as [Int?] {
       var fixture = NodeFixture { $0.size = size }
       fixture.pass(.seconds(10))
-      #expect(!fixture.node.health.isCutOff)
+      #expect(!fixture.node.health.state.isCutOff)
     }
   }
 

@@ -124,7 +124,7 @@ enum DatagramBugs {
     PlantedBug("a node that works never says that it is ready", .readyInTheEnd, onlyIt: true) { bug in
       bug.status = { host, status in
         var status = status
-        if host == PlantedBug.place { status.readiness = nil }
+        if host == PlantedBug.place { status.state.waitReason = .starting }
         return status
       }
     },

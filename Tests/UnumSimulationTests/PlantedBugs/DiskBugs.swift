@@ -52,7 +52,7 @@ enum DiskBugs {
     onAllDisks("a sync that ends late is not noticed", .writable, under: .hangingDisk, for: .seconds(60)) { bug in
       var failed: Set<Int> = []
       bug.effects = { host, _, effects in
-        for case .readiness(.notStoring) in effects { failed.insert(host) }
+        for case .publishState(let state) in effects where state.diskFailure != nil { failed.insert(host) }
         return effects
       }
       bug.event = { host, event in failed.contains(host) && event == .stored ? nil : event }

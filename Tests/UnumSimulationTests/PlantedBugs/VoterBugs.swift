@@ -74,7 +74,11 @@ enum VoterBugs {
     },
     plant("a voter is ready without a seat", .readyOnlyWithSeat, under: [.operations, .wipedDisk]) { bug in
       bug.effects = { _, _, effects in
-        effects.map { if case .readiness(.withoutSeat(let worth)) = $0 { .readiness(.ready(worth)) } else { $0 } }
+        effects.map { effect in
+          guard case .publishState(var state) = effect else { return effect }
+          state.awaitsSeat = false
+          return .publishState(state)
+        }
       }
     },
     plant("a read stores the votes again", .readsNeedNoSync, under: []) { bug in

@@ -100,13 +100,13 @@ import UnumSimulation
     cluster.perform(.rekey(2, try Self.ring(9, mode: mode)))
     cluster.perform(.start(2))
     cluster.run(for: .seconds(60))
-    #expect(cluster.status(of: 2).readiness == nil)
+    #expect(cluster.status(of: 2).state.waitReason != nil)
     #expect(cluster.stamp(of: 2) == .initial)
     #expect(cluster.stamp(of: 1).value == 77)
     // The right key, by SIGHUP.
     cluster.perform(.rekey(2, try Self.ring(1)))
     cluster.run(for: .seconds(20))
-    #expect(cluster.status(of: 2).readiness == .synchronised)
+    #expect(cluster.status(of: 2).state.valueState == .ready)
     #expect(cluster.stamp(of: 2).value == 77)
     try cluster.check()
   }

@@ -75,7 +75,7 @@ import UnumSimulation
     cluster.perform(.write(0, .set(1), isForced: true))
     cluster.run(for: .seconds(4))
     #expect(cluster.stamp(of: 0).value == 1)
-    #expect(cluster.status(of: 0).readiness == .alone)
+    #expect(cluster.status(of: 0).state.isCutOff)
     for host in 1..<3 { cluster.perform(.start(host)) }
     cluster.settle(within: .seconds(30))
     #expect(cluster.violation == nil)

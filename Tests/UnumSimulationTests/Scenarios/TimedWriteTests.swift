@@ -100,7 +100,7 @@ import UnumSimulation
     cluster.perform(.start(newcomer))
     var first: Stamp?
     cluster.run(until: cluster.time + .milliseconds(100)) { cluster in
-      if cluster.status(of: newcomer).readiness != nil { first = cluster.stamp(of: newcomer) }
+      if cluster.status(of: newcomer).state.waitReason == nil { first = cluster.stamp(of: newcomer) }
       return first != nil
     }
     #expect(first == Stamp(generation: 1, value: 1, timer: Stamp.Timer(duration: .seconds(5), then: 0)))

@@ -13,13 +13,13 @@ struct AlarmFormatter {
   var unresolved: [Int: String] = [:]
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
-    let disk = health.diskFailure.map {
+    let disk = health.state.diskFailure.map {
       Alarm(.diskFailed, "the disk failed (\($0)), so this node takes no writes; reads and gossip continue")
     }
     return [
       disk,
       consensusFault(health),
-      health.addressComplaint.map(addressFault),
+      health.state.addressComplaint.map(addressFault),
       cutOffFault(health),
       incompatibleSeed(health),
       cannotForce(health),
@@ -100,18 +100,18 @@ struct AlarmFormatter {
   }
 
   private func stillWaitingToJoin(_ health: HealthSnapshot) -> Alarm? {
-    if health.readiness == .starting, health.areSeedsSilent {
+    if health.state.unreadyReason == .starting, health.areSeedsSilent {
       return alarm(.cutOff, "this node still waits for the cluster's value", about: [.seeds])
     }
-    guard case .withoutMajority = health.readiness else { return nil }
+    guard case .withoutMajority = health.state.unreadyReason else { return nil }
     return alarm(
-      .cutOff, "this node is not ready: \(health.readiness.description), and others may hold a later value",
+      .cutOff, "this node is not ready: \(health.state.description), and others may hold a later value",
       remedy: "Start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on disk "
         + "it goes on after a minute)", about: [.seeds, .size, .startsAlone])
   }
 
   private func inMinority(_ health: HealthSnapshot) -> Alarm? {
-    guard health.isCutOff else { return nil }
+    guard health.state.isCutOff else { return nil }
     let risk = "so the value may be out of date"
     if health.consensus != nil {
       return Alarm(.cutOff, "no majority of the voters is active, \(risk)", remedy: Alarm.Kind.noQuorum.remedy)
@@ -144,7 +144,7 @@ struct AlarmFormatter {
 
   private func incompatibleSeed(_ health: HealthSnapshot) -> Alarm? {
     guard let peer = health.incompatiblePeer else { return nil }
-    guard case .blockedByPeer = health.readiness else {
+    guard case .blockedByPeer = health.state.unreadyReason else {
       let detail = "\(peer.description); this node goes on without it"
       return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings)
     }

@@ -2,13 +2,12 @@ import UnumCore
 
 /// What clients see without asking the node. It has its own brief lock, so that `/get` never waits for the protocol.
 struct PublishedState {
+  /// The stamp that the node holds. Readers get `current` instead.
   var stamp: Stamp
-  /// The readiness that the protocol has announced last. It goes on changing while the node drains.
-  private var announced = DetailedReadiness.starting
-  private var isDraining = false
-  /// Whether the value may be shown to clients. It is true while the node serves, and keeps its last state once the
-  /// node leaves.
-  private(set) var knowsValue = false
+  private(set) var node = NodeState()
+  private let initialGeneration: UInt64
+  /// Whether a disk or another node may hold a value that replaces the initial one.
+  private let mayLearnValue: Bool
   var memberChanges: UInt64 = 0
   var alarms: [Alarm] = []
   /// The number of the last finished round of asking the members for their status.
@@ -16,21 +15,34 @@ struct PublishedState {
   /// The last lines of the log, oldest first.
   private(set) var lines: [LogLine] = []
 
-  init(stamp: Stamp) { self.stamp = stamp }
+  init(_ configuration: NodeConfiguration) {
+    stamp = configuration.initial
+    initialGeneration = configuration.initialGeneration
+    let size = configuration.size ?? 1
+    let expectsPeers = size > 1 || !configuration.seeds.isEmpty
+    mayLearnValue = expectsPeers || configuration.dataDirectory != nil
+  }
 
-  /// The readiness that `/readyz` reports.
-  var readiness: DetailedReadiness { isDraining ? .leaving : announced }
-  /// The node's connectivity if it serves clients, which a draining node still does; otherwise nil.
-  var serving: Connectivity? { announced.serving }
+  /// The node's value; nil if it has none. This is the one test for every reader.
+  var current: Stamp? {
+    let isWritten = stamp.generation > initialGeneration
+    if isWritten { return stamp }
+    let isPlaceholder = mayLearnValue && !node.hasBeenReady
+    return isPlaceholder ? nil : stamp
+  }
 
-  /// Shows the node as leaving at once, before the protocol hears of the stop.
-  mutating func beginDraining() { isDraining = true }
+  /// Makes `/readyz` say no at once, before the protocol hears of the stop.
+  mutating func beginDraining() { node.isDraining = true }
 
-  /// Publishes the protocol's readiness. Leaving is final.
-  mutating func show(_ readiness: DetailedReadiness) {
-    guard announced != .leaving else { return }
-    announced = readiness
-    if readiness != .leaving { knowsValue = readiness.serving != nil }
+  /// Shows the node as stopped, even if the protocol never ran.
+  mutating func showStopped() { node.isLeaving = true }
+
+  /// Publishes the protocol's state. Draining and leaving are final.
+  mutating func show(_ state: NodeState) {
+    guard !node.isLeaving else { return }
+    let isDraining = node.isDraining
+    node = state
+    node.isDraining = isDraining
   }
 
   /// Keeps a log line among the most recent ones.

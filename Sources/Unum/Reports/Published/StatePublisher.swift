@@ -40,12 +40,13 @@ final class StatePublisher: Sendable {
 
   private let state: NIOLockedValueBox<State>
 
-  init(_ stamp: Stamp = .initial) { state = NIOLockedValueBox(State(published: PublishedState(stamp: stamp))) }
+  init(_ configuration: NodeConfiguration = NodeConfiguration()) {
+    state = NIOLockedValueBox(State(published: PublishedState(configuration)))
+  }
 
   var stamp: Stamp { state.withLockedValue { $0.published.stamp } }
-  var readiness: DetailedReadiness { state.withLockedValue { $0.published.readiness } }
-  var serving: Connectivity? { state.withLockedValue { $0.published.serving } }
-  var knowsValue: Bool { state.withLockedValue { $0.published.knowsValue } }
+  var current: Stamp? { state.withLockedValue { $0.published.current } }
+  var node: NodeState { state.withLockedValue { $0.published.node } }
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
   var alarms: [Alarm] { state.withLockedValue { $0.published.alarms } }
   var statusRound: UInt64 { state.withLockedValue { $0.published.statusRound } }

@@ -2,13 +2,9 @@
 
 /// A node's faults at one moment. Making the snapshot does not scan the members.
 package struct HealthSnapshot: Equatable, Sendable {
-  package var readiness: DetailedReadiness
-  /// Whether the node is cut off, also while another fault makes it unready.
-  package var isCutOff: Bool
+  package var state: NodeState
   /// How many members are active, this node included.
   package var activeCount: Int
-  package var diskFailure: String?
-  package var addressComplaint: AddressComplaint?
   /// A seed that has recently sent an incompatible response, or else the member that keeps this node from being ready.
   package var incompatiblePeer: IncompatiblePeer?
   package var consensus: ConsensusStatus?
@@ -37,10 +33,4 @@ package struct HealthSnapshot: Equatable, Sendable {
     /// A member whose datagrams arrive but are dropped, because its encryption keys differ from ours.
     package var unreadable: IncompatiblePeer?
   }
-}
-
-/// What is wrong with our advertised address, and which member says so.
-package struct AddressComplaint: Equatable, Sendable {
-  package var problem: AdvertisedAddressProblem
-  package var reporter: Address
 }

@@ -7,11 +7,7 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var stamp: Stamp
   /// The time left on the stamp's timer; nil without a timer, and zero while the voters have yet to agree on its end.
   package var timeLeft: Duration?
-  /// Whether the node is in contact with others; nil until it is ready.
-  package var readiness: Connectivity?
-  /// What members say is wrong with our advertised address; nil when they say nothing.
-  package var addressProblem: AdvertisedAddressProblem?
-  package var isLeaving: Bool
+  package var state: NodeState
   /// All listed members in address order, this node included.
   package var members: [Member]
   package var convergence: ConvergenceCount

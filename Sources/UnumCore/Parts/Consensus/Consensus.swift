@@ -90,14 +90,13 @@ struct Consensus: Equatable, Sendable {
   // MARK: Events
 
   mutating func request(
-    _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, readiness: DetailedReadiness,
+    _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, state: NodeState,
     _ context: Context, into outbox: inout Outbox
   ) {
-    switch readiness {
-    case .starting, .ready, .withoutSeat: break
+    switch state.unreadyReason {
+    case nil, .starting, .withoutSeat: break
     // A leaving node refuses too, because the other members no longer talk to it.
-    case .leaving, .unreachable, .blockedByPeer, .withoutMajority, .notStoring:
-      return outbox.emit(.complete(request, .notReady(readiness)))
+    case let reason?: return outbox.emit(.complete(request, .notReady(reason)))
     }
     guard hasRoom(context) else { return outbox.emit(.complete(request, .overloaded)) }
     let requestedTimeout = timeout ?? context.settings.consensusTimeout

@@ -3,8 +3,8 @@
 // `AddressBook` describes how a node joins. A node is *authoritative* once it has finished its wait for the cluster's
 // value (see `ReadinessGate`).
 //
-// Joining, reachability and leaving belong together because each of them can make the node unready, and
-// `currentReadiness` is the one place that ranks those reasons.
+// Joining, reachability and leaving belong together because each of them can make the node unready. `NodeState`
+// collects their facts.
 
 struct Lifecycle: Equatable, Sendable {
   /// The seeds and the lost members, to which we keep sending `join`s.
@@ -15,9 +15,9 @@ struct Lifecycle: Equatable, Sendable {
   private(set) var reachability: ReachabilityMonitor
   private var gracefulLeave = GracefulLeave()
   private var clusterMergeDetector = ClusterMergeDetector()
-  /// The readiness that was published last.
-  private(set) var readiness = DetailedReadiness.starting
-  private var hasBeenReady = false
+  /// The state that was published last.
+  private(set) var state = NodeState()
+  private var hasLoggedReady = false
   /// Whether a majority of the voters is active; nil without voters.
   var hasVoterQuorum: Bool?
   /// The seeds that lately had another cluster name, protocol version or key, oldest first. Used only for the alarm.
@@ -39,9 +39,7 @@ struct Lifecycle: Equatable, Sendable {
 
   // MARK: Readiness
 
-  /// Whether the node is in contact with the cluster; nil while it waits for the value.
-  func connectivity(_ context: Context) -> Connectivity? {
-    guard gate.reasonNotReady(context) == nil else { return nil }
+  private func connectivity(_ context: Context) -> Connectivity {
     if isCutOff(context) { return .alone }
     // A node that has no peers and misses none is the first of its cluster.
     let isOnlyNode = context.activePeerCount <= 0
@@ -62,39 +60,32 @@ struct Lifecycle: Equatable, Sendable {
     for sighting in incompatibleSeeds where context.time < sighting.expiresAt {
       if isMissingSeed(sighting.peer.node, context) { return sighting.peer }
     }
-    if case .blockedByPeer(let peer) = readiness { return peer }
+    if case .blockedByPeer(let peer) = state.unreadyReason { return peer }
     return nil
   }
 
-  /// Publishes the readiness if it has changed.
-  /// - Parameter awaitsSeat: whether this node is a voter with a new disk, which may not vote until the other voters
-  ///   admit it.
-  mutating func updateReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
-    let newReadiness = currentReadiness(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
-    guard newReadiness != readiness else { return }
-    if case .ready(let connectivity) = newReadiness, !hasBeenReady {
-      hasBeenReady = true
-      clusterMergeDetector.becameReady(at: context.time)
-      // A node that has just met its first peer has had no time to find a majority, so do not log it as cut off.
-      let reportedConnectivity = context.activePeerCount > 0 ? .synchronised : connectivity
-      outbox.report(.ready(reportedConnectivity))
-    }
-    readiness = newReadiness
-    outbox.emit(.readiness(newReadiness))
+  /// Collects the facts of `NodeState`, and publishes them if any has changed.
+  mutating func updateState(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
+    var newState = NodeState()
+    newState.waitReason = gate.waitReason(context)
+    newState.connectivity = connectivity(context)
+    newState.addressComplaint = reachability.complaint
+    newState.diskFailure = diskFailure
+    newState.awaitsSeat = awaitsSeat
+    newState.isLeaving = isLeaving
+    newState.hasBeenReady = state.hasBeenReady || newState.valueState != .unready
+    guard newState != state else { return }
+    state = newState
+    if state.unreadyReason == nil, !hasLoggedReady { becameReady(context, into: &outbox) }
+    outbox.emit(.publishState(state))
   }
 
-  private func currentReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
-    if isLeaving { return .leaving }
-    if let diskFailure {
-      // A node with a failed disk can still serve reads, but only if members can reach it.
-      let isReachable = reachability.complaint == nil
-      guard isReachable else { return .notStoring(diskFailure, serving: nil) }
-      return .notStoring(diskFailure, serving: connectivity(context))
-    }
-    if let complaint = reachability.complaint { return .unreachable(complaint.problem, by: complaint.reporter) }
-    guard let connectivity = connectivity(context) else { return gate.reasonNotReady(context) ?? .starting }
-    if awaitsSeat { return .withoutSeat(connectivity) }
-    return .ready(connectivity)
+  private mutating func becameReady(_ context: Context, into outbox: inout Outbox) {
+    hasLoggedReady = true
+    clusterMergeDetector.becameReady(at: context.time)
+    // A node that has just met its first peer has had no time to find a majority, so do not log it as cut off.
+    let reportedConnectivity = context.activePeerCount > 0 ? .synchronised : state.connectivity
+    outbox.report(.ready(reportedConnectivity))
   }
 
   /// Ends the wait for the cluster's value, because a forced write has replaced that value.

@@ -82,8 +82,8 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// Why the node is not ready; nil if it is.
-  func reasonNotReady(_ context: Context) -> DetailedReadiness? {
+  /// Why the wait keeps the node unready; nil if the wait is over, or holds up only writes.
+  func waitReason(_ context: Context) -> UnreadyReason? {
     guard !isAuthoritative else { return nil }
     if condition != .timeoutOnly {
       if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {

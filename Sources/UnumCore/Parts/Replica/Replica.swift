@@ -49,15 +49,17 @@ package struct Replica: Equatable, Sendable {
   /// Takes a client's write: applies it, queues it until the node knows the cluster's value, or refuses it.
   /// - Parameter isAuthoritative: whether the wait for the cluster's value is over (see `ReadinessGate`).
   mutating func set(
-    _ change: Write, _ request: RequestID, readiness: DetailedReadiness, isAuthoritative: Bool,
+    _ change: Write, _ request: RequestID, state: NodeState, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
     // A forced write that needs nothing from the other nodes does not wait for a majority of them.
     var skipsWait = false
-    if case .withoutMajority = readiness {
+    if case .withoutMajority = state.unreadyReason {
       skipsWait = ForcedWrite.isSelfContained(change, onTopOf: register.latest.stamp, context)
     }
-    if readiness.refusesWrites, !skipsWait { return outbox.emit(.complete(request, .notReady(readiness))) }
+    if let reason = state.unreadyReason, reason.refusesWrites, !skipsWait {
+      return outbox.emit(.complete(request, .notReady(reason)))
+    }
     if let failure = writes.failure { return outbox.emit(.complete(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else {
       return outbox.emit(.complete(request, .overloaded))
@@ -72,18 +74,19 @@ package struct Replica: Equatable, Sendable {
   /// Applies the writes that waited for the cluster's stamp, or refuses them if the node will not be ready soon.
   @inline(__always)
   mutating func releaseEarlyWrites(
-    readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
+    state: NodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard writes.hasEarlyWrites else { return }
-    let canDecide = isAuthoritative || readiness.refusesWrites
+    let canDecide = isAuthoritative || state.unreadyReason?.refusesWrites == true
     guard canDecide else { return }
     for early in writes.takeEarly() {
-      set(early.write, early.request, readiness: readiness, isAuthoritative: isAuthoritative, context, into: &outbox)
+      set(early.write, early.request, state: state, isAuthoritative: isAuthoritative, context, into: &outbox)
     }
   }
 
-  private mutating func refuseEarlyWrites(_ readiness: DetailedReadiness, into outbox: inout Outbox) {
-    for early in writes.takeEarly() { outbox.emit(.complete(early.request, .notReady(readiness))) }
+  private mutating func refuseEarlyWrites(_ state: NodeState, into outbox: inout Outbox) {
+    let reason = state.unreadyReason ?? .starting
+    for early in writes.takeEarly() { outbox.emit(.complete(early.request, .notReady(reason))) }
   }
 
   private mutating func write(
@@ -389,9 +392,9 @@ package struct Replica: Equatable, Sendable {
 
   /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for members.
   mutating func advance(
-    readiness: DetailedReadiness, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    state: NodeState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
-    if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
+    if writes.earlyDeadline <= context.time { refuseEarlyWrites(state, into: &outbox) }
     if writes.diskDeadline <= context.time { storeTimedOut(into: &outbox) }
     if poller.deadline <= context.time {
       poller.advance(register.stamp, context, takePingToken: { copies.takeSparePing(at: context.time) }, into: &outbox)

@@ -7,7 +7,7 @@ extension Effect {
   var isOutgoing: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
-    case .keepConnections, .publish, .retract, .complete, .readiness, .report, .left, .store, .publishMembers,
+    case .keepConnections, .publish, .retract, .complete, .publishState, .report, .left, .store, .publishMembers,
       .publishStatus, .confirmFresh, .storeVotes:
       false
     }
@@ -17,7 +17,7 @@ extension Effect {
   func appearsInShortTrace(of step: Step) -> Bool {
     switch self {
     // An unresolved seed is left out because the trace already shows when the fault begins.
-    case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .publishStatus,
+    case .send, .notify, .keepConnections, .dial, .resolve, .store, .publishState, .publishMembers, .publishStatus,
       .confirmFresh, .storeVotes, .report(.summary), .report(.seedUnresolved):
       return false
     case .publish(let stamp):

@@ -107,8 +107,8 @@ package struct Trace: Sendable {
     case .storeVotes(let votes, let stamp, _):
       add(stamp)
       add(votes.state.stamp)
-    case .readiness(.ready): mix(Marker.becameReady)
-    case .readiness: mix(Marker.becameUnready)
+    case .publishState(let state) where state.unreadyReason == nil: mix(Marker.becameReady)
+    case .publishState: mix(Marker.becameUnready)
     case .resolve(let seed): mix(UInt64(seed))
     case .left(let confirmed): mix(UInt64(confirmed))
     case .report(.memberChanged(_, let address, let from, let to, let reason)):

@@ -139,8 +139,8 @@ struct VotingRules {
   /// Checks that a voter that never had a seat is ready only after it has timed out waiting for a sign of the
   /// bootstrap. We check only at `.timePassed`, because in other steps the node may have put off its timers.
   private mutating func checkReadinessWithoutSeat(_ step: Step, _ findings: inout ViolationCollector) {
-    for case .readiness(let state) in step.effects {
-      if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
+    for case .publishState(let state) in step.effects {
+      if state.unreadyReason == nil { ready.insert(step.host) } else { ready.remove(step.host) }
     }
     let isBootstrapped = ledger.last != nil
     guard isBootstrapped, step.event == .timePassed, ready.contains(step.host) else { return }

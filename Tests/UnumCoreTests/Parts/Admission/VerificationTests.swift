@@ -135,9 +135,9 @@ struct VerificationTests {
     owner.incarnation = fixture.own.incarnation - 5
     // A notice that responds to no join of ours is ignored.
     fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99)
-    #expect(fixture.node.health.addressComplaint == nil)
+    #expect(fixture.node.health.state.addressComplaint == nil)
     fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .taken, reporter: Peer(5).address))
+    #expect(fixture.node.health.state.addressComplaint == AddressComplaint(problem: .taken, reporter: Peer(5).address))
   }
 
   @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
@@ -173,12 +173,12 @@ struct VerificationTests {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     let resolved = fixture.handle(.resolved(seed: 0, [Peer(0).address], failure: nil))
     let contact = try #require(resolved.sent(.join, to: Peer(0).address).first)
-    #expect(fixture.status.readiness == nil)
+    #expect(fixture.status.state.waitReason != nil)
     var owner = Peer(0)
     owner.incarnation = fixture.own.incarnation + 5
     fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .taken, reporter: owner.address))
-    #expect(fixture.status.readiness == nil)
+    #expect(fixture.node.health.state.addressComplaint == AddressComplaint(problem: .taken, reporter: owner.address))
+    #expect(fixture.status.state.waitReason != nil)
   }
 
   @Test func `a member that restarted is recognised after its first ping`() {

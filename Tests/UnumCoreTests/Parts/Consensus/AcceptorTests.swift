@@ -87,12 +87,12 @@ struct AcceptorTests {
     voting.fixture.syncsAtOnce = false
     voting.hear(.prepare(higher), from: 2)
     _ = voting.fixture.handle(.storeFailed("no room"))
-    #expect(voting.fixture.node.health.diskFailure == "no room")
+    #expect(voting.fixture.node.health.state.diskFailure == "no room")
     let later = voting.fixture.handle(.stored) + voting.hear(.accept(higher, next), from: 2)
     #expect(later.votes.isEmpty)
     #expect(later.storedVotes.isEmpty)
     #expect(voting.states?.first == .diskFailed)
-    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring("no room", serving: .synchronised))])
+    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring("no room"))])
   }
 
   @Test func `a disk that hangs has failed until its sync ends`() {
@@ -105,13 +105,13 @@ struct AcceptorTests {
     #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.hung])
     let reason = "no answer for 30 s"
     voting.pass(27_000)
-    #expect(voting.fixture.node.health.diskFailure == reason)
+    #expect(voting.fixture.node.health.state.diskFailure == reason)
     #expect(voting.states?.first == .diskHung)
-    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring(reason, serving: .synchronised))])
+    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring(reason))])
     let late = voting.fixture.handle(.stored)
     #expect(late.votes.map(\.promised) == [higher])
-    #expect(voting.fixture.node.health.diskFailure == nil)
-    #expect(voting.fixture.node.readinessState == .ready(.synchronised))
+    #expect(voting.fixture.node.health.state.diskFailure == nil)
+    #expect(voting.fixture.node.state == .ready(.synchronised))
     #expect(voting.states?.first == .voting)
     #expect(voting.hear(.accept(higher, next), from: 2).storedVotes.count == 1)
   }

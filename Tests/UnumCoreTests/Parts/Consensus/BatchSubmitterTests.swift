@@ -151,10 +151,7 @@ struct BatchSubmitterTests {
     voting.bury(Peer(1), Peer(2))
     #expect(voting.ask(.add(1)).results == [.notApplied(.noMajority)])
     #expect(voting.states == [.voting, .away, .away])
-    guard case .ready = voting.fixture.node.readinessState else {
-      Issue.record("local reads have gone with the majority")
-      return
-    }
+    #expect(voting.fixture.node.state == .ready(.alone), "local reads must not go with the majority")
   }
 
   @Test func `a voter refuses more operations than may wait, and any while it leaves`() {

@@ -20,11 +20,11 @@ struct NewDiskTests {
     var (voting, _) = seatedByCommit()
     voting.fixture.syncsAtOnce = false
     voting.hear(.accept(Self.ballot, VoterFixture.state()), from: 1)
-    #expect(voting.fixture.node.readinessState == .withoutSeat(.synchronised))
+    #expect(voting.fixture.node.state.unreadyReason == .withoutSeat)
     #expect(voting.states?.first == .noSeat)
     #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
     _ = voting.fixture.handle(.stored)
-    #expect(voting.fixture.node.readinessState == .ready(.synchronised))
+    #expect(voting.fixture.node.state == .ready(.synchronised))
     #expect(voting.states?.first == .voting)
   }
 

@@ -178,10 +178,10 @@ struct VotingClusterTests {
     harness.crash("f")
     harness.start("g", seeds: ["b"])
     harness.run(.milliseconds(100))
-    #expect(harness["b"].readinessState == .withoutSeat(.alone))
-    #expect(harness["g"].readinessState == .ready(.alone) && harness["g"].stamp.value == 43)
+    #expect(harness["b"].state.awaitsSeat && harness["b"].state.isCutOff)
+    #expect(harness["g"].state == .ready(.alone) && harness["g"].stamp.value == 43)
     for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
-    #expect(harness.run(atMost: .seconds(5)) { $0["b"].readinessState == .ready(.synchronised) })
+    #expect(harness.run(atMost: .seconds(5)) { $0["b"].state == .ready(.synchronised) })
     #expect(harness["b"].consensusStatus?.voters[1].state == .voting)
   }
 
@@ -202,12 +202,12 @@ struct VotingClusterTests {
     harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.run(.seconds(3))
-    #expect(harness["a"].readinessState == .ready(.alone))
+    #expect(harness["a"].state == .ready(.alone))
     harness = cluster()
     for host in harness.hosts { harness.crash(host.name) }
     harness.start("a")
     harness.run(.seconds(2))
-    #expect(harness["a"].readinessState == .ready(.alone))
+    #expect(harness["a"].state == .ready(.alone))
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {

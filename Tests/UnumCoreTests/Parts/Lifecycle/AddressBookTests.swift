@@ -214,7 +214,7 @@ struct AddressBookTests {
     // It comes back to us, from the balancer.
     _ = fixture.handle(.received(Wire.encode(first.message, cluster: NodeFixture.cluster), from: balancer))
     fixture.pass(.seconds(30))
-    #expect(fixture.status.readiness == .first)
+    #expect(fixture.status.state == .ready(.first))
     let again = fixture.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join, to: balancer)
     #expect(again.count == 1)
     let nonce = try #require(again.first).message.nonce

@@ -44,9 +44,9 @@ struct IncompatiblePeerTests {
     #expect(
       effects.results == [.notReady(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))],
       "the write that waited")
-    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))))
+    #expect(effects.unreadyReasons.contains(.blockedByPeer(IncompatiblePeer(reason, Self.seed.address))))
     let later = Self.receive(bytes, on: &fixture, seconds: 100)
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(reason, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
     #expect(
       fixture.handle(.setRequested(2, RequestID(2))).results == [
@@ -63,14 +63,14 @@ struct IncompatiblePeerTests {
     newcomer.isAuthoritative = false
     fixture.join([newcomer])
     Self.receive(Self.otherVersion, on: &fixture, seconds: 20)
-    #expect(!fixture.node.readinessState.isReadyInAnyWay, "two newcomers know nothing either")
+    #expect(fixture.node.state.unreadyReason != nil, "two newcomers know nothing either")
     var member = Peer(3)
     member.stamp = Stamp(generation: 5, value: 7)
     fixture.join([member])
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
     #expect(fixture.node.stamp == member.stamp)
     _ = fixture.handle(.received(Self.otherVersion, from: Self.seed.address))
-    #expect(fixture.node.readinessState == .ready(.synchronised), "its seeds are upgraded before it")
+    #expect(fixture.node.state == .ready(.synchronised), "its seeds are upgraded before it")
   }
 
   @Test func `a node that went on alone stays ready, and says what it goes on without`() {
@@ -78,7 +78,7 @@ struct IncompatiblePeerTests {
     fixture.pass(.seconds(4))
     Self.receive(Self.otherVersion, on: &fixture)
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
-    #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.node.state == .ready(.alone))
   }
 
   @Test
@@ -90,12 +90,12 @@ struct IncompatiblePeerTests {
     Self.receive(Self.otherVersion, on: &notified)
     _ = notified.handle(.notified(kept, by: "client", RequestID(1)))
     Self.receive(Self.otherVersion, on: &restored, seconds: 2)
-    #expect(restored.node.readinessState == .starting)
+    #expect(restored.node.state.unreadyReason == .starting)
     Self.receive(Self.otherVersion, on: &restored, seconds: 1)
-    #expect(restored.node.readinessState == .ready(.alone))
+    #expect(restored.node.state == .ready(.alone))
     #expect(restored.node.stamp == kept)
     Self.receive(Self.otherVersion, on: &notified, seconds: 5)
-    #expect(notified.node.readinessState.refusesWrites)
+    #expect(notified.node.state.unreadyReason?.refusesWrites == true)
     #expect(notified.node.stamp == kept)
   }
 
@@ -103,7 +103,7 @@ struct IncompatiblePeerTests {
     var fixture = Self.fixture()
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     fixture.pass(.seconds(4))
-    #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.node.state == .ready(.alone))
     #expect(fixture.node.health.incompatiblePeer == nil)
     var alone = Self.fixture { $0.startsAlone = true }
     // The seed responds to each join like this.
@@ -115,7 +115,7 @@ struct IncompatiblePeerTests {
     told.removeAll { if case .summary = $0 { true } else { false } }
     #expect(told == [.ready(.alone)])
     #expect(alone.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
-    #expect(alone.node.readinessState == .ready(.alone))
+    #expect(alone.node.state == .ready(.alone))
   }
 
   @Test func `a seed that responds from another of its addresses counts too, if it repeats what we asked`() {
@@ -126,16 +126,16 @@ struct IncompatiblePeerTests {
     for request in [[1, 2, 3], []] as [[UInt8]] {
       _ = fixture.handle(.received(other.response(to: request), from: elsewhere))
     }
-    #expect(fixture.node.readinessState == .starting, "these respond to nothing")
+    #expect(fixture.node.state.unreadyReason == .starting, "these respond to nothing")
     _ = fixture.handle(.received(other.response(to: asked[1]), from: elsewhere))
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.cluster, Self.seed.address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
     let contact = fixture.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
     replaced.isAuthoritative = false
     _ = fixture.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
     fixture.pass(.seconds(3))
-    #expect(fixture.node.readinessState.isReadyInAnyWay)
+    #expect(fixture.node.state.unreadyReason == nil)
   }
 
   @Test func `a damaged datagram of our own cluster does not block the node`() {
@@ -145,7 +145,7 @@ struct IncompatiblePeerTests {
     for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
     damaged[0] = 3
     for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
-    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.node.state.unreadyReason == .starting)
     #expect(fixture.status.counters.dropCount(.corrupted) == 2)
   }
 
@@ -157,9 +157,9 @@ struct IncompatiblePeerTests {
     fixture.pass(.milliseconds(2_900))
     Self.receive(Self.otherVersion, on: &fixture)
     #expect(fixture.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Self.seed.address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.version(9), Self.seed.address)))
     fixture.pass(.milliseconds(1))
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `an incompatible seed is a fault of a ready node for ten seconds, or until it is a member`() {
@@ -171,7 +171,7 @@ struct IncompatiblePeerTests {
     #expect(mended.node.health.incompatiblePeer == nil)
     fixture.pass(.milliseconds(9_999))
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.otherKey, Self.seed.address))
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
     fixture.pass(.milliseconds(1))
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.health.incompatiblePeer == nil)
@@ -187,7 +187,7 @@ struct IncompatiblePeerTests {
     harness.run(.seconds(3))
     let seed = IncompatiblePeer(.cluster, Harness.address("c"))
     let hasGap = harness.run(atMost: .seconds(120)) { $0["b"].health.incompatiblePeer != seed }
-    #expect(!hasGap && harness["b"].readinessState == .ready(.synchronised))
+    #expect(!hasGap && harness["b"].state == .ready(.synchronised))
   }
 
   private static let names = ["a", "b", "c"]
@@ -212,12 +212,12 @@ struct IncompatiblePeerTests {
       harness.run(.milliseconds(1_500))
     }
     harness.run(.seconds(60))
-    #expect(Self.names.prefix(2).allSatisfy { !harness[$0].readinessState.isReadyInAnyWay })
+    #expect(Self.names.prefix(2).allSatisfy { harness[$0].state.unreadyReason != nil })
     harness.crash("c")
     harness.start("c", seeds: Self.names)
     harness.run(.seconds(10))
     for name in Self.names {
-      #expect(harness[name].readinessState.isReadyInAnyWay, "\(name)")
+      #expect(harness[name].state.unreadyReason == nil, "\(name)")
       #expect(harness[name].stamp == .initial)
     }
   }
@@ -230,11 +230,11 @@ struct IncompatiblePeerTests {
     for index in seeds.indices { seeds[index].isAuthoritative = false }
     fixture.join([seeds[0]])
     fixture.pass(.seconds(5))
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Peer(2).address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.version(9), Peer(2).address)))
     fixture.join([seeds[1]])
-    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.node.state.unreadyReason == .starting)
     fixture.pass(.seconds(3))
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `an incompatible peer counts again when a later one is gone`() {
@@ -244,7 +244,7 @@ struct IncompatiblePeerTests {
     var replaced = Peer(2)
     replaced.isAuthoritative = false
     fixture.join([replaced])
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Peer(1).address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.version(9), Peer(1).address)))
   }
 
   @Test func `a node that waits for a blocked member goes on when that member is no longer blocked`() {
@@ -253,9 +253,9 @@ struct IncompatiblePeerTests {
     member.isAuthoritative = false
     member.isBlockedBySeed = true
     let effects = fixture.join([member])
-    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))))
+    #expect(effects.unreadyReasons.contains(.blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address))))
     fixture.pass(.seconds(10))
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.peerIsItselfBlocked, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
     member.isBlockedBySeed = false
@@ -263,7 +263,7 @@ struct IncompatiblePeerTests {
     #expect(ack.map(\.message.sender.isBlockedBySeed) == [false])
     fixture.responding = [member]
     fixture.pass(.seconds(3))
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `a node that a seed blocks says so in its datagrams, and a forged flag is ignored`() {
@@ -276,7 +276,7 @@ struct IncompatiblePeerTests {
     var other = Self.fixture()
     _ = other.handle(.received(Wire.encode(forged, cluster: NodeFixture.cluster), from: Peer(9).address))
     other.pass(.seconds(4))
-    #expect(other.node.readinessState == .ready(.alone))
+    #expect(other.node.state == .ready(.alone))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
@@ -288,8 +288,8 @@ struct IncompatiblePeerTests {
     newcomer.isBlockedBySeed = true
     first.join([newcomer])
     alone.join([newcomer])
-    #expect(first.node.readinessState == .ready(.synchronised))
-    #expect(alone.node.readinessState == .ready(.synchronised))
+    #expect(first.node.state == .ready(.synchronised))
+    #expect(alone.node.state == .ready(.synchronised))
     first.pass(.seconds(2))
     let ack = first.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [true])
@@ -314,8 +314,4 @@ struct IncompatiblePeerTests {
   private static func datagrams(_ effects: [Effect], to address: Address) -> [[UInt8]] {
     effects.compactMap { if case .send(let bytes, address) = $0 { bytes } else { nil } }
   }
-}
-
-extension DetailedReadiness {
-  fileprivate var isReadyInAnyWay: Bool { if case .ready = self { true } else { false } }
 }

@@ -83,7 +83,7 @@ struct MovingTests {
       let active = harness.status(on: name).members.filter { $0.status == .alive }.map(\.address)
       #expect(active == [Harness.address("a"), Harness.address("b"), Self.new.address])
       #expect(harness[name].stamp == Stamp(generation: 1, value: 7))
-      #expect(harness[name].readinessState == .ready(.synchronised))
+      #expect(harness[name].state == .ready(.synchronised))
     }
     #expect(harness.status(of: "c", on: "a") == .replaced)
     #expect(!log.map(\.effect).reports.contains { if case .refuted = $0 { true } else { false } })

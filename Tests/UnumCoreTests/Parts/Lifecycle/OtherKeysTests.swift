@@ -25,14 +25,14 @@ struct OtherKeysTests {
     fixture.pass(.seconds(1))
     _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     let incompatiblePeer = IncompatiblePeer(incompatibility, Self.seed.address)
-    #expect(fixture.node.readinessState == .blockedByPeer(incompatiblePeer))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(incompatiblePeer))
     #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.notReady(.blockedByPeer(incompatiblePeer))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
       fixture.pass(.seconds(9))
       _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     }
-    #expect(fixture.node.readinessState == .blockedByPeer(incompatiblePeer))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(incompatiblePeer))
     #expect(fixture.node.outbox.counters.dropCount(reason) == 21)
   }
 
@@ -42,7 +42,7 @@ struct OtherKeysTests {
     var fixture = Self.fixture()
     fixture.pass(.seconds(11))
     for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
-    #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.node.state == .ready(.alone))
     #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.done(Stamp(generation: 1, value: 1))])
   }
 
@@ -58,8 +58,8 @@ struct OtherKeysTests {
       fixture.pass(.seconds(1))
       _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     }
-    let blocked = DetailedReadiness.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
-    #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : blocked))
+    let blocked = UnreadyReason.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
+    #expect(fixture.node.state.unreadyReason == (isAuthoritative ? nil : blocked))
   }
 
   /// A join is longer than the datagram that caused it, and the address may be forged.

@@ -44,13 +44,14 @@ struct ReachabilityMonitorTests {
     }
     for nonce in nonces { fixture.receive(.ack, from: Peer(2), nonce: nonce) }
     for _ in 0..<3 { fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]) }
-    #expect(fixture.node.health.addressComplaint == nil)
+    #expect(fixture.node.health.state.addressComplaint == nil)
     let effects = fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
-    #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
+    #expect(effects.unreadyReasons.contains(.unreachable(.unreachable, by: Peer(2).address)))
     #expect(fixture.status.counters.addressNotices == 2)
     // A notice that responds to no join of ours is ignored.
     fixture.receive(.notice(.taken), from: Peer(2), nonce: 99)
-    #expect(fixture.node.health.addressComplaint == AddressComplaint(problem: .unreachable, reporter: Peer(2).address))
+    #expect(
+      fixture.node.health.state.addressComplaint == AddressComplaint(problem: .unreachable, reporter: Peer(2).address))
   }
 
   @Test func `a notice from another process that advertises our address counts once too`() {
@@ -63,11 +64,11 @@ struct ReachabilityMonitorTests {
   @Test func `a node that no member reaches says so within three seconds, and does not take it back`() {
     var fixture = Self.fixture()
     let line = Self.refused(&fixture, for: .seconds(600))
-    let changes = line.filter { if case .readiness = $0.effect { true } else { false } }.map(\.at)
+    let changes = line.filter { ![$0.effect].states.isEmpty }.map(\.at)
     #expect(changes.count == 1 && changes[0] < 3_000)
-    #expect(fixture.node.health.addressComplaint == Self.told)
-    #expect(fixture.status.addressProblem == .unreachable)
-    #expect(fixture.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
+    #expect(fixture.node.health.state.addressComplaint == Self.told)
+    #expect(fixture.status.state.addressComplaint?.problem == .unreachable)
+    #expect(fixture.node.state.unreadyReason == .unreachable(.unreachable, by: Peer(1).address))
     #expect(fixture.status.counters.addressNotices > 100)
   }
 
@@ -85,7 +86,7 @@ struct ReachabilityMonitorTests {
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
     var fixture = Self.fixture()
     _ = Self.refused(&fixture, for: .seconds(4))
-    #expect(fixture.status.addressProblem == .unreachable)
+    #expect(fixture.status.state.addressComplaint?.problem == .unreachable)
     // An unverified peer's ping does not, nor a ping meant for another node, nor one in the member's name without its
     // cookie.
     fixture.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
@@ -95,24 +96,23 @@ struct ReachabilityMonitorTests {
     fixture.receive(.ping(target: Peer(0).address), from: impostor, nonce: 1)
     // A join also goes to a seed's address, which need not be the one that we advertise.
     fixture.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
-    #expect(fixture.status.addressProblem == .unreachable)
+    #expect(fixture.status.state.addressComplaint?.problem == .unreachable)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
-    #expect(fixture.node.health.addressComplaint == nil)
-    let state = fixture.status.readiness.map { DetailedReadiness.ready($0) }
-    #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
-    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.node.health.state.addressComplaint == nil)
+    #expect(effects.states == [.ready(.synchronised)])
+    #expect(fixture.status.state.addressComplaint?.problem == nil)
     // If the address is refused again, the node reports that at once.
     fixture.pass(.seconds(6))
     _ = Self.refused(&fixture, for: .seconds(15))
-    #expect(fixture.node.health.addressComplaint == Self.told)
+    #expect(fixture.node.health.state.addressComplaint == Self.told)
   }
 
   @Test func `a node that moves leaves its address problem behind`() {
     var fixture = Self.fixture()
     _ = Self.refused(&fixture, for: .seconds(4))
-    #expect(fixture.status.addressProblem == .unreachable)
+    #expect(fixture.status.state.addressComplaint?.problem == .unreachable)
     _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
-    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.status.state.addressComplaint?.problem == nil)
     #expect(fixture.handle(.setRequested(6, RequestID(1))).results == [.done(Stamp(generation: 1, value: 6))])
   }
 
@@ -121,10 +121,10 @@ struct ReachabilityMonitorTests {
     _ = Self.refused(&fixture, for: .seconds(4))
     fixture.responding = []
     let line = fixture.timeline(.seconds(40))
-    let ended = line.first { if case .readiness(.ready) = $0.effect { true } else { false } }?.at ?? 0
+    let ended = line.first { [$0.effect].unreadyReasons == [nil] }?.at ?? 0
     #expect((25_000...36_000).contains(ended), "\(ended)")
-    #expect(fixture.node.health.addressComplaint == nil)
-    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.node.health.state.addressComplaint == nil)
+    #expect(fixture.status.state.addressComplaint?.problem == nil)
   }
 
   @Test func `a node that other members ping ignores one that cannot reach it`() {
@@ -136,7 +136,7 @@ struct ReachabilityMonitorTests {
       fixture.receive(.notice(.unreachable), from: Peer(3), nonce: contact.message.nonce)
       #expect(fixture.pass(.milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
     }
-    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.status.state.addressComplaint?.problem == nil)
     #expect(fixture.status.counters.addressNotices == 40)
   }
 
@@ -145,8 +145,8 @@ struct ReachabilityMonitorTests {
       var fixture = Self.fixture()
       let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
       fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
-      #expect(fixture.node.health.addressComplaint?.reporter == (isBelieved ? Peer(2).address : nil))
-      #expect(fixture.status.addressProblem == (isBelieved ? why : nil))
+      #expect(fixture.node.health.state.addressComplaint?.reporter == (isBelieved ? Peer(2).address : nil))
+      #expect(fixture.status.state.addressComplaint?.problem == (isBelieved ? why : nil))
     }
   }
 
@@ -163,7 +163,7 @@ struct ReachabilityMonitorTests {
         fixture.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
         refusals += 1
       }
-      if fixture.status.addressProblem != nil { unready += 1 }
+      if fixture.status.state.addressComplaint?.problem != nil { unready += 1 }
     }
     #expect(refusals > 1 && unready == 0, "\(refusals) refusals, unready for \(unready) ms")
   }
@@ -202,7 +202,7 @@ struct ReachabilityMonitorTests {
     fixture.join([Peer(1)])
     _ = fixture.handle(.leaveRequested)
     #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
-    #expect(fixture.node.readinessState == .leaving)
+    #expect(fixture.node.state.unreadyReason == .leaving)
   }
 
   @Test func `a node that no member pings sends at most one join every five seconds`() {
@@ -211,14 +211,27 @@ struct ReachabilityMonitorTests {
     #expect((5...14).contains(contacts.count), "\(contacts.map(\.at))")
   }
 
+  @Test func `a node whose address is refused throughout its wait has not been ready`() {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    _ = Self.refused(&fixture, for: .seconds(120), .taken)
+    #expect(fixture.node.state.waitReason == nil)
+    #expect(!fixture.node.state.hasBeenReady)
+  }
+
+  @Test func `a node whose address is refused later has still been ready`() {
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(10))
+    #expect(fixture.node.state.valueState == .unready)
+    #expect(fixture.node.state.hasBeenReady)
+  }
+
   @Test func `readiness is published at each change, and only then`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    let said = { (effects: [Effect]) in
-      effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
-    }
-    #expect(fixture.node.readinessState == .starting)
+    let said = { (effects: [Effect]) in effects.states.map(\.readiness) }
+    #expect(fixture.node.state.unreadyReason == .starting)
     #expect(said(fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
-    #expect(said(fixture.pass(.seconds(4))) == [.ready(.alone)])
+    #expect(said(fixture.pass(.seconds(4))) == [.alone])
     #expect(said(fixture.pass(.seconds(4))) == [])
     #expect(said(fixture.handle(.leaveRequested)) == [.leaving])
     #expect(said(fixture.pass(.seconds(4))) == [])

@@ -37,7 +37,7 @@ struct ReadinessGateTests {
   }
 
   @Test func `a node without seeds is ready at once`() {
-    #expect(Self.fixture(seeds: 0).status.readiness == .first)
+    #expect(Self.fixture(seeds: 0).status.state == .ready(.first))
   }
 
   /// Others may know it from before its start, and bring the cluster's value; until then a joiner must not start from
@@ -141,7 +141,7 @@ struct ReadinessGateTests {
       $0.size = 5
       $0.seeds = seeds
     }
-    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.node.state.unreadyReason == .starting)
     #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
     let waited = fixture.pass(.seconds(60))
     #expect(waited.results == [.notReady(.withoutMajority(met: 1, needed: 3))])
@@ -151,7 +151,7 @@ struct ReadinessGateTests {
     // Readiness is never taken back.
     fixture.responding = []
     fixture.pass(.seconds(30))
-    #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.node.state == .ready(.alone))
   }
 
   @Test func `a majority does not shorten the wait, and a member that is authoritative needs none`() {
@@ -160,7 +160,7 @@ struct ReadinessGateTests {
     Self.expectReady(&fixture, .synchronised, after: 3_000)
     var told = Self.lookedUp { $0.size = 5 }
     #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
-    #expect(told.node.readinessState == .ready(.alone))
+    #expect(told.node.state == .ready(.alone))
   }
 
   /// It may lose the majority again, and readiness is never taken back.
@@ -189,7 +189,7 @@ struct ReadinessGateTests {
       _ = fixture.handle(.datagramDropped(.unencrypted, from: Self.seed.address))
       #expect(Self.readiness(fixture.pass(.seconds(2))) == [])
     }
-    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.noKey, Self.seed.address)))
+    #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.noKey, Self.seed.address)))
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
     // The seed has stopped.
@@ -218,7 +218,7 @@ struct ReadinessGateTests {
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
     // A notify is no substitute: whoever posts it may be out of reach for our writes.
     #expect(Self.readiness(effects) == [])
-    #expect(notified.node.readinessState == .withoutMajority(met: 1, needed: 2))
+    #expect(notified.node.state.unreadyReason == .withoutMajority(met: 1, needed: 2))
   }
 
   @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
@@ -226,10 +226,9 @@ struct ReadinessGateTests {
     var effects = fixture.join([Peer(1)])
     fixture.responding = []
     effects += fixture.pass(.seconds(20))
-    let said = effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
-    #expect(said == [.ready(.synchronised), .ready(.alone)])
+    #expect(effects.states == [.ready(.synchronised), .ready(.alone)])
     #expect(Self.readiness(effects) == [])
-    #expect(fixture.status.readiness == .alone)
+    #expect(fixture.status.state == .ready(.alone))
   }
 
   @Test(arguments: [0, 1])
@@ -297,18 +296,18 @@ struct ReadinessGateTests {
     seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
     try respond(&fixture, effects)
     #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
-    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.node.state.unreadyReason == .starting)
     seed.stamp = Stamp(generation: 7, value: 70)
     fixture.receive(from: seed)
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `a node whose disk fails while it waits serves nobody until the wait is over`() {
     var fixture = Self.lookedUp { $0.hasDisk = true }
     _ = fixture.handle(.storeFailed("x"))
-    #expect(Readiness(fixture.node.readinessState) == .unready)
+    #expect(fixture.node.state.readiness == .unready)
     fixture.pass(.seconds(3))
-    #expect(Readiness(fixture.node.readinessState) == .alone)
+    #expect(fixture.node.state.readiness == .alone)
   }
 
   @Test(arguments: [[], ["seed"]], [[], [RememberedMember(address: Peer(3).address, lost: nil)]])
@@ -318,6 +317,6 @@ struct ReadinessGateTests {
       $0.seeds = seeds
     }
     fixture.pass(.milliseconds(1))
-    #expect(fixture.node.hasFinishedWaiting == (seeds.isEmpty && lastSeen.isEmpty))
+    #expect(fixture.node.lifecycle.gate.isAuthoritative == (seeds.isEmpty && lastSeen.isEmpty))
   }
 }

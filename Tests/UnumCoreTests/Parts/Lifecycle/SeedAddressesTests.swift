@@ -145,7 +145,7 @@ struct SeedAddressesTests {
         }
       }
       fixture.pass(.seconds(3))
-      #expect(fixture.status.readiness == (others == 0 ? .first : .alone))
+      #expect(fixture.status.state == .ready(others == 0 ? .first : .alone))
     }
   }
 }

@@ -123,7 +123,7 @@ struct DurableWritesTests {
     #expect(failed.results == Array(repeating: .notStored("Input/output error"), count: 3))
     #expect(failed.published.isEmpty)
     #expect(fixture.node.stamp == .initial)
-    #expect(fixture.node.readinessState == .notStoring("Input/output error", serving: .synchronised))
+    #expect(fixture.node.state.unreadyReason == .notStoring("Input/output error"))
     #expect(fixture.status.sets == 0)
     #expect(fixture.status.overwrittenWrites == 0)
     #expect(fixture.handle(.setRequested(6, RequestID(4))).results == [.notStored("Input/output error")])
@@ -148,12 +148,12 @@ struct DurableWritesTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(fixture.pass(Settings().diskTimeout - .seconds(1)).results.isEmpty)
     #expect(fixture.pass(.seconds(2)).results == [.notStored("no answer for 30 s")])
-    #expect(fixture.node.health.diskFailure == "no answer for 30 s")
+    #expect(fixture.node.health.state.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
     #expect(late.published.isEmpty)
     #expect(late.results.isEmpty)
-    #expect(fixture.node.health.diskFailure == nil)
-    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.health.state.diskFailure == nil)
+    #expect(fixture.node.state == .ready(.synchronised))
     #expect(
       fixture.handle(.setRequested(4, RequestID(2))).contains {
         if case .store(stamp(1, 4), _, _) = $0 { true } else { false }
@@ -166,11 +166,11 @@ struct DurableWritesTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.pass(.seconds(31))
     _ = fixture.handle(.storeFailed("no room"))
-    #expect(fixture.node.health.diskFailure == "no room")
+    #expect(fixture.node.health.state.diskFailure == "no room")
     _ = fixture.handle(.stored)
     #expect(
-      fixture.node.health.diskFailure == "no room"
-        && fixture.node.readinessState == .notStoring("no room", serving: .synchronised))
+      fixture.node.health.state.diskFailure == "no room"
+        && fixture.node.state.unreadyReason == .notStoring("no room"))
   }
 
   @Test func `the number of writes that wait for the disk is limited`() {
@@ -193,7 +193,7 @@ struct DurableWritesTests {
     _ = fixture.handle(.storeFailed("no room"))
     _ = fixture.handle(.storeFailed("later"))
     #expect(
-      fixture.node.health.diskFailure == "no room"
-        && fixture.node.readinessState == .notStoring("no room", serving: .synchronised))
+      fixture.node.health.state.diskFailure == "no room"
+        && fixture.node.state.unreadyReason == .notStoring("no room"))
   }
 }

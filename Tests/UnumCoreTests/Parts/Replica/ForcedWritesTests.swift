@@ -166,11 +166,11 @@ struct ForcedWritesTests {
     var effects = fixture.pass(fixture.node.settings.firstStampTimeout)
     if hasDisk {
       #expect(effects.results == [])
-      #expect(!fixture.node.hasFinishedWaiting)
+      #expect(!fixture.node.lifecycle.gate.isAuthoritative)
       effects = fixture.handle(.stored)
     }
     #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
-    #expect(effects.contains(.readiness(.ready(.alone))))
+    #expect(effects.contains(.publishState(.ready(.alone))))
   }
 
   @Test func `without a majority it is refused if it needs the old value, or cannot be forced`() {

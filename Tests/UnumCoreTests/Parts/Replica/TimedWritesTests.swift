@@ -144,7 +144,7 @@ struct TimedWritesTests {
         fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
       }
     }
-    #expect(fixture.node.readinessState == .withoutMajority(met: 1, needed: 2))
+    #expect(fixture.node.state.unreadyReason == .withoutMajority(met: 1, needed: 2))
   }
 
   @Test(arguments: [(0, true, 0b1011), (1, true, 0b1010), (1, false, 0b1000), (63, true, Int64.min + 0b1010)])

@@ -2,22 +2,29 @@
 
 package import UnumCore
 
-extension DetailedReadiness {
-  /// Whether `/readyz` says yes.
-  package var isReady: Bool { if case .ready = self { true } else { false } }
-
-  /// The node's connectivity if it serves clients; otherwise nil. Two kinds of unready node may still serve: a voter
-  /// that waits for its seat, and a node whose disk has failed.
-  package var serving: Connectivity? {
-    switch self {
-    case .ready(let connectivity), .withoutSeat(let connectivity): connectivity
-    case .notStoring(_, let serving): serving
-    case .starting, .unreachable, .blockedByPeer, .withoutMajority, .leaving: nil
+extension NodeState {
+  /// Why the node is ready or not, as a clause without a full stop.
+  package var description: String {
+    if let unreadyReason { return unreadyReason.description }
+    return switch connectivity {
+    case .synchronised: "has the cluster's value"
+    case .first: "it is the first node, with no other to join"
+    case .alone: "it is cut off: too few members are active, so it goes on with its own copy"
     }
   }
 
-  var hasDiskFailed: Bool { if case .notStoring = self { true } else { false } }
+  /// The settings that may keep the node from being ready.
+  package var settings: [ConfigurationKey] {
+    switch unreadyReason {
+    case .unreachable: [.advertise]
+    case .blockedByPeer(let peer): peer.settings
+    case .withoutMajority: [.size]
+    case nil, .starting, .notStoring, .withoutSeat, .leaving: []
+    }
+  }
+}
 
+extension UnreadyReason {
   /// The reason, as a clause without a full stop.
   package var description: String {
     switch self {
@@ -29,22 +36,9 @@ extension DetailedReadiness {
     case .blockedByPeer(let peer): peer.description
     case .withoutMajority(let met, let needed):
       "it has met \(met) of the \(needed) nodes that are a majority"
-    case .notStoring(let reason, _): "its disk failed (\(reason)), so it takes no writes"
+    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
     case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"
-    case .ready(.synchronised): "has the cluster's value"
-    case .ready(.first): "it is the first node, with no other to join"
-    case .ready(.alone): "it is cut off: too few members are active, so it goes on with its own copy"
-    }
-  }
-
-  /// The settings that may be the reason.
-  package var settings: [ConfigurationKey] {
-    switch self {
-    case .unreachable: [.advertise]
-    case .blockedByPeer(let peer): peer.settings
-    case .withoutMajority: [.size]
-    case .starting, .ready, .notStoring, .withoutSeat, .leaving: []
     }
   }
 }
