@@ -96,6 +96,27 @@ import UnumClient
     #expect(log.all.map { $0.hasPrefix("warning \(alone.address) is cut off") } == [true])
   }
 
+  @Test func `an unready node's value is the last resort, and only for a caller that allows it`() async throws {
+    let (unready, log) = (try await FakeNode(.value(7, state: "unready")), Log())
+    let alone = try await FakeNode(.value(9, state: "alone"))
+    #expect(try await client(unready.address, alone.address).readAllowingUnready().stamp.value == 9)
+    let reader = try client(FakeNode.nobody, unready.address, log: log) { $0.tuning.readinessTimeout = .zero }
+    await #expect(throws: StoreError.self) { try await reader.read() }
+    #expect(try await reader.readAllowingUnready().stamp.value == 7)
+    #expect(log.all.map { $0.contains("\(unready.address) is not ready") } == [true])
+  }
+
+  @Test func `a node that is starting is asked again until it is ready`() async throws {
+    let (requests, log) = (Collected<String>(), Log())
+    let starting = try await FakeNode { request in
+      requests.add(request)
+      return requests.all.count < 3 ? .value(7, state: "unready") : .value(8)
+    }
+    let reader = try client(starting.address, log: log) { $0.tuning.readinessTimeout = .unreached }
+    #expect(try await reader.readAllowingUnready().stamp.value == 8)
+    #expect(log.all == [])
+  }
+
   @Test func `each outage is logged once, whether a read or a write meets it`() async throws {
     let (state, log) = (NIOLockedValueBox("alone"), Log())
     let node = try await FakeNode { _ in .value(9, state: state.withLockedValue { $0 }) }

@@ -102,9 +102,9 @@ public final class ClusterClient: ValueStore, Service {
   private let hasStarted = NIOLockedValueBox(false)
   let logger: Logger
 
-  /// The pause before nodes that were behind are asked again. A node usually holds a request while it waits for the
-  /// stamp. But an overloaded node refuses at once, and we must not retry in a tight loop.
-  private static let behindPause: Duration = .milliseconds(250)
+  /// The pause before nodes that were behind or unready are asked again. They may respond at once, and we must not retry
+  /// in a tight loop.
+  private static let retryPause: Duration = .milliseconds(250)
 
   /// Makes a client, without any I/O.
   /// - Parameters:
@@ -239,6 +239,24 @@ public final class ClusterClient: ValueStore, Service {
     }
   }
 
+  /// Reads the value from the best node that has one. If that node is unready, this asks again for five seconds, and
+  /// then returns its value with a warning. It is for a single read, and ignores the stamps that the client has seen.
+  package func readAllowingUnready() async throws(StoreError) -> Reading {
+    let deadline = ContinuousClock.now + tuning.readinessTimeout
+    while true {
+      let (reading, response): (Reading, ClientResponse) = try await selector.askBestNode { node throws(NodeError) in
+        let response = try await ask(node, ClientRequest("get"))
+        return (result: (try response.decoded(), response), state: response.head.state)
+      }
+      if response.head.state != .unready { return reading }
+      if .now >= deadline {
+        logger.warning("the value may be stale: \(response.node.name) is not ready; unum status says why")
+        return reading
+      }
+      try? await Task.sleep(for: Self.retryPause)
+    }
+  }
+
   /// Reads the value through the voters, so that it includes every write that was confirmed before this call.
   /// - Parameter timeout: how long a node waits for the voters, two minutes at most; nil for two seconds. It is
   ///   rounded down to milliseconds, and starts again for each node that the client tries.
@@ -331,7 +349,7 @@ public final class ClusterClient: ValueStore, Service {
         if isLost {
           forget(stamp)
         } else {
-          try? await Task.sleep(for: Self.behindPause)
+          try? await Task.sleep(for: Self.retryPause)
         }
       }
     }

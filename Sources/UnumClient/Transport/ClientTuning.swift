@@ -9,4 +9,6 @@ package struct ClientTuning: Sendable {
   package var firstLookupTimeout: Duration = .seconds(30)
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   package var stateLifetime: Duration = .seconds(1)
+  /// How long to ask again before an unready node's value is used. A normal start takes 4 s at most.
+  package var readinessTimeout: Duration = .seconds(5)
 }

@@ -35,7 +35,7 @@ struct GetCommand: AsyncParsableCommand {
         if linearizable {
           try await client.readLinearizableWithTimeLeft(timeout: time)
         } else {
-          try await client.readWithTimeLeft()
+          try await client.readAllowingUnready()
         }
       let stamp = reading.stamp
       if etag {
