@@ -25,10 +25,11 @@ struct WatchStateMachineTests {
 
     mutating func fail(_ cause: NodeError.Cause) { _ = end(0, with: NodeError(nodes[0], cause)) }
 
-    mutating func open(_ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one") throws
-    {
+    mutating func open(
+      _ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one", value: Int64 = 5
+    ) throws {
       try view.partReceived(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
-      try send(place, "value", #"{"generation":\#(generation),"value":5}"#)
+      try send(place, "value", #"{"generation":\#(generation),"value":\#(value)}"#)
     }
 
     mutating func send(_ place: Int, _ name: String, _ data: String) throws {
@@ -109,7 +110,36 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 9) == [.value(stamp(2))])
   }
 
-  @Test func `what a node held before it was ready is never reported`() throws {
+  @Test func `it begins with an unready node's value a minute after that has come`() throws {
+    var watcher = try Watcher()
+    #expect(try watcher.events(for: 100) == [])
+    try watcher.open(0, 3, .unready)
+    #expect(try watcher.events(for: 59) == [.warning(.cutOff)])
+    #expect(try watcher.events(for: 1) == [.value(stamp(3))])
+  }
+
+  @Test func `a proxy that cuts the stream does not prolong the minute`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 3, .unready)
+    #expect(try watcher.events(for: 30) == [.warning(.cutOff)])
+    _ = watcher.end(0, with: nil)
+    #expect(try watcher.events(for: 1) == [])
+    try watcher.open(0, 3, .unready)
+    #expect(try watcher.events(for: 29).last == .value(stamp(3)))
+  }
+
+  @Test func `without a connected node it moves forward on an unready one, but only to a write`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 0)
+    #expect(try watcher.events() == [.value(stamp(0))])
+    try watcher.open(0, 0, .unready, value: 42)
+    #expect(try watcher.events(for: 100) == [.warning(.cutOff)])
+    try watcher.open(1, 1, .alone)
+    try watcher.open(0, 2, .unready)
+    #expect(try watcher.events() == [.value(stamp(2))])
+  }
+
+  @Test func `what a node held before it was ready does not count as a ready node's value`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 0, .unready)
     #expect(throws: NodeError.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }

@@ -39,7 +39,8 @@ extension ClusterClient {
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
   /// Each loop over the watch opens one connection to each address, or two for a DNS name with several nodes, and
-  /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node responds.
+  /// reconnects until the loop ends. The watch uses a cut-off or unready node only while no connected node responds. It
+  /// waits for a minute before it begins with an unready node's value, which may come from an old disk.
   ///
   /// If a write is lost or the cluster starts over, no node holds the watch's last stamp any more. Once connected nodes
   /// have responded with older stamps for five seconds, the watch goes back to their stamp.

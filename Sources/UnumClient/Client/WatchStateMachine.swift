@@ -37,6 +37,9 @@ struct WatchStateMachine {
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
   static let warningDelay: Duration = .seconds(2)
+  /// How long after its first stream the watch may begin with an unready node's value. A restarted node waits as
+  /// long for a majority. With a shorter delay, the watch would act on an old disk after each restart.
+  private static let unreadyStartDelay: Duration = .seconds(60)
   /// How many nodes behind one DNS name to follow. If one of the two hangs, the other still delivers. More streams
   /// would only add load.
   private static let streamsPerName = 2
@@ -51,6 +54,8 @@ struct WatchStateMachine {
   private var hasWarned = false
   /// When `lastStamp` began to look lost: connected nodes respond, but no node holds it.
   private var lostSince: ContinuousClock.Instant?
+  /// When a node of our cluster first served the watch. The nodes may start long after the watch.
+  private var firstStreamAt: ContinuousClock.Instant?
   private let retriesAtStart: Bool
   private var startedAt: ContinuousClock.Instant
 
@@ -133,7 +138,7 @@ struct WatchStateMachine {
       guard let event = sources[index].event.add(line) else { return }
       if let stamp = event.stamp { sources[index].stamp = stamp }
       guard let state = event.state else { return }
-      // The node is no longer unready. The stamp that it sent earlier cannot be trusted, and this stream may never
+      // The node is no longer unready. The stamp that it sent earlier may be from an old disk, and this stream may never
       // bring another. So we reconnect, because a new stream begins with the current stamp.
       let wasUnready = sources[index].head?.state == .unready
       if wasUnready, state != .unready {
@@ -189,6 +194,7 @@ struct WatchStateMachine {
     if cluster == nil { chooseCluster(at: now) }
     let ourSources = sources.filter { $0.isOpen && $0.head?.cluster == cluster }
     trackLoss(among: ourSources, at: now)
+    if firstStreamAt == nil, !ourSources.isEmpty { firstStreamAt = now }
     let candidates = reportableStamps(of: ourSources, at: now)
     guard let stamp = newStamp(among: candidates, at: now) else {
       return updateProblem(to: warning(among: ourSources), at: now)
@@ -280,13 +286,24 @@ struct WatchStateMachine {
   }
 
   /// The stamps that the watch may report: normally those of the connected nodes. If no node is connected, and we no
-  /// longer wait for one at the start, they are the stamps of the cut-off nodes.
+  /// longer wait for one at the start, they are the stamps of the cut-off nodes, and some of the unready nodes.
   private func reportableStamps(of ourSources: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
     let hasJustStarted = now - startedAt < Self.warningDelay
     let mayFindConnected = hasJustStarted && sources.contains(where: \.isConnecting)
-    let ignoresCutOff = mayFindConnected || ourSources.contains(where: isConnected)
-    let wantedState: Readiness = ignoresCutOff ? .ready : .alone
-    return ourSources.filter { $0.head?.state == wantedState }.compactMap(\.stamp)
+    if mayFindConnected || ourSources.contains(where: isConnected) { return stamps(of: ourSources, in: .ready) }
+    let unreadyStamps = stamps(of: ourSources, in: .unready).filter { acceptsUnreadyStamp($0, at: now) }
+    return stamps(of: ourSources, in: .alone) + unreadyStamps
+  }
+
+  private func stamps(of sources: [Source], in state: Readiness) -> [Stamp] {
+    sources.filter { $0.head?.state == state }.compactMap(\.stamp)
+  }
+
+  /// An unready node's stamp may move the watch forward at once, but may begin it only after `unreadyStartDelay`.
+  private func acceptsUnreadyStamp(_ stamp: Stamp, at now: ContinuousClock.Instant) -> Bool {
+    if let lastStamp, stamp.isFromWrite, stamp > lastStamp { return true }
+    guard !hasReportedStamp, let firstStreamAt else { return false }
+    return now - firstStreamAt >= Self.unreadyStartDelay
   }
 
   /// Whether all addresses have failed before any has responded, as with a mistyped one.
