@@ -174,6 +174,41 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 1) == [.value(stamp(1)), .recovered])
   }
 
+  @Test func `a later stamp on a cut-off node keeps it from going back only if the value is the same`() throws {
+    var watcher = try Watcher(floor: stamp(7))
+    try watcher.open(0, 1)
+    try watcher.open(1, 8, .alone)
+    #expect(try watcher.events(for: 60) == [.warning(.behind(stamp(1)))])
+    try watcher.open(1, 9, .alone, value: 0)
+    #expect(try watcher.events(for: 5) == [.value(stamp(1)), .recovered])
+  }
+
+  /// What a node offers a watch.
+  private struct Offer {
+    let state: Readiness
+    let stamp: Stamp
+
+    static let all = [Readiness.ready, .alone, .unready].flatMap { state in
+      [(1, 0), (2, 1), (3, 0), (4, 1)].map { Offer(state: state, stamp: Stamp(generation: $0, value: $1)) }
+    }
+  }
+
+  @Test func `whatever two nodes offer, it ends on a value that one of them holds`() throws {
+    let shown = Stamp(generation: 2, value: 1)
+    let pairs = Offer.all.flatMap { first in Offer.all.map { [first, $0] } }
+    // Only a connected node can take a watch back.
+    for offers in pairs where offers.contains(where: { $0.state == .ready || $0.stamp >= shown }) {
+      var watcher = try Watcher()
+      try watcher.open(0, shown.generation, value: shown.value)
+      #expect(try watcher.events() == [.value(shown)])
+      for (place, offer) in offers.enumerated() {
+        try watcher.open(place, offer.stamp.generation, offer.state, value: offer.stamp.value)
+      }
+      _ = try watcher.events(for: 5)
+      #expect(offers.contains { $0.stamp.value == watcher.view.lastStamp?.value }, "\(offers)")
+    }
+  }
+
   @Test func `it does not go back to the last report of a node that hangs`() throws {
     var watcher = try Watcher(floor: stamp(7))
     try watcher.open(0, 1)

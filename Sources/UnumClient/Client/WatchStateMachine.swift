@@ -230,7 +230,8 @@ struct WatchStateMachine {
 
   /// Updates `lostSince`, and keeps `hasSentSinceLoss` false until the loss has lasted `warningDelay`.
   private mutating func trackLoss(among ourSources: [Source], at now: ContinuousClock.Instant) {
-    let seemsLost = areBehind(ourSources) && hasConnectedStamp
+    let isClusterBehind = hasConnectedStamp && areBehind(ourSources.filter(isConnected))
+    let seemsLost = isClusterBehind && !ourSources.contains(where: keepsLastValue)
     if !seemsLost {
       lostSince = nil
     } else if lostSince == nil {
@@ -239,6 +240,13 @@ struct WatchStateMachine {
     if timeSinceLoss(at: now) < Self.warningDelay {
       for index in sources.indices { sources[index].hasSentSinceLoss = false }
     }
+  }
+
+  /// Whether the node holds `lastStamp`, or a later stamp with the same value. That value then returns to the cluster
+  /// when the node does.
+  private func keepsLastValue(_ source: Source) -> Bool {
+    guard let lastStamp, let stamp = source.stamp else { return false }
+    return stamp >= lastStamp && stamp.value == lastStamp.value
   }
 
   private func timeSinceLoss(at now: ContinuousClock.Instant) -> Duration {
