@@ -85,7 +85,7 @@ private struct TestServer {
     #expect(try await one.ask("POST /set/bit-0/on").has(200, "9", tag: "2.9"))
     #expect(try await one.ask("POST /set/bit-3/off").has(200, "1", tag: "3.1"))
     let tag: Substring = "4.5.3600000.-1"
-    let written = try await one.ask("POST /set/5?for=1h&then=0xffffffffffffffff&wait=1", json)
+    let written = try await one.ask("POST /set/5?for=1h&then=0xffffffffffffffff&wait=1&timeout=2m", json)
     let read = try await one.ask("GET /get", json)
     let refused = try await one.ask("POST /set/bit-1/on", json)
     #expect(refused.has(409, #""timer_running""#, tag: tag))

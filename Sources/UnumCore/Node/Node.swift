@@ -65,9 +65,8 @@ package struct Node: Equatable, Sendable {
     if let voters = settings.voters {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
-    // On a voter, `Consensus` owns the disk.
-    let replicaHasDisk = settings.hasDisk && consensus?.voter == nil
-    replica = Replica(restored, timeLeft: timeLeft, hasDisk: replicaHasDisk, at: start, settings)
+    let isVoter = consensus?.voter != nil
+    replica = Replica(restored, timeLeft: timeLeft, isVoter: isVoter, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context)
     summaries = SummaryReporter(at: start, settings)
@@ -305,6 +304,7 @@ package struct Node: Equatable, Sendable {
     case .decided(let request, let result): outbox.emit(.complete(request, result))
     case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
     case .timeLeftDue: consensus?.storeAgain(at: context.time)
+    case .storedWithVotes(let stamp): replica.storedWithVotes(stamp, at: context.time)
     case .diskHangs: replica.storeTimedOut(into: &outbox)
     }
   }

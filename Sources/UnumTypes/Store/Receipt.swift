@@ -36,7 +36,7 @@ public struct Receipt: Equatable, Sendable {
   /// The stamp of the write.
   public var stamp: Stamp
   /// How many members are known to hold the write, or a later write that was made on top of it. A member with a disk
-  /// counts only once it has stored the write.
+  /// counts only once it has stored the write, except for a voter in a wait for ``CopyGoal/majority``.
   public var copies: Int
   /// How many of those copies are on a disk.
   public var onDisk: Int

@@ -19,8 +19,9 @@ struct Harness {
     var clockError: Int64 = 0
     var starts: UInt64 = 0
     var seeds: [String]
-    /// What its disk has, if it votes. The disk takes no time.
+    /// What its disk has, if it votes. The disk takes no time, unless it hangs.
     var disk: (votes: VoterRecord, stamp: Stamp)?
+    var isDiskHung = false
   }
 
   /// Something that a node did, and when.
@@ -107,6 +108,7 @@ struct Harness {
   mutating func crash(_ name: String) { hosts[index(name)].isRunning = false }
   mutating func wipe(_ name: String) { hosts[index(name)].disk = nil }
   mutating func mount(_ disk: (votes: VoterRecord, stamp: Stamp)?, on name: String) { hosts[index(name)].disk = disk }
+  mutating func hangDisk(of name: String) { hosts[index(name)].isDiskHung = true }
   mutating func pause(_ name: String) { hosts[index(name)].isPaused = true }
 
   /// Resumes a node: what waited in its socket comes before its timers.
@@ -150,7 +152,8 @@ struct Harness {
       case .resolve(let seed):
         let address = Harness.address(hosts[index].seeds[seed])
         handle(index, .resolved(seed: seed, [address], failure: nil))
-      case .storeVotes(let votes, let stamp, _): (hosts[index].disk, isStoring) = ((votes, stamp), true)
+      case .storeVotes(let votes, let stamp, _):
+        if !hosts[index].isDiskHung { (hosts[index].disk, isStoring) = ((votes, stamp), true) }
       case .left: hosts[index].isRunning = false
       case .notify, .keepConnections, .dial, .publish, .retract, .complete, .publishState, .report, .store,
         .publishMembers,

@@ -45,6 +45,8 @@ enum News: Equatable, Sendable {
   case timeLeftDue
   /// The disk has not responded for `Settings.diskTimeout`.
   case diskHangs
+  /// This voter's disk has synced, and the node would show this stamp after a restart.
+  case storedWithVotes(Stamp)
 }
 
 /// Where a stamp that is pushed has come from.

@@ -14,6 +14,8 @@ struct Acceptor: Equatable, Sendable {
   private var seatsAwaitingVote: [Int] = []
   /// The shown stamp as it was last sent to the disk.
   private var storedStamp: Stamp
+  /// The shown stamp that the disk has, which the node would show after a restart.
+  private(set) var syncedStamp: Stamp
   /// When to store the shown stamp even if the record has not changed.
   private var storeAt = Instant.distantFuture
   /// When the record in flight went to the disk.
@@ -29,6 +31,7 @@ struct Acceptor: Equatable, Sendable {
     synced = record
     self.record = record
     storedStamp = shown
+    syncedStamp = shown
     maximumSyncTime = settings.maximumSyncTime
     diskTimeout = settings.diskTimeout
   }
@@ -98,6 +101,7 @@ struct Acceptor: Equatable, Sendable {
   mutating func storeCompleted(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
+    syncedStamp = storedStamp
     lastSyncDuration = min(now - storingSince, maximumSyncTime)
     inFlight = nil
     diskDeadline = .distantFuture
@@ -119,6 +123,6 @@ struct Acceptor: Equatable, Sendable {
   private static let syncsPerRound = 4
   /// How long we defer storing a new shown stamp, so that it can share the next round's sync. A client that writes in a
   /// loop starts the next round within this time. A longer delay would leave the stored stamp stale for longer, and a
-  /// restarted voter shows that stamp until it hears from another voter.
+  /// restarted voter shows that stamp until it hears from another voter. A wait for all copies includes this delay.
   private static let stampDelay: Duration = .milliseconds(100)
 }

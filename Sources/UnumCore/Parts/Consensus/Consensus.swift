@@ -207,6 +207,7 @@ struct Consensus: Equatable, Sendable {
     var output = ConsensusOutput()
     updateActiveVoters(context)
     voter?.acceptor.storeCompleted(at: context.time, into: &output)
+    if let stamp = voter?.acceptor.syncedStamp { outbox.tell(.storedWithVotes(stamp)) }
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     nextAdvance = context.time
   }

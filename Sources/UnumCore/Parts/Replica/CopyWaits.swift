@@ -10,6 +10,10 @@
 // what members say about their copies. Forced writes have their own rule for which stamps count (see
 // `ForcedWriteTracker`).
 //
+// A member with a disk counts once it would show the write after a restart. A voter gets there one sync after its vote,
+// because it shows only stamps that it knows to be committed. Only a wait for a majority skips that sync, and counts a
+// voter's copy in memory: the votes on a quorum of disks already keep the write from being lost.
+//
 // A node that changes its address is listed at two addresses for a while, and must not count twice. So we count only
 // members that are known to have run at one common instant (see `Lifespan`). A newcomer thus adds to the count only
 // after the other members have acked again, which shows that they ran alongside it.
@@ -29,6 +33,8 @@ struct CopyWaits: Equatable, Sendable {
     var deadline: Instant
     /// Nil for a plain write.
     var forced: ForcedWriteTracker?
+
+    fileprivate var needsVotersDisks: Bool { goal != .majority }
 
     /// The least stamp that a member must hold to count as a copy.
     fileprivate var wanted: Stamp {
@@ -110,6 +116,8 @@ struct CopyWaits: Equatable, Sendable {
     budget.take(leaving: CopyWaits.pingBurst - CopyWaits.maximumPingsPerRound, at: now)
   }
 
+  mutating func ownCopyStored(at now: Instant) { checkAt = now }
+
   /// Records what a member's own datagram says about its copy.
   mutating func messageReceived(_ message: Message, at now: Instant) {
     guard !waits.isEmpty else { return }
@@ -143,29 +151,28 @@ struct CopyWaits: Equatable, Sendable {
   ) {
     checkAt = .distantFuture
     guard let oldest = waits.lazy.map(\.stamp).min() else { return }
-    let plainCopies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
+    let countCopies = { [disks] (forced: ForcedWriteTracker?, needsVotersDisks: Bool) in
+      CopyCount(
+        context, ancestry, disks, of: forced, needsVotersDisks: needsVotersDisks, onOwnDisk: onOwnDisk,
+        oldest: forced?.write ?? oldest)
+    }
+    // Plain writes share one count. A second one is needed only if it may differ for a majority.
+    let awaitsVotersDisks = context.settings.voters != nil && waits.contains(where: \.needsVotersDisks)
+    let plainCopies = countCopies(nil, awaitsVotersDisks)
+    let majorityCopies = awaitsVotersDisks ? countCopies(nil, false) : plainCopies
     waits = waits.compactMap { wait in
       var wait = wait
       let isSuperseded = wait.checkSuperseded(ancestry, current: current)
       let copies =
         if let forced = wait.forced {
-          CopyCount(context, ancestry, disks, of: forced, onOwnDisk: onOwnDisk, oldest: forced.write)
-        } else {
+          countCopies(forced, wait.needsVotersDisks)
+        } else if wait.needsVotersDisks {
           plainCopies
+        } else {
+          majorityCopies
         }
-      let isOver: Bool
-      switch isSuperseded {
-      case false?:
-        wait.descendant = latest
-        isOver = copies.holderCount(of: wait.stamp) >= copies.needed(for: wait)
-      case true?: isOver = true
-      case nil where ancestry.lacksLineage:
-        // We cannot tell yet. A notify may have brought our stamp without its lineage, which a datagram will supply.
-        isOver = false
-      case nil:
-        // We cannot tell whether the write survived. Give up once no lineage can reach back to the write.
-        isOver = latest.generation > wait.stamp.generation + Lineage.reach
-      }
+      if isSuperseded == false { wait.descendant = latest }
+      let isOver = copies.ends(wait, isSuperseded: isSuperseded, latest: latest)
       guard isOver || wait.deadline <= context.time else { return wait }
       let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, context)
       outbox.emit(.complete(wait.request, .copied(receipt)))
@@ -287,7 +294,7 @@ private struct StoredStamps: Equatable, Sendable {
 
 /// A snapshot of the members that count as copies: either of any plain write, or of one forced write.
 private struct CopyCount {
-  /// An active peer that safely holds an awaited stamp or a later one. *Safely* means on its disk, if it has a disk.
+  /// An active peer that safely holds an awaited stamp or a later one. *Safely* means on its disk, if that is needed.
   private struct Holder {
     var address: Address
     var stamp: Stamp
@@ -303,6 +310,8 @@ private struct CopyCount {
   private let ancestry: Ancestry
   private let disks: StoredStamps
   private let forced: ForcedWriteTracker?
+  /// The names of the voters, if their copies count before they are on disk; otherwise empty.
+  private var votersCountedInMemory: [String] = []
   private let configuredSize: Int
   private let isLarge: Bool
   private var holders: [Holder] = []
@@ -310,6 +319,8 @@ private struct CopyCount {
   private var countedAt = Instant.distantFuture
   /// The holders that are not known to have run at that instant.
   private var uncounted: [Holder] = []
+  /// The stamp that we hold safely; nil if it is concurrent with the awaited ones.
+  private var ownSafeStamp: Stamp?
   /// The stamps that members, including us, hold safely, greatest first.
   private var safeStamps: [Stamp] = []
   /// The safe stamps that are on a disk.
@@ -317,8 +328,8 @@ private struct CopyCount {
 
   /// - Parameter oldest: the least stamp for which a client waits.
   init(
-    _ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, of forced: ForcedWriteTracker? = nil,
-    onOwnDisk: Stamp?, oldest: Stamp
+    _ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, of forced: ForcedWriteTracker?,
+    needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp
   ) {
     self.ancestry = ancestry
     self.disks = disks
@@ -327,16 +338,18 @@ private struct CopyCount {
     isLarge = context.isLarge
     memberCount = max(configuredSize, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
-    if let onOwnDisk {
+    if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
+    if let onOwnDisk, !votersCountedInMemory.contains(context.identity.name) {
       // Our own copy counts once it is on the disk.
       if countsAsCopy(Lineage.Ancestor(onOwnDisk)) {
-        safeStamps = [onOwnDisk]
+        ownSafeStamp = onOwnDisk
         storedStamps = [onOwnDisk]
       }
     } else {
-      // Without a disk, we count as a copy of every write. The greatest possible stamp has that effect.
-      safeStamps = [Stamp(generation: .max, value: .max)]
+      // In memory, we count as a copy of every write. The greatest possible stamp has that effect.
+      ownSafeStamp = Stamp(generation: .max, value: .max)
     }
+    if let ownSafeStamp { safeStamps = [ownSafeStamp] }
     holders = findHolders(of: oldest, context)
     countedAt = Lifespan.instantOfMaximumOverlap(of: holders.map(\.lifespan))
     uncounted = holders.filter { [countedAt] in !$0.lifespan.contains(countedAt) }
@@ -354,7 +367,7 @@ private struct CopyCount {
       guard member.isActive, member.address != context.localAddress else { return nil }
       guard let stamp = safeStamp(of: member), stamp >= oldest else { return nil }
       return Holder(
-        address: member.address, stamp: stamp, isStored: member.durability != .inMemory,
+        address: member.address, stamp: stamp, isStored: !countsInMemory(member),
         isSuspect: member.state == .suspect, lifespan: member.lifespan)
     }
   }
@@ -367,9 +380,13 @@ private struct CopyCount {
     return stale.sorted { $0.lifespan.end < $1.lifespan.end }.map(\.address)
   }
 
-  /// The stamp on a member's disk, or in its memory if it has no disk; nil if that is unknown or concurrent with ours.
+  private func countsInMemory(_ member: MemberEntry) -> Bool {
+    member.durability == .inMemory || votersCountedInMemory.contains(member.name)
+  }
+
+  /// The stamp on a member's disk, or in its memory if that is enough; nil if that is unknown or concurrent with ours.
   private func safeStamp(of member: MemberEntry) -> Stamp? {
-    if member.durability == .inMemory {
+    if countsInMemory(member) {
       guard let stamp = member.stamp, countsAsCopy(Lineage.Ancestor(stamp)) else { return nil }
       return stamp
     }
@@ -402,6 +419,20 @@ private struct CopyCount {
     }
   }
 
+  /// Whether a wait has its result, so that it need not last until its timeout. `latest` is our newest stamp.
+  func ends(_ wait: CopyWaits.Wait, isSuperseded: Bool?, latest: Stamp) -> Bool {
+    switch isSuperseded {
+    case false?: return holderCount(of: wait.stamp) >= needed(for: wait)
+    case true?: return true
+    case nil where ancestry.lacksLineage:
+      // We cannot tell yet. A notify may have brought our stamp without its lineage, which a datagram will supply.
+      return false
+    case nil:
+      // We cannot tell whether the write survived. Give up once no lineage can reach back to the write.
+      return latest.generation > wait.stamp.generation + Lineage.reach
+    }
+  }
+
   /// How many members hold this ancestor of our stamp, or a later one.
   func holderCount(of stamp: Stamp) -> Int { count(atLeast: stamp, in: safeStamps) }
 
@@ -423,7 +454,7 @@ private struct CopyCount {
       copies = holderCount(of: wait.stamp)
       laggingNames = namesBehind(wait, context)
     }
-    // Voters do not say what their disks have, but an agreed write is on a majority of them.
+    // An agreed write is in the votes on a majority of the voters' disks, even before those voters count as copies.
     let onVotersDisks = context.settings.voters?.majority ?? 0
     let onDisk = max(count(atLeast: wait.stamp, in: storedStamps), onVotersDisks)
     let neededCopies = needed(for: wait)
@@ -435,7 +466,11 @@ private struct CopyCount {
       waited: context.time - wait.startedAt, isSuperseded: isSuperseded)
   }
 
-  private func hasConfirmed(_ member: MemberEntry, _ wait: CopyWaits.Wait) -> Bool {
+  private func hasConfirmed(_ member: MemberEntry, _ wait: CopyWaits.Wait, _ context: Context) -> Bool {
+    if member.address == context.localAddress {
+      guard let ownSafeStamp else { return false }
+      return ownSafeStamp >= wait.stamp
+    }
     guard hasCopy(member, wait.stamp) else { return false }
     return member.lifespan.contains(countedAt) || isLatecomer(member.lifespan, to: wait)
   }
@@ -444,7 +479,7 @@ private struct CopyCount {
   /// `Receipt.behind` for dead and departed members.
   private func namesBehind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
-    let unconfirmed = members.filter { $0.isActive && $0.address != context.localAddress && !hasConfirmed($0, wait) }
+    let unconfirmed = members.filter { $0.isActive && !hasConfirmed($0, wait, context) }
     let maximumNames = 8
     var names = Array(unconfirmed.prefix(maximumNames).map(\.name))
     let hasTooFewMembers = context.members.activeCount < needed(for: wait)

@@ -109,6 +109,9 @@ struct PendingWrites: Equatable, Sendable {
     return covered
   }
 
+  /// Records a stamp that has reached the disk without `beginStoring`, as a voter's stamps do.
+  mutating func markStored(_ stamp: Stamp) { stored = stamp }
+
   /// Records a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
   mutating func storeFailed(_ reason: String) -> [RequestID] {
     error = reason

@@ -23,9 +23,13 @@ package struct Replica: Equatable, Sendable {
   /// Nil unless the stamp that we hold is timed.
   private var countdown: TimedWriteCountdown?
   private let processStart: Instant
+  /// On a voter, `Consensus` owns the disk, and stores our stamp together with its votes.
+  private let isVoter: Bool
 
-  init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+  init(_ restored: StampWithLineage, timeLeft: Duration? = nil, isVoter: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, hasVoters: settings.voters != nil, at: now)
+    self.isVoter = isVoter
+    let hasDisk = isVoter || settings.hasDisk
     writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
     skew = SkewReporter(at: now)
     processStart = now
@@ -150,6 +154,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Hands the newest stamp to the disk, if there is a disk that lacks it and is idle.
   private mutating func store(_ context: Context, into outbox: inout Outbox) {
+    guard !isVoter else { return }
     let latest = register.latest
     guard writes.beginStoring(latest.stamp, at: context.time) else { return }
     // A write that is not accepted yet has its full duration left: its countdown begins once the disk has it.
@@ -171,6 +176,12 @@ package struct Replica: Equatable, Sendable {
       outbox.emit(.complete(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
     }
     store(context, into: &outbox)
+  }
+
+  /// Records the stamp that this voter's disk has now, which may be the copy that a client waits for.
+  mutating func storedWithVotes(_ stamp: Stamp, at now: Instant) {
+    writes.markStored(stamp)
+    copies.ownCopyStored(at: now)
   }
 
   /// Refuses writes from now on, because the disk has reported an error. Reads and gossip go on.

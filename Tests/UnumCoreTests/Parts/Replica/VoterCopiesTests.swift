@@ -1,0 +1,108 @@
+// When a voter counts as a copy of a write. Its vote is on its disk one sync before the stamp that it would show.
+
+import Testing
+
+@testable import UnumCore
+
+struct VoterCopiesTests {
+  private static let voters = ["a", "b", "c"]
+  private static let write = Stamp(generation: 1, value: 7)
+
+  /// Three voters and the follower f, just after all have learnt of the write. Only the votes for it are on the disks.
+  private func cluster() -> Harness {
+    var harness = Harness()
+    harness.change = { ($0.voters, $0.size) = (VoterSet(Self.voters), 4) }
+    for name in Self.voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
+    harness.run(.seconds(5))
+    harness.set("a", Self.write.value)
+    harness.run(.milliseconds(20))
+    #expect(harness.hosts.allSatisfy { $0.node.stamp == Self.write && $0.disk?.stamp != Self.write })
+    return harness
+  }
+
+  private func wish(_ goal: CopyGoal, request: UInt64 = 1000) -> Event {
+    .copiesWanted(Self.write, goal, within: .seconds(2), RequestID(request))
+  }
+
+  private func receipts(in effects: [Effect]) -> [Receipt] {
+    effects.results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
+  }
+
+  /// Runs the cluster until the first receipt.
+  private func wait(for goal: CopyGoal, at name: String, in harness: inout Harness) throws -> Receipt {
+    let start = harness.log.count
+    harness.handle(name, wish(goal))
+    _ = harness.run(atMost: .seconds(3)) { !receipts(in: $0.log[start...].map(\.effect)).isEmpty }
+    return try #require(receipts(in: harness.log[start...].map(\.effect)).first)
+  }
+
+  @Test(arguments: [CopyGoal.all, .count(4)], ["a", "f"])
+  func `an idle cluster soon confirms a write, and each voter restarts with it`(goal: CopyGoal, writer: String) throws {
+    var harness = cluster()
+    let receipt = try wait(for: goal, at: writer, in: &harness)
+    #expect(receipt.outcome == .copied)
+    #expect(receipt.onDisk == 3)
+    #expect(receipt.waited < .milliseconds(250))
+    for name in Self.voters {
+      harness.start(name)
+      #expect(harness[name].stamp == Self.write)
+    }
+  }
+
+  @Test(arguments: [CopyGoal.all, .count(4)], ["a", "c", "f"])
+  func `a voter whose disk has only its vote is behind, even if it is the writer`(goal: CopyGoal, writer: String) throws
+  {
+    var harness = cluster()
+    harness.hangDisk(of: "c")
+    let receipt = try wait(for: goal, at: writer, in: &harness)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 3)
+    #expect(receipt.behind == ["c"])
+  }
+
+  @Test(arguments: [false, true]) func `a majority waits for no further sync`(anotherWaitsForAll: Bool) throws {
+    var harness = cluster()
+    // Without the follower, a majority takes every voter, including the writer.
+    harness.crash("f")
+    if anotherWaitsForAll { harness.handle("b", wish(.all, request: 1001)) }
+    let receipt = try wait(for: .majority, at: "b", in: &harness)
+    #expect(receipt.outcome == .copied)
+    #expect(receipt.waited < .milliseconds(10))
+    #expect(!receipt.behind.contains("b"))
+  }
+
+  @Test func `in a stream of writes the voters count, although their disks never catch up`() {
+    var harness = cluster()
+    harness.handle("a", wish(.all))
+    let start = harness.log.count
+    for value in 1...40 as ClosedRange<Int64> {
+      harness.set("b", 100 + value)
+      harness.run(.milliseconds(1))
+    }
+    #expect(receipts(in: harness.log[start...].map(\.effect)).map(\.outcome) == [.copied])
+  }
+
+  @Test func `the status shows what a voter serves, whatever its disk has`() {
+    var harness = cluster()
+    harness.hangDisk(of: "c")
+    harness.handle("a", .statusRequested)
+    #expect(harness.run(.milliseconds(30)).map(\.effect).contains(.publishStatus(round: 1)))
+    #expect(harness["a"].replica.poller.reply(of: Harness.address("c"))?.stamp == Self.write)
+  }
+
+  @Test func `a voter's own copy counts at the end of the sync that has the stamp, not of an earlier one`() {
+    var voting = VoterFixture.seated()
+    voting.fixture.responding = []
+    voting.fixture.syncsAtOnce = false
+    let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 7))
+    var effects = voting.hear(.accept(VoterFixture.ballot, next), from: 1)
+    effects += voting.hear(.commit(next), from: 1)
+    effects += voting.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
+    effects += voting.fixture.handle(.stored)
+    effects += voting.pass(101)
+    #expect(effects.storedVotes.count == 2)
+    #expect(receipts(in: effects).isEmpty)
+    let synced = voting.fixture.handle(.stored)
+    #expect(receipts(in: synced).map(\.outcome) == [.copied])
+  }
+}
