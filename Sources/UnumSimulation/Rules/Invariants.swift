@@ -82,7 +82,7 @@ struct Invariants {
     // The voters' initial stamp is part of the cluster's identity, so every disk counts as having stored it.
     var storedStamp = disks[host].synced
     if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
-    receipts.processStarted(host, with: node.stamp, stored: storedStamp)
+    receipts.processStarted(host, with: node.stamp, stored: storedStamp, isVoter: node.votes != nil)
     trackOwnIncarnation(of: node, host)
     processes[host].copies.trackIncarnation(of: node, &stampHistory)
   }

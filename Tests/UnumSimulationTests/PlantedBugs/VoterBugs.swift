@@ -14,6 +14,14 @@ enum VoterBugs {
       bug.plant(votes: { if $0.promised > $0.accepted { $0.promised = .zero } })
     },
     keptIdentity,
+    plant("voters say that they have no disks", .receiptsAreTrue, under: [.operations, .copies], onlyIt: false) { bug in
+      bug.effects = { _, _, effects in
+        effects.rewritten(in: cluster) { message, _ in
+          message.sender.durability = .inMemory
+          message.sender.stored = nil
+        }
+      }
+    },
     plant("one voter stores no receipts", .decisionsAreFinal) { bug in
       bug.plant(votes: { for seat in $0.state.seats.indices { $0.state.seats[seat].batch = 0 } })
     },

@@ -3,6 +3,8 @@
 // A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or a
 // stamp that keeps it (see `WriteHistory`). For a majority, however, we count hosts, so that a host that has restarted
 // counts once. Two majorities share a host, so the two sides of a partition can never both confirm one.
+//
+// For any other goal, a voter is a copy only if it would show the write after a restart. Its vote is not enough.
 
 internal import UnumCore
 
@@ -10,10 +12,16 @@ internal import UnumCore
 struct ReceiptRule: Sendable {
   private struct Process: Sendable {
     let host: Int
+    let isVoter: Bool
     /// All stamps that the process held, oldest first.
     var stamps: [Stamp]
     /// The greatest stamp on its disk; nil if it had no disk.
     var stored: Stamp?
+
+    func hasStored(_ stamp: Stamp) -> Bool {
+      guard let stored else { return false }
+      return stored >= stamp
+    }
   }
 
   private var processes: [Process] = []
@@ -26,9 +34,9 @@ struct ReceiptRule: Sendable {
   /// The open requests for copies of a forced write.
   private var forcedRequests: Set<RequestID> = []
 
-  mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?) {
+  mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?, isVoter: Bool) {
     currentProcess[host] = processes.count
-    processes.append(Process(host: host, stamps: [stamp], stored: stored))
+    processes.append(Process(host: host, isVoter: isVoter, stamps: [stamp], stored: stored))
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -59,6 +67,7 @@ struct ReceiptRule: Sendable {
       }
       let holdingHosts = Set(holders.map(\.host)).count
       let wantedMajority = majorityRequests.remove(request) != nil
+      if !wantedMajority { checkVotersDisks(for: receipt, holders, &findings) }
       let isMajority = 2 * holdingHosts > hosts
       if wantedMajority, receipt.outcome == .copied, !isMajority {
         findings.broken(
@@ -67,11 +76,17 @@ struct ReceiptRule: Sendable {
     }
   }
 
+  private func checkVotersDisks(for receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
+    let unsyncedVoters = holders.count { $0.isVoter && !$0.hasStored(receipt.stamp) }
+    guard receipt.copies > holders.count - unsyncedVoters else { return }
+    findings.broken(
+      .receiptsAreTrue,
+      "tells of \(receipt.copies) copies of \(receipt.stamp): "
+        + "\(holders.count) held it, but \(unsyncedVoters) of them are voters whose disks lack it")
+  }
+
   private func checkCounts(in receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
-    let storedByHolders = holders.count { holder in
-      guard let stamp = holder.stored else { return false }
-      return stamp >= receipt.stamp
-    }
+    let storedByHolders = holders.count { $0.hasStored(receipt.stamp) }
     let storedByVoters = accepted.values.count { $0 >= receipt.stamp }
     let stored = max(storedByHolders, storedByVoters)
     guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
