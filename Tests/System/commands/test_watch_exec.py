@@ -180,14 +180,15 @@ def test_the_end_of_one_failing_watch_leaves_the_report_of_another(start):
     until(lambda: 'the watch "b" at 127.0.0.1 cannot' in node.ask("GET /status").text)
 
 
-def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch):
+@pytest.mark.parametrize("last", [4, 1], ids=["new value", "taken back"])
+def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch, last):
     one = watch("--file", "value", script=GATED)
     assert one.line() == "1 after []"
-    for value in 2, 3, 4:
+    for value in 2, 3, last:
         node.ask(f"POST /set/{value}")
         one.await_file(value)
     one.end_run()
-    assert one.line() == "4 after [1]"
+    assert one.line() == f"{last} after [1]"
 
 
 def test_a_run_that_fails_is_tried_again_later_and_even_the_previous_value_then_needs_one(node, watch):

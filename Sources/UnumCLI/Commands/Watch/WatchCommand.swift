@@ -88,7 +88,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
     // There is always a limit, because a run that hangs would hold up all later values.
     let limit = try OptionValue(timeout ?? "60s", of: "--timeout").time(in: Self.allowedTimeouts)
-    return ExecRunner(command, timeout: limit, supervisor: supervisor)
+    return ExecRunner(command, timeout: limit, hasFile: file != nil, supervisor: supervisor)
   }
 
   private func printValues(of client: ClusterClient, bit: Int?) async throws {
