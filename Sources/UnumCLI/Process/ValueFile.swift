@@ -1,8 +1,8 @@
 // The file of `unum watch --file`, with the value on one line. A new file is renamed over the old one, so readers
 // always find a whole value. Where a rename is impossible, or would change the owner, the file is written in place.
 //
-// Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
-// again. The file is polled, because inotify misses a moved directory and changes on a network file system.
+// Foundation's atomic write would sync before the rename, so a busy disk would delay the value. We sync afterwards.
+// The file is polled, because inotify misses a moved directory and changes on a network file system.
 //
 // An error is reported once for each cause, and the next poll tries again. The command of `--exec` runs even if the
 // file cannot be written, because it may be needed most when the disk is full.
@@ -39,6 +39,7 @@ final class ValueFile: Sendable {
   let path: FilePath
   /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
+  private let syncer: FileSyncer
   private let state = NIOLockedValueBox(State())
 
   init(_ text: String) throws(ConfigurationError) {
@@ -51,6 +52,7 @@ final class ValueFile: Sendable {
         given: "--file \(text)", problem: "is not a regular file", remedy: "name one that may be replaced")
     }
     temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
+    syncer = FileSyncer(path)
   }
 
   /// Why the file lacks the value; nil unless the last attempt has failed.
@@ -104,6 +106,7 @@ final class ValueFile: Sendable {
     let message: String?
     do {
       let warning = try store("\(value)\n", like: state.original)
+      syncer.fileWritten()
       message = warning.map { "--file \(path): \($0)" }
       if state.isFailing {
         Terminal.printError("--file \(path): can be written again, and holds \(value)", level: .notice)

@@ -9,12 +9,14 @@ import socket
 import subprocess
 import sys
 import threading
+import types
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM
+from unum_harness.tools.strace import FOR_EVER, attached, slow_syncs, strace
 from unum_harness.waiting import PATIENCE, meanwhile, until
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
@@ -36,6 +38,9 @@ class Watch(Process):
 
     def line(self):
         return self.lines.get(timeout=PATIENCE)
+
+    def traced(self, command):
+        return attached(command, [types.SimpleNamespace(process=self)])
 
     def end_run(self, status=0):
         (self.directory / "gate").write_text(f"{status}\n")
@@ -327,6 +332,25 @@ def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_befor
     assert one.line() == "2"
     (tmp_path / "gone").rename(tmp_path / "first")
     assert {one.line(), one.line()} == {"unum: --file folder/value: can be written again, and holds 2", "2 2"}
+
+
+@pytest.mark.parametrize("synced", ["value", "."], ids=["file", "directory"])
+def test_a_new_value_is_synced_and_a_failure_of_that_is_reported(node, watch, tmp_path, synced):
+    one = watch("--file", "value")
+    one.await_file(1)
+    with one.traced([*strace("fsync,fdatasync", "error=EIO"), "-P", tmp_path / synced]):
+        node.write(2)
+        assert one.line() == "unum: --file value: cannot be synced, so a power cut may empty it: Input/output error; check its disk"
+        one.await_file(2)
+
+
+def test_a_sync_that_hangs_delays_no_value_and_no_run(node, watch):
+    one = watch("--file", "value", script="cat value")
+    assert one.line() == "1"
+    with one.traced(slow_syncs(FOR_EVER)):
+        for value in 2, 3, 4:
+            node.write(value)
+            assert one.line() == str(value)
 
 
 @pytest.fixture
