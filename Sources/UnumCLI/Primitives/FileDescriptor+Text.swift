@@ -15,6 +15,17 @@ extension FileDescriptor {
   /// Whether a short write would return at once, whether it succeeds or fails.
   var hasRoom: Bool { waitForRoom(milliseconds: 0) }
 
+  var isPipe: Bool { (try? stat())?.type == .fifo }
+
+  /// Whether this is the writing end of a pipe that has no reader. It writes nothing, and never blocks.
+  var isBrokenPipe: Bool {
+    guard isPipe else { return false }
+    // `poll` reports errors even if no event is requested.
+    var request = pollfd(fd: rawValue, events: 0, revents: 0)
+    guard unsafe poll(&request, 1, 0) > 0 else { return false }
+    return request.revents & Int16(POLLERR) != 0
+  }
+
   /// Waits until a write would not block, and returns false on timeout. -1 means no limit.
   private func waitForRoom(milliseconds: CInt) -> Bool {
     var request = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)

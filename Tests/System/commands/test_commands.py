@@ -82,11 +82,10 @@ def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
 def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn):
     node = start().writable()
     watch = spawn(f"watch {node.url} --json")
-    piped = spawn(f"watch {node.url}", shell('"$@" | head -1'))
-    until(lambda: watch.output().endswith('"value":42}\n') and piped.output().startswith("42\n"))
+    piped = spawn(f"watch {node.url}", shell('{ "$@"; echo "status $?" >&2; } | head -1'))
+    until(lambda: watch.output().endswith('"value":42}\n') and piped.output() == "42\nstatus 0\n")
     node.ask("POST /set/5")
     until(lambda: watch.output().endswith('"value":5}\n'))
-    until(lambda: node.write_often(2) or piped.poll() is not None)
 
 
 def test_a_watcher_that_changes_nodes_does_not_go_back(start, spawn):

@@ -1,6 +1,7 @@
 // `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
+import SystemPackage
 import UnixSignals
 import UnumClient
 
@@ -40,6 +41,8 @@ struct WatchCommand: AsyncParsableCommand {
 
   /// How often the file is checked and zombies are reaped. That takes only a few system calls.
   private static let upkeepInterval: Duration = .seconds(1)
+  /// How often to check that the output's pipe has a reader: as often as `tail -f` does. Each check is a wake-up.
+  private static let pipeCheckInterval: Duration = .seconds(1)
   /// The range of `--timeout`: from a millisecond to a day.
   private static let allowedTimeouts = Duration.milliseconds(1)...Duration.seconds(86_400)
 
@@ -93,6 +96,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   private func printValues(of client: ClusterClient, bit: Int?) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
+      if FileDescriptor.standardOutput.isPipe { tasks.addTask { try await Self.waitForBrokenPipe() } }
       // PID 1 of a container ignores the signals that it does not trap.
       if CurrentProcess.identifier == 1 {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
@@ -123,6 +127,13 @@ struct WatchCommand: AsyncParsableCommand {
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
+  }
+
+  /// Returns once standard output has no reader. A write would show that too, but the next value may be days away.
+  private static func waitForBrokenPipe() async throws {
+    repeat {
+      try await Task.sleep(for: pipeCheckInterval)
+    } while !FileDescriptor.standardOutput.isBrokenPipe
   }
 
   /// Updates the file and runs the command until a signal arrives. Always traps signals: PID 1 ignores untrapped ones.
