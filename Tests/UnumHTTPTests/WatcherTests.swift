@@ -13,11 +13,12 @@ import UnumCore
 
 private final class Fixture {
   let loop = EmbeddedEventLoop()
-  let routes = UnumRoutes(node: UnumNode(logger: Log().logger))
+  let routes: UnumRoutes
   let table: ConnectionTable
   let channel: EmbeddedChannel
 
-  init() {
+  init(routes: UnumRoutes = UnumRoutes(node: UnumNode(logger: Log().logger))) {
+    self.routes = routes
     let jobs = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self).continuation
     table = ConnectionTable(
       routes: routes, limits: HTTPLimits(openFiles: 1024, watchers: 8, share: nil), loop: loop, jobs: jobs)
@@ -116,6 +117,21 @@ struct WatcherTests {
     fixture.routes.replaceTokens(with: try AccessTokens(text: "read 0123456789abcdefghijklmnopqrstuv\n"))
     fixture.publish(1)
     #expect(fixture.output() == "0\r\n\r\n")
+  }
+
+  @Test func `a stream that promises heartbeats counts from the first one, which needs no slot`() throws {
+    var configuration = UnumRoutes.Configuration()
+    configuration.expectedWatches = ["site"]
+    configuration.watchers = 1
+    let routes = UnumRoutes(node: UnumNode(logger: Log().logger), configuration: configuration)
+    let stream = Fixture(routes: routes)
+    try stream.get("/watch?name=site&heartbeats")
+    #expect(stream.output().contains("id: 0.42"))
+    #expect(routes.watchers.missingAlarm != nil)
+    let heartbeat = Fixture(routes: routes)
+    try heartbeat.get("/watch?alive=site")
+    #expect(heartbeat.output().hasPrefix("HTTP/1.1 200"))
+    withExtendedLifetime(stream) { #expect(routes.watchers.missingAlarm == nil) }
   }
 
   @Test func `a stream hears of its other topics without a sweep`() throws {

@@ -97,7 +97,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   package var retriesAtStart = false
   /// Whether the watch also notices when the cluster loses a stamp that the client got from a read or a write.
   var tracksSeenStamp = false
-  /// The watch's name. A node that was told to expect this name raises an alarm while the watch is not connected.
+  /// The watch's name. A node that was told to expect this name raises an alarm while the watch is not connected,
+  /// or while its reader has stopped asking for events.
   package var name: String?
   /// Returns the reader's name while the reader cannot apply the value, and nil otherwise. The name is sent as
   /// `?failing=` with each stream, and makes the node raise an alarm. So the alarm ends when the stream does, and a
@@ -123,6 +124,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
       // A timer causes several wakeups a second, so we notice a shutdown even if no node sends anything.
       for await _ in streams.wakeups {
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
+        // Heartbeats are sent from here, and not by a timer, so that they stop while the reader hangs.
+        streams.sendDueHeartbeats()
         if let event = try streams.nextEvent() { return event }
       }
       return nil
@@ -140,11 +143,17 @@ private final class WatchConnections: Sendable {
     /// The failure report that each established stream was opened with, by the node's name.
     var reports: [String: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
+    var heartbeats = HeartbeatSchedule()
 
     func needsStream(to node: Endpoint) -> Bool {
       guard !isClosed else { return false }
       let hasStream = cancels[node.name] != nil
       return machine.has(node) && !hasStream
+    }
+
+    mutating func streamOpened(to node: Endpoint, report: String?) {
+      reports[node.name] = (node, report)
+      heartbeats.streamOpened(to: node, at: .now)
     }
 
     mutating func addStream(to node: Endpoint, cancel: @escaping @Sendable () -> Void) {
@@ -223,6 +232,27 @@ private final class WatchConnections: Sendable {
     return event
   }
 
+  /// Tells the nodes that the reader of a named watch is running.
+  func sendDueHeartbeats() {
+    guard let name else { return }
+    let interval = client.tuning.heartbeatInterval
+    let dueNodes = state.withLockedValue { $0.heartbeats.takeDueNodes(at: .now, interval: interval) }
+    for node in dueNodes { sendHeartbeat(to: node, as: name) }
+  }
+
+  private func sendHeartbeat(to node: Endpoint, as name: String) {
+    var request = ClientRequest("watch", query: ["alive": name])
+    // An idle connection would count against the node's limit, and might be dead when the next stream takes it.
+    request.closesConnection = true
+    if node.isSecure { request.handshakeTime = state.withLockedValue { $0.machine.backoff(of: node).handshakeTime } }
+    _ = client.start(node, request, within: client.tuning.watchTimeout) { _ in
+      // The response is empty.
+    } onEnd: { failure in
+      guard failure != nil else { return }
+      self.state.withLockedValue { $0.heartbeats.heartbeatFailed(to: node, at: .now) }
+    }
+  }
+
   /// Follows the nodes that the addresses stand for now.
   private func followNewNodes() {
     client.loop.execute { [self] in
@@ -292,11 +322,12 @@ private final class WatchConnections: Sendable {
     request.isStream = true
     request.handshakeTime = handshakeTime
     request.query["name"] = name
+    if name != nil { request.query["heartbeats"] = "" }
     let report = failureReport()
     request.query["failing"] = report
     let cancel = client.start(node, request, within: client.tuning.watchTimeout) { part in
       try self.state.withLockedValue { try $0.machine.partReceived(part, from: node) }
-      if case .head = part { self.state.withLockedValue { $0.reports[node.name] = (node, report) } }
+      if case .head = part { self.state.withLockedValue { $0.streamOpened(to: node, report: report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
@@ -313,6 +344,7 @@ private final class WatchConnections: Sendable {
     let reconnectsAtOnce = state.withLockedValue { state in
       state.cancels[node.name] = nil
       state.reports[node.name] = nil
+      state.heartbeats.streamEnded(from: node)
       return state.machine.streamEnded(from: node, with: failure)
     }
     wake.yield()

@@ -2,6 +2,8 @@
 package struct ClientTuning: Sendable {
   /// The silence after which a watch's stream is dead. A node sends a heartbeat every 4 s, so two have been missed.
   package var watchTimeout: Duration = .seconds(9)
+  /// The time between a named watch's heartbeats: a third of the 45 s for which a node counts each.
+  package var heartbeatInterval: Duration = .seconds(15)
   /// The silence after which a trace fails. A busy node may need a long time to replay its recorded events before it
   /// sends the first line.
   package var traceTimeout: Duration = .seconds(60)

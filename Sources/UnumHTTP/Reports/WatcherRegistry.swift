@@ -6,6 +6,7 @@
 
 import NIOConcurrencyHelpers
 import Unum
+import UnumCore
 import UnumText
 
 final class WatcherRegistry: Sendable {
@@ -30,8 +31,7 @@ final class WatcherRegistry: Sendable {
     var halfClosed: Set<Int> = []
     /// Descriptions of the watchers that report that they cannot apply the value, by slot.
     var failing: [Int: String] = [:]
-    /// The names of the connected watchers that are in `expectedNames`, by slot.
-    var names: [Int: String] = [:]
+    var expected: ExpectedWatches
     var lastNumber = 0
 
     @discardableResult
@@ -40,7 +40,7 @@ final class WatcherRegistry: Sendable {
       entry.client.slotCount.withLockedValue { $0 -= 1 }
       halfClosed.remove(number)
       failing[number] = nil
-      names[number] = nil
+      expected.streamEnded(inSlot: number)
       adjustSlotCount(by: -1, for: entry.machine)
       return entry
     }
@@ -87,15 +87,12 @@ final class WatcherRegistry: Sendable {
 
   let limit: Int
   private let kind: Kind
-  /// The names of the watchers that must be connected (see `missingAlarm`).
-  private let expectedNames: Set<String>
   private let state: NIOLockedValueBox<State>
 
   init(of kind: Kind, limit: Int, share: Int, expecting expectedNames: Set<String> = []) {
     self.kind = kind
-    self.expectedNames = expectedNames
     self.limit = limit
-    state = NIOLockedValueBox(State(share: share))
+    state = NIOLockedValueBox(State(share: share, expected: ExpectedWatches(names: expectedNames)))
   }
 
   var count: Int { state.withLockedValue { $0.entries.count } }
@@ -108,18 +105,17 @@ final class WatcherRegistry: Sendable {
     return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value")
   }
 
-  /// The alarm about the expected watchers that are not connected.
-  var missingAlarm: Alarm? {
-    let missing = state.withLockedValue { expectedNames.subtracting($0.names.values) }
-    guard !missing.isEmpty else { return nil }
-    let names = missing.sorted().map { UntrustedText.quoted($0) }.joined(separator: " or ")
-    return Alarm(.watchMissing, "no watch named \(names) follows this node")
+  /// The alarm about the expected watchers that are not running.
+  var missingAlarm: Alarm? { state.withLockedValue { $0.expected.alarm(at: .sinceBoot) } }
+
+  func heartbeatReceived(from name: String) {
+    state.withLockedValue { $0.expected.heartbeatReceived(from: name, at: .sinceBoot) }
   }
 
   /// Takes a slot, evicting another client if need be, or throws `overloaded`.
   /// - Parameter failingName: the untrusted name under which the client reports that it cannot apply the value.
-  func takeSlot(for client: Client, named name: String? = nil, failingAs failingName: String? = nil) throws(RouteError)
-    -> Slot
+  func takeSlot(for client: Client, stream: ExpectedWatches.Stream? = nil, failingAs failingName: String? = nil)
+    throws(RouteError) -> Slot
   {
     let failingDescription = failingName.map { name in
       let host = client.address?.host ?? "an unknown address"
@@ -135,7 +131,7 @@ final class WatcherRegistry: Sendable {
       let number = state.lastNumber
       state.entries[number] = entry
       state.failing[number] = failingDescription
-      if let name, expectedNames.contains(name) { state.names[number] = name }
+      if let stream { state.expected.streamOpened(stream, inSlot: number) }
       state.adjustSlotCount(by: 1, for: entry.machine)
       return number
     }

@@ -121,7 +121,7 @@ struct BrowserRules: Sendable {
   /// Whether a request may change the value or an alarm. A watcher that gives its name may raise or clear an alarm.
   private func changesState(_ request: RouteRequest) -> Bool {
     if request.method == .OPTIONS { return false }
-    if request.route == .watch { return request["failing"] != nil || request["name"] != nil }
+    if request.route == .watch { return ["name", "failing", "alive"].contains { request[$0] != nil } }
     return request.specification.effect != .reads
   }
 

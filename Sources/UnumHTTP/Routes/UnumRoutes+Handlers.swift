@@ -154,6 +154,7 @@ extension UnumRoutes {
 
   /// Handles `/watch`, a stream of server-sent events.
   private func watch(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    if let name = request["alive"] { return .ready(heartbeat(from: name)) }
     let position = try initialPosition(for: request)
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
@@ -170,6 +171,15 @@ extension UnumRoutes {
       return .events(
         response, EventStream(encoder: events, position: position, slot: slot, areTokensUnchanged: areTokensUnchanged))
     }
+  }
+
+  /// Handles `/watch?alive=`, whose response is an empty stream. A heartbeat has no route of its own, so that it passes
+  /// every proxy and router that the watch's stream does.
+  private func heartbeat(from name: String) -> RouteResponse {
+    watchers.heartbeatReceived(from: name)
+    var response = RouteResponse(type: EventStream.mediaType)
+    response.fields.add(clusterField)
+    return response
   }
 
   /// The topics that a watcher asks for, and the stamp that it has already.

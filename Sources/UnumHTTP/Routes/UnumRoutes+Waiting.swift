@@ -102,7 +102,9 @@ extension UnumRoutes {
   /// Takes a watcher's slot, and authorizes the request again. New access tokens cancel only requests that already have
   /// a slot. This request had none until now, so its token may have been revoked unnoticed.
   func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
-    let slot = try watchers.takeSlot(for: request.client, named: request["name"], failingAs: request["failing"])
+    let promisesHeartbeats = try request.isOn("heartbeats")
+    let stream = request["name"].map { ExpectedWatches.Stream(name: $0, promisesHeartbeats: promisesHeartbeats) }
+    let slot = try watchers.takeSlot(for: request.client, stream: stream, failingAs: request["failing"])
     try authorize(request)
     return slot
   }

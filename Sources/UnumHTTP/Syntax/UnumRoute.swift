@@ -157,7 +157,8 @@ extension UnumRoute {
     case .watch:
       .init(
         "/watch", .reads, needs: .read, methods: [.GET, .HEAD],
-        parameters: ["seen", "after", "members", "log", "state", "flags", "name", "failing"], isCrossOrigin: true,
+        parameters: ["seen", "after", "members", "log", "state", "flags", "name", "failing", "heartbeats", "alive"],
+        isCrossOrigin: true,
         examples: [("", "each new value as it comes")])
     // The two health probes need no rights, because orchestrators have no tokens.
     case .livez:

@@ -30,7 +30,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case keyChangeUnfinished
     /// The node cannot use a file of its data directory, or a probe of its disk hangs, so the next write may fail.
     case diskDegraded
-    /// A watch that the node was told to expect is not connected to it.
+    /// A watch that the node was told to expect is not connected to it, or hangs.
     case watchMissing
     /// Two active members have the same voter's name.
     case duplicateVoter
@@ -158,7 +158,8 @@ extension Alarm.Kind {
     case .watchMissing:
       (
         "watch_missing", Self.transientFaultDelay, .warning,
-        "Start the watch that the node's own status names. If it runs, check its name, and its log for a refused token"
+        "Start the watch that the node's own status names. If it runs, check its name, its log for a refused token, "
+          + "and whether it is paused or its output hangs"
       )
     case .duplicateVoter:
       (

@@ -34,6 +34,7 @@ def test_each_name_needs_a_stream_of_its_own(start, spawn):
     for query in "", "?name=a", "?name=other":
         node.watch(query)
     first.close()
+    assert node.ask("GET /watch?alive=b", "Sec-Fetch-Site: cross-site").status == 403
     assert node.ask("GET /watch?name=b", "Sec-Fetch-Site: cross-site").status == 403
     assert alarms.await_raised(node, "watch_missing") == 'no watch named "b" or "c&d" follows this node'
     for name in "b", "c&d":
@@ -45,6 +46,21 @@ def test_each_name_needs_a_stream_of_its_own(start, spawn):
 def test_a_name_that_no_node_can_expect_is_refused(spawn, name):
     watch = spawn(["watch", "--name", name])
     assert watch.wait(20) == 64 and watch.output().startswith("unum: --name")
+
+
+@pytest.mark.slow
+def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spawn):
+    node = start("--expect-watch", "paused,slow")
+    alarms.await_raised(node, "watch_missing")
+    spawn(["watch", node.url, "--name", "slow", "--timeout", "10m", "--exec", "sleep", "600"])
+    until(lambda: "slow" not in alarms.await_raised(node, "watch_missing"))
+    watch = spawn(["watch", node.url, "--name", "paused"])
+    alarms.await_healthy(node)
+    watch.pause()
+    facts = alarms.await_raised(node, "watch_missing", within=75)
+    assert facts == 'the watch "paused" is connected, but its heartbeats do not arrive'
+    watch.resume()
+    alarms.await_healthy(node)
 
 
 @pytest.mark.slow

@@ -54,7 +54,7 @@ ROUTES = {
     "/check/bit-{bit}/{state}": "GET cluster else format",
     "/status": "GET cluster format",
     "/members": "GET all cluster format",
-    "/watch": "GET Last-Event-ID after cluster failing flags format log members name seen state",
+    "/watch": "GET Last-Event-ID after alive cluster failing flags format heartbeats log members name seen state",
     "/livez": "GET cluster format",
     "/readyz": "GET cluster format",
     "/metrics": "GET cluster format",

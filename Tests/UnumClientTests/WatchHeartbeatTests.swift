@@ -1,0 +1,42 @@
+// A named watch tells its nodes that its reader is running.
+
+import SocketFixtures
+import TestHelpers
+import Testing
+import UnumClient
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct WatchHeartbeatTests {
+  private static let events = FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":1}\n\n"
+
+  @Test(arguments: [(200, Duration.milliseconds(1)), (503, Duration.unreached)])
+  func `each node gets a heartbeat at once, and another after the interval or a failure`(
+    status: Int, interval: Duration
+  ) async throws {
+    let reply: @Sendable (String) -> FakeNode.Reply = { $0.contains("alive=") ? .node(status, "") : .hold(Self.events) }
+    let nodes = try await [FakeNode(reply), FakeNode(reply)]
+    let client = try client(nodes[0].address, nodes[1].address) { $0.tuning.heartbeatInterval = interval }
+    var watch = client.watchWithWarnings()
+    watch.name = "site"
+    try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
+      tasks.addTask { for try await _ in watch {} }
+      defer { tasks.cancelAll() }
+      for node in nodes {
+        try await eventually("two heartbeats arrive") { node.requests.count { $0.contains("alive=site") } >= 2 }
+      }
+    }
+  }
+
+  @Test func `a watch whose reader hangs reconnects, but sends no heartbeat`() async throws {
+    let node = try await FakeNode(.hold(Self.events))
+    let restarting = try await FakeNode(.close(Self.events))
+    var watch = try client(node.address, restarting.address).watchWithWarnings()
+    watch.name = "site"
+    let unreadEvents = watch.makeAsyncIterator()
+    try await eventually("the watch reconnects twice") { restarting.requests.count >= 3 }
+    for request in node.requests + restarting.requests {
+      #expect(request.contains("heartbeats"))
+      #expect(!request.contains("alive="))
+    }
+    withExtendedLifetime(unreadEvents) {}
+  }
+}
