@@ -2,10 +2,13 @@
 //
 // It polls the files by name and compares their content, so it works however they are replaced: in place, by a rename,
 // or by swapping a link as Kubernetes does. inotify and modification times each miss one of these ways.
+//
+// A network file system may block a read for ever, and nothing can interrupt it. So each reloader reads on a queue of
+// its own, one read at a time, and no task waits for that read.
 
+import Dispatch
 import Logging
 import NIOConcurrencyHelpers
-import NIOPosix
 
 /// Files that take effect together, such as a certificate and its key.
 struct FileReloader: Sendable {
@@ -15,10 +18,29 @@ struct FileReloader: Sendable {
   /// Takes the files in use, and returns those to read now.
   typealias Choice = @Sendable ([SecretFile]) -> [SecretFile]
 
+  private enum Event {
+    case pollDue
+    case readEnded(Reading, reloaderIndex: Int)
+  }
+
+  private enum ReadState: Equatable {
+    case idle
+    case running(since: SuspendingClock.Instant)
+    /// The read is still running, and has been reported as failed.
+    case hung
+    /// A slow read has ended, perhaps just before the next poll. Both could see the same half-written file.
+    case skippingNextPoll
+  }
+
   /// What the files hold, for messages.
   let name: String
   /// Whether the files' current content was refused, so that the old content is still in use.
   let isRefused = NIOLockedValueBox(false)
+  /// After this time a read counts as failed. With less, a busy file server would raise alarms.
+  var readTimeout: Duration = .seconds(10)
+  /// A private queue gets its own thread. On the global queue, a hung read would take one away from Swift's tasks.
+  private let queue = DispatchQueue(label: "unum.reload")
+  private var readState = ReadState.idle
   private let choose: Choice
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
@@ -29,15 +51,8 @@ struct FileReloader: Sendable {
   /// The poll interval. A change takes effect only once two readings agree. That keeps half-written files out, because
   /// no writer of a small file pauses for a whole interval.
   private static let interval: Duration = .seconds(2)
-  /// The minimum time between two readings. After SIGHUP the two readings may be this close, because whoever sent the
-  /// signal has finished writing.
-  private static let minimumInterval: Duration = .milliseconds(100)
-  /// The thread that reads the files. A network file system may block for minutes, which must not hold up other tasks.
-  private static let thread = {
-    let pool = NIOThreadPool(numberOfThreads: 1)
-    pool.start()
-    return pool
-  }()
+  /// The interval of the two polls after SIGHUP. It may be short, because whoever sent the signal has finished writing.
+  private static let intervalAfterHangUp: Duration = .milliseconds(100)
 
   /// Makes a reloader for files that the process has read at its start.
   /// - Parameter apply: puts the files' new content to use, in the same order. If it throws, it must change nothing.
@@ -65,38 +80,72 @@ struct FileReloader: Sendable {
   /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
   static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
     guard !reloaders.isEmpty else { return }
-    // Each element is a number of readings: one for a regular poll, and two after SIGHUP to confirm a change at once.
-    let (requests, continuation) = AsyncStream.makeStream(of: Int.self, bufferingPolicy: .bufferingOldest(2))
+    let (events, continuation) = AsyncStream.makeStream(of: Event.self)
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        while await Task.sleepUnlessCancelled(for: interval) { continuation.yield(1) }
+        while await Task.sleepUnlessCancelled(for: interval) { continuation.yield(.pollDue) }
       }
       if let hangUps {
         tasks.addTask {
-          for await _ in hangUps { continuation.yield(2) }
+          for await _ in hangUps {
+            for _ in 1...2 {
+              guard await Task.sleepUnlessCancelled(for: intervalAfterHangUp) else { return }
+              continuation.yield(.pollDue)
+            }
+          }
         }
       }
       var reloaders = reloaders
-      for await readingCount in requests {
-        for _ in 0..<readingCount {
-          guard await Task.sleepUnlessCancelled(for: minimumInterval) else { break }
-          for index in reloaders.indices { await reloaders[index].reloadIfChanged(report) }
+      for await event in events {
+        switch event {
+        case .pollDue:
+          for index in reloaders.indices {
+            reloaders[index].poll(report) { continuation.yield(.readEnded($0, reloaderIndex: index)) }
+          }
+        case .readEnded(let reading, let index):
+          reloaders[index].readEnded(with: reading, report)
         }
       }
     }
   }
 
-  /// Reads the files, and applies a change once two reads in a row agree.
-  private mutating func reloadIfChanged(_ report: Report) async {
-    let reading = try? await Self.thread.runIfActive { [inUse, choose] in
-      let files = choose(inUse.map(\.file))
-      return Self.read(files)
+  /// Starts a read, unless the last one is still running. Reports that one once it is overdue.
+  private mutating func poll(_ report: Report, onReading: @escaping @Sendable (Reading) -> Void) {
+    switch readState {
+    case .idle:
+      readState = .running(since: .now)
+      queue.async { [inUse, choose] in
+        let files = choose(inUse.map(\.file))
+        onReading(Self.read(files))
+      }
+    case .running(let start):
+      guard start.duration(to: .now) >= readTimeout else { return }
+      readState = .hung
+      previousReading = .failure(timeoutError)
+      refuse(previousReading, because: timeoutError, report)
+    case .hung:
+      break
+    case .skippingNextPoll:
+      readState = .idle
     }
-    guard let reading else { return }
-    defer {
-      previousReading = reading
-      isRefused.withLockedValue { $0 = refusedReading != nil }
+  }
+
+  private var timeoutError: ConfigurationError {
+    let files = inUse.map(\.file.given).joined(separator: " or ")
+    return ConfigurationError(
+      given: inUse.isEmpty ? "the directory of secrets" : files,
+      problem: "cannot be read (a read has hung for \(readTimeout.components.seconds) s)",
+      remedy: "check its file system")
+  }
+
+  /// Applies a change once two readings in a row agree.
+  private mutating func readEnded(with reading: Reading, _ report: Report) {
+    if case .running(let start) = readState, start.duration(to: .now) < Self.interval / 2 {
+      readState = .idle
+    } else {
+      readState = .skippingNextPoll
     }
+    defer { previousReading = reading }
     let isStable = reading == previousReading
     guard isStable else { return }
     let isUpToDate = reading == .success(inUse) && refusedReading == nil
@@ -107,11 +156,17 @@ struct FileReloader: Sendable {
       if contents != inUse { try apply(contents) }
       inUse = contents
       refusedReading = nil
+      isRefused.withLockedValue { $0 = false }
       report(.notice, "Reloaded the \(name)")
     } catch {
-      if reading != refusedReading { report(.error, "Keeping the old \(name): \(error)") }
-      refusedReading = reading
+      refuse(reading, because: error, report)
     }
+  }
+
+  private mutating func refuse(_ reading: Reading, because error: ConfigurationError, _ report: Report) {
+    if reading != refusedReading { report(.error, "Keeping the old \(name): \(error)") }
+    refusedReading = reading
+    isRefused.withLockedValue { $0 = true }
   }
 
   private static func read(_ files: [SecretFile]) -> Reading {
