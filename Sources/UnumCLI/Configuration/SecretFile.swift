@@ -93,6 +93,7 @@ struct SecretFile: Equatable, Sendable {
     } catch {
       throw readError(error)
     }
+    SecretRedactor.addKnownPath(path)
     guard status.type == .regular else {
       throw ConfigurationError(given: given, problem: "is not a regular file", remedy: defaultRemedy)
     }

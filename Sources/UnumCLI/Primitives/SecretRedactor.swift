@@ -5,6 +5,7 @@
 // like one. So a word that looks like a token is redacted only if it is among our arguments or variables, and is not
 // known to be a name.
 
+import NIOConcurrencyHelpers
 import SystemPackage
 import UnumText
 
@@ -14,10 +15,19 @@ enum SecretRedactor {
     UntrustedText.withoutSecrets(text) { word in
       let sources = inputs.filter { $0.contains(word) }
       guard !sources.isEmpty else { return false }
+      let isPartOfKnownPath = knownPaths.withLockedValue { paths in paths.contains { $0.contains(word) } }
+      if isPartOfKnownPath { return false }
       let isPartOfName = sources.contains(where: isName) || hostName.contains(word)
       return !isPartOfName
     }
   }
+
+  /// Records that a file exists. A message about it then needs no access to its file system, which may hang by then.
+  static func addKnownPath(_ path: String) {
+    knownPaths.withLockedValue { _ = $0.insert(path) }
+  }
+
+  private static let knownPaths = NIOLockedValueBox(Set<String>())
 
   /// The host name, which is the node's default name, with the line feed that /proc adds.
   private static let hostName = String(decoding: CurrentProcess.bytes(in: "/proc/sys/kernel/hostname"), as: UTF8.self)
