@@ -58,7 +58,7 @@ extension ClusterClient {
     do {
       try await setup.run(command)
     } catch let error as StoreError {
-      error.report(asJSON: json, trust: trust, hasToken: setup.client.hasToken)
+      await error.report(asJSON: json, trust: trust, hasToken: setup.client.hasToken)
       throw error.exitCode
     } catch let error as NodeError {
       Terminal.printError(error.description)
@@ -96,9 +96,9 @@ extension ExitCode {
 
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
-  func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) {
+  func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) async {
     if json, let refusal { return Terminal.printLine(refusal.body) }
-    Terminal.printError(advice(trust: trust, hasToken: hasToken))
+    Terminal.printError(await advice(trust: trust, hasToken: hasToken))
   }
 
   /// Whether any node has responded, if only to refuse or to say that it is not ready.
@@ -114,8 +114,8 @@ extension StoreError {
     }
   }
 
-  private func advice(trust: TrustOptions, hasToken: Bool) -> String {
-    if refusal?.status == 401 { return trust.adviceOnToken(hasToken: hasToken) }
+  private func advice(trust: TrustOptions, hasToken: Bool) async -> String {
+    if refusal?.status == 401 { return await trust.adviceOnToken(hasToken: hasToken) }
     guard exitCode == .noResponse else { return description }
     let remedy = failures.remedy ?? "name others, or set UNUM_ADDR"
     return "\(self); \(remedy)"
@@ -123,9 +123,20 @@ extension StoreError {
 }
 
 extension TrustOptions {
+  private static let adviceWorker = BlockingWorker()
+  /// How long a message waits for the local nodes' files. They take a millisecond, unless their file system hangs.
+  private static let adviceTimeout: Duration = .seconds(1)
+  private static let generalAdviceOnToken =
+    "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+
   /// The message for a 401 response, which means that the token is missing or unknown.
-  func adviceOnToken(hasToken: Bool) -> String {
+  func adviceOnToken(hasToken: Bool) async -> String {
     if hasToken { return "the node does not know this token; use one from the node's own file of tokens" }
+    let advice = await Self.adviceWorker.run(within: Self.adviceTimeout) { adviceFromLocalFiles() }
+    return advice ?? Self.generalAdviceOnToken
+  }
+
+  private func adviceFromLocalFiles() -> String {
     if let file = localNode?.tokens, file.isAccessDenied {
       return
         "the node wants a token, and \(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
@@ -137,7 +148,7 @@ extension TrustOptions {
         return "the node wants a token; give --token-file, or for a local node give --cluster \(choice) and no address"
       }
     }
-    return "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+    return Self.generalAdviceOnToken
   }
 }
 

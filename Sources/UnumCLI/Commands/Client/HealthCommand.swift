@@ -112,7 +112,13 @@ struct HealthCommand: AsyncParsableCommand {
     // If UNUM_ADDR is set, the token in the environment is meant for other nodes.
     let hasAddressVariable = !ClusterClient.addressesInEnvironment.isEmpty
     let mayLoadToken = !client.hasToken && !hasAddressVariable
-    if mayLoadToken { _ = try? trust.load(into: client, defaultsOf: node) }
+    if mayLoadToken {
+      // Half of the time is kept for the request, which may need no token.
+      let timeLeft = deadline - .now
+      await BlockingWorker().run(within: timeLeft / 2) { [trust] in
+        _ = try? trust.load(into: client, defaultsOf: node)
+      }
+    }
     guard let status = try? await client.localStatus(within: deadline - .now) else { return }
     for alarm in status.alarms {
       Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))

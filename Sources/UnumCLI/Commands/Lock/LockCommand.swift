@@ -119,7 +119,7 @@ struct LockCommand: AsyncParsableCommand {
         let runOutcome = await holder.hold(token: token, forwarding: signalsForCommand)
         outcome = await release(lease, after: runOutcome, atLeast: holdTime)
       } catch {
-        outcome = reportFailedWait(error, of: client)
+        outcome = await reportFailedWait(error, of: client)
         await lease.release()
       }
       await watchdogToDismiss?.dismiss()
@@ -191,13 +191,13 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func reportFailedWait(_ error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
+  private func reportFailedWait(_ error: any Error, of client: ClusterClient) async -> LockHolder.Outcome {
     switch error {
     case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
-    case let error as StoreError: error.report(asJSON: false, trust: trust, hasToken: client.hasToken)
+    case let error as StoreError: await error.report(asJSON: false, trust: trust, hasToken: client.hasToken)
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)

@@ -12,10 +12,13 @@ import UnumClient
 final class PersistentWatch: Sendable {
   /// The time between two searches for the node and the secrets. It equals the poll interval of `FileReloader`.
   private static let searchInterval: Duration = .seconds(2)
+  /// After this time a search counts as failed, as a read of `FileReloader` does.
+  private static let searchTimeout: Duration = .seconds(10)
 
   let name: String?
   private let addresses: [String]
   private let trust: TrustOptions
+  private let searchWorker = BlockingWorker()
   /// The cluster whose values the watch has passed on. The watch stays with it, even if /etc/default changes.
   private let followedCluster = NIOLockedValueBox<String?>(nil)
   private let outage = NIOLockedValueBox<String?>(nil)
@@ -50,7 +53,7 @@ final class PersistentWatch: Sendable {
   }
 
   private func initialSetup() async throws -> ClientSetup {
-    if let setup = findSetup() { return setup }
+    if let setup = try await findSetup() { return setup }
     return try await waitForReplacement(of: nil)
   }
 
@@ -59,18 +62,31 @@ final class PersistentWatch: Sendable {
   private func waitForReplacement(of setup: ClientSetup?) async throws -> ClientSetup {
     while true {
       try await Task.sleep(for: Self.searchInterval)
-      guard problem != nil, let found = findSetup() else { continue }
+      guard problem != nil, let found = try await findSetup() else { continue }
       let hasReceivedValue = followedCluster.withLockedValue { $0 != nil }
       if found.sources != setup?.sources { return found }
       if !hasReceivedValue, found.cluster != setup?.cluster { return found }
     }
   }
 
-  private func findSetup() -> ClientSetup? {
+  private func findSetup() async throws -> ClientSetup? {
     var trust = self.trust
     if trust.cluster == nil { trust.cluster = followedCluster.withLockedValue { $0 } }
+    let wasFailing = problem != nil
+    let result = await searchWorker.run(within: Self.searchTimeout) { [addresses, trust] in
+      Result { try ClientSetup(addresses, trust: trust) }
+    }
+    try Task.checkCancellation()
+    let hasRecovered = wasFailing && problem == nil
+    if hasRecovered { return nil }
+    guard let result else {
+      updateSetupProblem(
+        "cannot read the secrets or \(LocalNode.directory), because a read hangs; check their file systems; still trying"
+      )
+      return nil
+    }
     do {
-      let setup = try ClientSetup(addresses, trust: trust)
+      let setup = try result.get()
       updateSetupProblem(setup.warning)
       return setup
     } catch {
@@ -92,7 +108,7 @@ final class PersistentWatch: Sendable {
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     for try await event in watch {
-      let warning = event.warningText(trust: trust, hasToken: client.hasToken)
+      let warning = await event.warningText(trust: trust, hasToken: client.hasToken)
       if let warning { Terminal.printError(warning) }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       switch event {
@@ -110,12 +126,12 @@ final class PersistentWatch: Sendable {
 
 extension ValueWatch.Event {
   /// The warning with its remedy; nil for other events.
-  func warningText(trust: TrustOptions, hasToken: Bool) -> String? {
+  func warningText(trust: TrustOptions, hasToken: Bool) async -> String? {
     guard case .warning(let warning) = self else { return nil }
     var remedy: String?
     if case .noResponse(let failures) = warning { remedy = failures.remedy }
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
-      remedy = trust.adviceOnToken(hasToken: hasToken)
+      remedy = await trust.adviceOnToken(hasToken: hasToken)
     }
     var line = "\(warning)"
     if let remedy { line += "; \(remedy)" }

@@ -110,7 +110,7 @@ struct WatchCommand: AsyncParsableCommand {
         var watch = client.watchWithWarnings()
         watch.name = name
         for try await event in watch {
-          let warning = event.warningText(trust: options.trust, hasToken: client.hasToken)
+          let warning = await event.warningText(trust: options.trust, hasToken: client.hasToken)
           if let warning { Terminal.printError(warning) }
           if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
           guard case .value(let wholeStamp) = event else { continue }
