@@ -61,6 +61,6 @@ def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
     options = ["--build-system", builder]
     swift("build", *options)
     with Sandbox(tmp_path) as sandbox:
-        example = sandbox.spawn([f"{swift('build', *options, '--show-bin-path')}/example"], log=tmp_path / "log")
+        example = sandbox.spawn([f"{swift('build', *options, '--show-bin-path')}/example", "1"], log=tmp_path / "log")
         until(lambda: "Now it is 5\n" in example.output() or example.poll() is not None)
         assert "Now it is 5\n" in example.output()
