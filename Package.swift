@@ -150,8 +150,8 @@ let package = Package(
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "SocketFixtures", "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText", hummingbird,
-        hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioEmbedded, nioPosix,
+        "SocketFixtures", "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText",
+        hummingbird, hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioEmbedded, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(

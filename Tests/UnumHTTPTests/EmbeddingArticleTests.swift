@@ -6,6 +6,8 @@ import HummingbirdTesting
 import TestHelpers
 import Testing
 import Unum
+import UnumClient
+import UnumHTTP
 
 struct KillSwitch<Context: RequestContext>: RouterMiddleware {
   let store: any ValueStore
@@ -32,6 +34,28 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
       let before = try await client.execute(uri: "/", method: .get)
       try await node.set(0, force: true)
       let after = try await client.execute(uri: "/", method: .get)
+      #expect([before.status, after.status] == [.ok, .serviceUnavailable])
+    }
+  }
+
+  @Test func `the middleware takes a client in place of a node`() async throws {
+    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
+    async let _ = server.run()
+    try await node.waitUntilReady()
+    var configuration = ClusterClient.Configuration(addresses: ["\(try #require(server.address))"])
+    configuration.timeout = .unreached
+    let client = try ClusterClient(configuration: configuration, logger: logger)
+    let router = Router()
+    router.add(middleware: KillSwitch(store: client))
+    router.get("/") { _, _ in "Open" }
+    var app = Application(router: router, services: [client], logger: logger)
+    app.beforeServerStarts { _ = try await client.read() }
+    try await app.test(.router) { visitor in
+      try await eventually("the client's service runs") { client.current != nil }
+      let before = try await visitor.execute(uri: "/", method: .get)
+      try await client.set(0, force: true)
+      let after = try await visitor.execute(uri: "/", method: .get)
       #expect([before.status, after.status] == [.ok, .serviceUnavailable])
     }
   }
