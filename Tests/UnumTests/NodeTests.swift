@@ -261,16 +261,24 @@ import UnumCore
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
     let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
-    #expect(two.node.replaceKeys(with: try ClusterKeys(text: key + "\n" + ClusterKeys.generate())))
+    try two.node.replaceKeys(with: ClusterKeys(text: key + "\n" + ClusterKeys.generate()))
     #expect(log.contains("1 more key is accepted"))
     #expect(!log.contains("warning The new keys open"))
-    #expect(two.node.replaceKeys(with: try ClusterKeys(text: key, mode: .prefer)))
+    try two.node.replaceKeys(with: ClusterKeys(text: key, mode: .prefer))
     #expect(log.contains("warning The new keys open"))
     try await two.stop()
     try await one.stop()
+  }
+
+  @Test func `a node refuses new keys if it has none, or has not started`() async throws {
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
     let plain = try await TestNode.start()
-    #expect(!plain.node.replaceKeys(with: keys))
+    #expect(throws: SecretError.self) { try plain.node.replaceKeys(with: keys) }
     try await plain.stop()
+    var configuration = UnumNode.Configuration()
+    configuration.keys = keys
+    let unstarted = UnumNode(configuration: configuration, logger: Log().logger)
+    #expect(throws: SecretError.self) { try unstarted.replaceKeys(with: keys) }
   }
 
   // MARK: Sockets

@@ -234,11 +234,15 @@ extension UnumNode {
   }
 
   /// Switches to these keys, for a rotation without a restart.
-  /// - Returns: false if the node has not started yet, or started without keys. Then nothing changes.
-  public func replaceKeys(with keys: ClusterKeys) -> Bool {
-    guard let agent, configuration.keys != nil else { return false }
+  /// - Throws: if the node was configured without keys, or has not started yet. Then nothing changes.
+  public func replaceKeys(with keys: ClusterKeys) throws(SecretError) {
+    guard configuration.keys != nil else {
+      throw SecretError(problem: "the node has no keys to replace", remedy: "give its first keys in its configuration")
+    }
+    guard let agent else {
+      throw SecretError(problem: "the node has not started yet", remedy: "replace its keys once it has")
+    }
     agent.change(keys.ring)
-    return true
   }
 }
 

@@ -1,8 +1,8 @@
-/// What is wrong with a text of keys or tokens. The error never repeats a secret, because errors end up in logs.
+/// Why keys or tokens cannot be used. The error never repeats a secret, because errors end up in logs.
 public struct SecretError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// What is wrong, and in which line.
+  /// What is wrong. For a mistake in a text, it names the line.
   public var problem: String
-  /// How to correct the text.
+  /// What to do about it.
   public var remedy: String
 
   package init(problem: String, remedy: String) {

@@ -34,7 +34,7 @@ struct SecretFile: Equatable, Sendable {
       do { return try ClusterKeys(text: text) } catch { throw configurationError(error) }
     }
 
-    private func configurationError(_ error: SecretError) -> ConfigurationError {
+    func configurationError(_ error: SecretError) -> ConfigurationError {
       ConfigurationError(given: file.given, problem: error.problem, remedy: error.remedy)
     }
   }

@@ -110,10 +110,15 @@ public final class UnumServer: Service {
   /// The address at which the server listens for TLS; nil until the node has started, and without TLS.
   public var secureAddress: Address? { listenerAddresses.withLockedValue { $0[.secureAddress] } }
 
-  /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
-  /// - Throws: if the new certificate is expired or not yet valid, while the present one is still valid.
+  /// Uses this certificate for new connections. Open ones are unaffected.
+  /// - Throws: if the server was configured without a certificate, or if the new one is expired or not yet valid
+  ///   while the present one is still valid. Then nothing changes.
   public func replaceCertificate(with new: ServerCertificate) throws(ServerCertificate.LoadError) {
-    guard let present = certificate.withLockedValue({ $0 }) else { return }
+    guard let present = certificate.withLockedValue({ $0 }) else {
+      throw ServerCertificate.LoadError(
+        isOfKey: false, problem: "the server has no certificate to replace",
+        remedy: "give its first certificate in its configuration")
+    }
     if !new.isValid, present.isValid {
       throw ServerCertificate.LoadError(
         isOfKey: false, problem: "the certificate \(new.validity)",

@@ -44,7 +44,12 @@ struct NodeSecrets {
     }
     let keyReloader = keys.map { keys in
       FileReloader("keys", singleFile: keys) { content throws(ConfigurationError) in
-        _ = server.node.replaceKeys(with: try content.keys())
+        let newKeys = try content.keys()
+        do throws(SecretError) {
+          try server.node.replaceKeys(with: newKeys)
+        } catch {
+          throw content.configurationError(error)
+        }
       }
     }
     let certificateReloader = certificate?.reloader { files throws(ConfigurationError) in
