@@ -1,12 +1,23 @@
 #if canImport(FoundationEssentials)
-  import FoundationEssentials
+  package import FoundationEssentials
 #else
-  import Foundation
+  package import Foundation
 #endif
 
-/// Formats microseconds since 1970 as times in UTC, for the log and for HTTP.
-package enum Timestamp {
+/// A time in UTC, and its formats for the log, JSON and HTTP.
+package struct Timestamp: Comparable, Sendable {
   private static let microsecondsPerDay: UInt64 = 86_400_000_000
+
+  /// The time since 1970. It is no finer than its text, so that a timestamp equals its decoded copy.
+  private let milliseconds: UInt64
+
+  package init(microseconds: UInt64) { milliseconds = microseconds / 1000 }
+
+  package var date: Date { Date(timeIntervalSince1970: Double(milliseconds) / 1000) }
+
+  package var text: String { Self.text(microseconds: milliseconds * 1000) }
+
+  package static func < (left: Timestamp, right: Timestamp) -> Bool { left.milliseconds < right.milliseconds }
 
   /// The time in RFC 3339 with milliseconds, which sorts as text: `2026-11-21T04:37:52.123Z`.
   package static func text(microseconds: UInt64) -> String {
@@ -30,5 +41,26 @@ package enum Timestamp {
     let daysSince1970 = Int(microseconds / microsecondsPerDay)
     let weekday = weekdays[daysSince1970 % 7]
     return "\(weekday), \(day) \(months[month - 1]) \(year) \(time) GMT"
+  }
+}
+
+/// A timestamp is coded as its text, whatever the coder's strategy for dates.
+extension Timestamp: Codable {
+  package init(from decoder: any Decoder) throws {
+    let container = try decoder.singleValueContainer()
+    guard let timestamp = Timestamp(text: try container.decode(String.self)) else {
+      throw DecodingError.dataCorruptedError(in: container, debugDescription: "not a time in RFC 3339 since 1970")
+    }
+    self = timestamp
+  }
+
+  package func encode(to encoder: any Encoder) throws { try text.encode(to: encoder) }
+
+  private init?(text: String) {
+    let format = Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt)
+    guard let date = try? format.parse(text) else { return nil }
+    let milliseconds = (date.timeIntervalSince1970 * 1000).rounded()
+    guard let microseconds = UInt64(exactly: milliseconds * 1000) else { return nil }
+    self.init(microseconds: microseconds)
   }
 }

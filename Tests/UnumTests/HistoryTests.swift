@@ -32,6 +32,17 @@ extension [HistoryEntry] {
 }
 
 struct HistoryTests {
+  @Test func `an entry's times are dates, and are text for any encoder`() throws {
+    let entry = HistoryEntry(
+      .initial, from: .disk, isForced: false, at: 1_500_000, on: "a",
+      repeated: (count: 1, generation: 1, time: 2_250_000))
+    #expect(entry.time == Date(timeIntervalSince1970: 1.5))
+    #expect(entry.repeatedUntil?.time == Date(timeIntervalSince1970: 2.25))
+    let json = String(decoding: try JSONEncoder().encode(entry), as: UTF8.self)
+    #expect(json.contains(#""time":"1970-01-01T00:00:01.500Z""#))
+    #expect(json.contains(#""time":"1970-01-01T00:00:02.250Z""#))
+  }
+
   @Test func `writers and nodes that take turns at repeating a value get one entry each`() {
     var history = History()
     history.write("1.5", as: "alice")

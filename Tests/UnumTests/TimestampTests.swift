@@ -8,6 +8,18 @@ import UnumText
 @testable import Unum
 
 @Suite(.ownThreads) struct TimestampTests {
+  @Test func `a timestamp equals its decoded copy in each millisecond`() {
+    for millisecond: UInt64 in 0..<1000 {
+      let timestamp = Timestamp(microseconds: 1_795_235_872_000_999 + millisecond * 1000)
+      #expect(JSON.value(Timestamp.self, from: JSON.text(timestamp)) == timestamp)
+    }
+  }
+
+  @Test(arguments: ["", "soon", "1969-12-31T23:59:59.000Z"])
+  func `only a time since 1970 is decoded`(text: String) {
+    #expect(JSON.value(Timestamp.self, from: JSON.text(text)) == nil)
+  }
+
   @Test func `dates are those of the calendar`() throws {
     let http = DateFormatter()
     http.locale = Locale(identifier: "en_US_POSIX")

@@ -4,6 +4,12 @@ import Unum
 import UnumCore
 import UnumText
 
+#if canImport(FoundationEssentials)
+  public import FoundationEssentials
+#else
+  public import Foundation
+#endif
+
 /// A certificate with its chain and its private key, for ``UnumServer/Configuration/certificate``.
 /// It is checked when it is made, so that a mistake is one error, and not a failed handshake for every client.
 public struct ServerCertificate: Sendable {
@@ -20,8 +26,8 @@ public struct ServerCertificate: Sendable {
     public var description: String { "\(problem); \(remedy)" }
   }
 
-  /// The end of the certificate's validity, in UTC, as in RFC 3339.
-  public let expiry: String
+  /// The end of the certificate's validity.
+  public var expiry: Date { Date(timeIntervalSince1970: Double(validUntil)) }
   let context: NIOSSLContext
   /// The first and the last second of validity, since 1970.
   private let validFrom: Int
@@ -41,7 +47,6 @@ public struct ServerCertificate: Sendable {
     }
     validFrom = leaf.notValidBefore
     validUntil = leaf.notValidAfter
-    expiry = Self.dateText(seconds: validUntil)
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
     // RFC 8996 forbids the older versions.
@@ -84,7 +89,7 @@ extension ServerCertificate {
   /// Whether the certificate is valid now, as the rest of a sentence that begins with "the certificate".
   package var validity: String {
     if Self.now < validFrom { return "is not valid before \(Self.dateText(seconds: validFrom))" }
-    return isValid ? "is valid until \(expiry)" : "expired at \(expiry)"
+    return isValid ? "is valid until \(expiryText)" : "expired at \(expiryText)"
   }
 
   /// The alarm if this certificate is invalid or expires soon. Automatic renewal usually comes when a third of the
@@ -99,7 +104,7 @@ extension ServerCertificate {
     let noticeSeconds = min(lifetime / 4, Self.maximumNoticeSeconds)
     let secondsLeft = validUntil - Self.now
     guard secondsLeft < noticeSeconds else { return nil }
-    return Alarm(.certificateExpiring, "the certificate expires at \(expiry)")
+    return Alarm(.certificateExpiring, "the certificate expires at \(expiryText)")
   }
 
   var expiryGauge: Metric {
@@ -107,6 +112,8 @@ extension ServerCertificate {
       name: "unum_certificate_expiry_timestamp_seconds", help: "When the certificate in use expires.",
       isCounter: false, value: Double(validUntil))
   }
+
+  private var expiryText: String { Self.dateText(seconds: validUntil) }
 
   private static var now: Int { Int(Now.timeOfDay / 1_000_000) }
 

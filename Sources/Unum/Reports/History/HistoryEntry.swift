@@ -1,5 +1,11 @@
 import UnumText
 
+#if canImport(FoundationEssentials)
+  public import FoundationEssentials
+#else
+  public import Foundation
+#endif
+
 /// A value that a node held, as `/history` lists it. Tools rely on the field names, so none ever changes.
 public struct HistoryEntry: Codable, Sendable {
   /// Where a node got a value from.
@@ -36,14 +42,21 @@ public struct HistoryEntry: Codable, Sendable {
     public let count: UInt64
     /// The generation of the last one.
     public let generation: UInt64
-    /// When the node got the last one, by its own clock (RFC 3339).
-    public let time: String
+    /// When the node got the last one, by its own clock.
+    public var time: Date { timestamp.date }
+    let timestamp: Timestamp
+
+    private enum CodingKeys: String, CodingKey {
+      case count, generation
+      case timestamp = "time"
+    }
   }
 
   /// The value and its generation.
   public private(set) var stamp: Stamp
-  /// When the node got the value, by its own clock (RFC 3339).
-  public private(set) var time: String
+  /// When the node got the value, by its own clock.
+  public var time: Date { timestamp.date }
+  private var timestamp: Timestamp
   /// The node's name.
   public let node: String
   /// Where the node got the value from.
@@ -65,15 +78,20 @@ public struct HistoryEntry: Codable, Sendable {
   /// The number of the bit, if the value differs in exactly one bit from the value before it in the list.
   public private(set) var changedBit: Int?
 
+  private enum CodingKeys: String, CodingKey {
+    case stamp, node, origin, from, via, token, forced, outcome, overwrittenBy, repeatedUntil, changedBit
+    case timestamp = "time"
+  }
+
   init(
     _ stamp: Stamp, from source: History.Source, isForced: Bool, at time: UInt64, on node: String,
     repeated: (count: UInt64, generation: UInt64, time: UInt64)?
   ) {
     repeatedUntil = repeated.map { count, generation, time in
-      Repetition(count: count, generation: generation, time: Timestamp.text(microseconds: time))
+      Repetition(count: count, generation: generation, timestamp: Timestamp(microseconds: time))
     }
     self.stamp = stamp
-    self.time = Timestamp.text(microseconds: time)
+    timestamp = Timestamp(microseconds: time)
     self.node = node
     forced = isForced ? true : nil
     switch source {
@@ -101,7 +119,9 @@ public struct HistoryEntry: Codable, Sendable {
   private var knowsWriter: Bool { isWrite || token != nil }
 
   /// The repetitions. If there are none, the count is 0, and the generation and time are the entry's own.
-  var repetitions: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
+  var repetitions: Repetition {
+    repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, timestamp: timestamp)
+  }
 
   /// The stamp of the last repetition, or else the entry's own.
   var lastStamp: Stamp { Stamp(generation: repetitions.generation, value: stamp.value, timer: stamp.timer) }
@@ -132,7 +152,7 @@ public struct HistoryEntry: Codable, Sendable {
     if one.stamp != other.stamp { return one.stamp < other.stamp }
     if one.isWrite != other.isWrite { return one.isWrite }
     if one.knowsWriter != other.knowsWriter { return one.knowsWriter }
-    return (one.time, one.node) < (other.time, other.node)
+    return (one.timestamp, one.node) < (other.timestamp, other.node)
   }
 
   /// Marks different writes of the same generation as `unknown`. At most one of them survived, but no node has reported
@@ -165,7 +185,7 @@ public struct HistoryEntry: Codable, Sendable {
     var after = lastRepetition
     if isWrite, let resumption = firstReceivedRepetition(after: lastInterruption, among: entries) {
       after.stamp = resumption.stamp
-      after.time = resumption.time
+      after.timestamp = resumption.timestamp
     }
     // One repetition has become the second entry itself.
     let remainingRepetitions = max(repetitions.count, 1) - 1
@@ -184,7 +204,7 @@ public struct HistoryEntry: Codable, Sendable {
       guard other < copy.stamp, copy.stamp < lastStamp else { return false }
       return !otherEntriesOfNode.contains { $0.spans(copy.stamp) }
     }
-    return copies.min { ($0.stamp, $0.time) < ($1.stamp, $1.time) }
+    return copies.min { ($0.stamp, $0.timestamp) < ($1.stamp, $1.timestamp) }
   }
 
   private func spans(_ other: Stamp) -> Bool { stamp <= other && other <= lastStamp }
@@ -192,7 +212,7 @@ public struct HistoryEntry: Codable, Sendable {
   private var lastRepetition: HistoryEntry {
     var last = self
     last.stamp = lastStamp
-    last.time = repetitions.time
+    last.timestamp = repetitions.timestamp
     last.repeatedUntil = nil
     return last
   }
@@ -226,7 +246,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// Counts a later entry of the same writer, and that entry's repetitions, as repetitions of this one.
   private mutating func addRepetitions(of later: HistoryEntry) {
     // Two nodes have the same entry if one has a copy of the other's data directory.
-    let isCopy = later.stamp == stamp && later.time == time
+    let isCopy = later.stamp == stamp && later.timestamp == timestamp
     if isCopy {
       extend(to: later, count: max(repetitions.count, later.repetitions.count))
     } else {
@@ -255,7 +275,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// Sets the number of repetitions to `count`, and lets them end with the later of the two entries.
   private mutating func extend(to other: HistoryEntry, count: UInt64) {
     let last = other.lastStamp > lastStamp ? other.repetitions : repetitions
-    if count > 0 { repeatedUntil = Repetition(count: count, generation: last.generation, time: last.time) }
+    if count > 0 { repeatedUntil = Repetition(count: count, generation: last.generation, timestamp: last.timestamp) }
   }
 
   /// Sets `changedBit` in entries that are in the order of their stamps.
@@ -287,7 +307,7 @@ public struct HistoryEntry: Codable, Sendable {
       if let token = entry.token { origin += " as \(UntrustedText.name(token))" }
       if entry.forced == true { origin += ", forced" }
       return [
-        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.valueDescription,
+        entry.timestamp.text, String(entry.stamp.generation), entry.valueDescription,
         UntrustedText.name(entry.node), origin, entry.outcomeDescription,
       ]
     }
@@ -310,7 +330,7 @@ public struct HistoryEntry: Codable, Sendable {
     var parts: [String] = []
     if let repeatedUntil {
       let howOften = repeatedUntil.count == 1 ? "once" : "\(repeatedUntil.count) times"
-      parts.append("repeated \(howOften) until \(UntrustedText.visible(repeatedUntil.time))")
+      parts.append("repeated \(howOften) until \(repeatedUntil.timestamp.text)")
     }
     if let overwrittenBy {
       parts.append("overwritten by \(overwrittenBy.text)")
