@@ -15,7 +15,7 @@ import UnumText
     sample.stamp = Stamp(generation: 3, value: .min)
     sample.members = [Sample.member("a\"\n", 1, isSelf: true), Sample.member("b", 2, status: .suspect)]
     sample.members[1].stamp = nil
-    sample.members[1].httpPort = 0
+    sample.members[1].httpPort = nil
     sample.members[1].roundTrip = nil
     sample.members[1].lastHeard = nil
     sample.members[1].version = nil

@@ -53,7 +53,7 @@ import Unum
     let log = Log()
     let server = server(log: log) { ($0.bind, $0.advertise) = (":0", "10.1.2.3") }
     try await running(server) {
-      #expect(server.node.members.map(\.httpPort) == [0])
+      #expect(server.node.members.map(\.httpPort) == [nil])
       #expect(
         log.contains("HTTP \(server.address?.description ?? "") (this machine only, so other nodes learn no HTTP port)")
       )

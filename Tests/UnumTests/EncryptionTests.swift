@@ -65,7 +65,7 @@ final class EncryptedNode {
   var keyOfSender: KeyID? {
     var members = [
       Member(
-        name: "a", address: Address(ipv4: 0x0A00_0001, port: 7946), httpPort: 0, status: .alive, incarnation: 1,
+        name: "a", address: Address(ipv4: 0x0A00_0001, port: 7946), status: .alive, incarnation: 1,
         isSelf: false)
     ]
     encryption.keysInUse.add(to: &members)

@@ -317,7 +317,8 @@ import UnumCore
     }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { two.node.members.count == 2 }
-    #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": port, "n2": 0])
+    let members = two.node.members.sorted { $0.name < $1.name }
+    #expect(members.map(\.httpPort) == [port, nil])
     #expect(two.node.members.map(\.version) == [UnumNode.version, UnumNode.version])
     try await two.stop()
     try await one.stop()

@@ -26,8 +26,7 @@ extension Member {
     // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
     // would bypass the proxy, and send the token in cleartext.
     let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
-    let servesHTTP = httpPort != 0
-    guard servesHTTP, !expectsTLS else { return [] }
+    guard let httpPort, !expectsTLS else { return [] }
     var target = address
     target.port = httpPort
     guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }

@@ -57,7 +57,7 @@ enum MembersText {
 
   /// The cells of a member's row, nil where empty. A name with spaces is quoted, so nobody can forge a column.
   private static func row(_ member: Member) -> [String?] {
-    let httpPort = member.httpPort == 0 ? nil : "\(member.httpPort)"
+    let httpPort = member.httpPort.map { "\($0)" }
     let copy = member.isSelf ? "this node" : member.convergence?.rawValue
     return [
       UntrustedText.name(member.name),

@@ -16,8 +16,8 @@ public struct Member: Equatable, Sendable {
   public var name: String
   /// The member's UDP address, which identifies it.
   public var address: Address
-  /// The member's HTTP port; 0 if the member does not serve HTTP to other machines.
-  public var httpPort: UInt16
+  /// The member's HTTP port; nil if the member does not serve HTTP to other machines.
+  public var httpPort: UInt16?
   /// The member's status, according to this node's failure detector.
   public var status: MemberStatus
   /// The release of Unum that the member runs, such as `0.1.0`; nil if nobody has told this node.
@@ -47,7 +47,7 @@ public struct Member: Equatable, Sendable {
 
   /// Makes a member, for tests. Each parameter sets the property of the same name.
   public init(
-    name: String, address: Address, httpPort: UInt16 = 0, status: MemberStatus = .alive, incarnation: UInt64 = 1,
+    name: String, address: Address, httpPort: UInt16? = nil, status: MemberStatus = .alive, incarnation: UInt64 = 1,
     stamp: Stamp? = nil, lastHeard: Duration? = nil, roundTrip: Duration? = nil, convergence: Convergence? = nil,
     isSelf: Bool = false, encryptionKey: KeyID? = nil, role: Role? = nil, version: String? = nil
   ) {
@@ -109,7 +109,7 @@ extension Member: Codable {
     }
     self.address = address
     name = try fields.decode(String.self, forKey: .name)
-    httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort) ?? 0
+    httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort)
     status = try fields.decode(MemberStatus.self, forKey: .status)
     version = try fields.decodeIfPresent(String.self, forKey: .version)
     incarnation = try fields.decode(UInt64.self, forKey: .incarnation)
@@ -131,8 +131,7 @@ extension Member: Codable {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)
     try fields.encode(address.description, forKey: .address)
-    let servedPort = httpPort == 0 ? nil : httpPort
-    try fields.encode(servedPort, forKey: .httpPort)
+    try fields.encode(httpPort, forKey: .httpPort)
     try fields.encode(status, forKey: .status)
     try fields.encode(version, forKey: .version)
     try fields.encode(incarnation, forKey: .incarnation)

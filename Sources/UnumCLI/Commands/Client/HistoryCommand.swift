@@ -89,7 +89,7 @@ struct HistoryCommand: AsyncParsableCommand {
       guard let error = error as? StoreError else { return false }
       return error.failures.first?.cause == .nobodyListens
     }
-    let advertisesHTTP = member.httpPort != 0
+    let advertisesHTTP = member.httpPort != nil
     if !advertisesHTTP, foundNoServer {
       Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
       return false

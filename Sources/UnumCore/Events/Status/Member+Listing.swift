@@ -12,8 +12,9 @@ extension Member {
     let namesakes = Namesakes(in: members)
     return (0..<members.count).map { index in
       let member = members[index]
+      let httpPort = member.httpPort == 0 ? nil : member.httpPort
       var listed = Member(
-        name: member.name, address: member.address, httpPort: member.httpPort, status: member.state.status,
+        name: member.name, address: member.address, httpPort: httpPort, status: member.state.status,
         incarnation: member.incarnation, roundTrip: member.roundTrip.estimate,
         isSelf: member.address == localAddress, version: member.version.text)
       if listed.isSelf {

@@ -183,7 +183,8 @@ struct SampleTests {
     fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
     fixture.pass(.milliseconds(10))
     #expect(!Self.presumed(fixture).contains(peer))
-    #expect(fixture.member(peer)?.httpPort == 0)
+    let member = try #require(fixture.member(peer))
+    #expect(member.httpPort == nil)
   }
 
   @Test func `a presumed member that only helpers reach is presumed no longer`() throws {
