@@ -2,7 +2,4 @@
 
 @_exported public import UnumTypes
 
-@_exported public import enum UnumCore.ConsensusProblem
-@_exported public import struct UnumCore.ConsensusStatus
 @_exported public import enum UnumCore.EncryptionMode
-@_exported public import struct UnumCore.StatusSnapshot
