@@ -1,0 +1,35 @@
+// What only an application can do with a certificate. Handshakes and renewals are for `Tests/System`.
+
+import Foundation
+import TestHelpers
+import Testing
+import Unum
+import UnumHTTP
+
+private let openssl = "/usr/bin/openssl"
+
+@Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: openssl), "needs openssl"))
+struct ServerCertificateTests {
+  private func certificateForTenDays() throws -> ServerCertificate {
+    let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=test -days 10"
+    let (process, output) = (Process(), Pipe())
+    process.executableURL = URL(fileURLWithPath: openssl)
+    process.arguments = arguments.components(separatedBy: " ")
+    process.standardOutput = output
+    process.standardError = FileHandle.nullDevice
+    try process.run()
+    let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+    return try ServerCertificate(chain: text, key: text)
+  }
+
+  @Test func `the expiry is the end of the validity`() throws {
+    let days = try certificateForTenDays().expiry.timeIntervalSinceNow / 86_400
+    #expect(days.rounded() == 10)
+  }
+
+  @Test func `a server without TLS refuses a new certificate`() throws {
+    let certificate = try certificateForTenDays()
+    let server = UnumServer(node: UnumNode(logger: Log().logger), configuration: .init(address: "127.0.0.1:0"))
+    #expect(throws: ServerCertificate.LoadError.self) { try server.replaceCertificate(with: certificate) }
+  }
+}
