@@ -4,6 +4,7 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.project import PROGRAM
+from unum_harness.tools.strace import strace
 from unum_harness.waiting import until
 
 
@@ -74,3 +75,12 @@ def test_the_stream_of_a_host_that_has_vanished_ends_after_a_minute(network):
     alarms.await_raised(node, "watch_missing", seen_by=other)
     network.heal()
     alarms.await_ended(node, "watch_missing", seen_by=other)
+
+
+def test_a_run_that_outlasts_its_timeout_is_an_alarm_before_it_has_ended(start, spawn):
+    """A process on a hung file system cannot be killed. Here the watch's signals do nothing instead."""
+    node = start()
+    without_signals = [*strace("kill", "retval=0"), "-D"]
+    watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", before=without_signals)
+    alarms.await_raised(node, "watch_failing")
+    assert "trying again" not in watch.output()

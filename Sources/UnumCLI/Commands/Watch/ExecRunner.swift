@@ -11,6 +11,8 @@ final class ExecRunner: Sendable {
   private let supervisor: Supervisor
   private let schedule: NIOLockedValueBox<RunSchedule>
   private let lastProblem = NIOLockedValueBox<String?>(nil)
+  /// When the run that is under way exceeds its timeout; nil between runs.
+  private let runDeadline = NIOLockedValueBox<ContinuousClock.Instant?>(nil)
   /// Signals that a run may be needed.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
@@ -24,7 +26,13 @@ final class ExecRunner: Sendable {
   var name: String { command.name }
 
   /// How the last finished run has failed; nil if it has succeeded. The text is kept while the next run is under way.
-  var problem: String? { lastProblem.withLockedValue { $0 } }
+  /// An overdue run counts as failed at once, because it may never end, for example on a hung file system.
+  var problem: String? {
+    if let deadline = runDeadline.withLockedValue({ $0 }), .now > deadline {
+      return "\(command.name) is still running after \(timeout.formatted) (--timeout)"
+    }
+    return lastProblem.withLockedValue { $0 }
+  }
 
   func stampReceived(_ stamp: Stamp) {
     schedule.withLockedValue { $0.stampReceived(stamp) }
@@ -43,6 +51,8 @@ final class ExecRunner: Sendable {
       for await _ in wakeups.stream where !Task.isCancelled {
         guard let stamp = schedule.withLockedValue({ $0.beginRunIfDue(at: .now) }) else { continue }
         let previous = schedule.withLockedValue { $0.appliedValue }
+        runDeadline.withLockedValue { $0 = .now + timeout }
+        defer { runDeadline.withLockedValue { $0 = nil } }
         if let problem = await attempt(stamp, after: previous) {
           guard !Task.isCancelled else { break }
           let pause = schedule.withLockedValue { $0.runFailed(for: stamp.value, at: .now) }
