@@ -156,10 +156,9 @@ struct CopyWaits: Equatable, Sendable {
         context, ancestry, disks, of: forced, needsVotersDisks: needsVotersDisks, onOwnDisk: onOwnDisk,
         oldest: forced?.write ?? oldest)
     }
-    // Plain writes share one count. A second one is needed only if it may differ for a majority.
-    let awaitsVotersDisks = context.settings.voters != nil && waits.contains(where: \.needsVotersDisks)
-    let plainCopies = countCopies(nil, awaitsVotersDisks)
-    let majorityCopies = awaitsVotersDisks ? countCopies(nil, false) : plainCopies
+    // Plain writes share these two counts.
+    lazy var copiesWithVotersDisks = countCopies(nil, true)
+    lazy var majorityCopies = countCopies(nil, false)
     waits = waits.compactMap { wait in
       var wait = wait
       let isSuperseded = wait.checkSuperseded(ancestry, current: current)
@@ -167,7 +166,7 @@ struct CopyWaits: Equatable, Sendable {
         if let forced = wait.forced {
           countCopies(forced, wait.needsVotersDisks)
         } else if wait.needsVotersDisks {
-          plainCopies
+          copiesWithVotersDisks
         } else {
           majorityCopies
         }
@@ -183,7 +182,9 @@ struct CopyWaits: Equatable, Sendable {
       disks = StoredStamps()
       return
     }
-    if nextRoundAt <= context.time { sendPings(plainCopies, wanted, context, using: &generator, into: &outbox) }
+    guard nextRoundAt <= context.time else { return }
+    let strictestCopies = waits.contains(where: \.needsVotersDisks) ? copiesWithVotersDisks : majorityCopies
+    sendPings(strictestCopies, wanted, context, using: &generator, into: &outbox)
   }
 
   /// Pings members that are behind, and those that have not acked since a newcomer was listed.
