@@ -30,6 +30,7 @@ KINDS = {
     "phantom": "a node lists a member that does not exist",
     "late": "after healing, something took longer than it may",
     "stale": "`unum watch` did not end with its cluster's value",
+    "unreported": "the status was healthy although an expected watch had been wrong for over a minute",
     "ended": "a process ended by itself, did not stop in order, or reported a crash",
     "alarm": "a node had an alarm although all faults had ended",
     "growing": "in a soak, a process uses more and more memory, descriptors or wake-ups",
