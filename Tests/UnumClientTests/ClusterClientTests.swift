@@ -263,16 +263,35 @@ import UnumClient
     #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })
   }
 
-  @Test func `a refused token ends a request at the first node`() async throws {
+  @Test(arguments: [401, 403], ["ready", "alone"])
+  func `a refused token goes to the next node, with one warning`(status: Int, state: String) async throws {
+    let first = try await FakeNode(.problem(status, "token_needed"))
+    let second = try await FakeNode { _ in .value(5, state: state) }
+    let (readLog, writeLog) = (Log(), Log())
+    let reader = try client(first.address, second.address, log: readLog)
+    let writer = try client(first.address, second.address, log: writeLog)
+    for _ in 1...2 {
+      #expect(try await reader.read().value == 5)
+      #expect(try await writer.set(5).stamp.value == 5)
+    }
+    for log in [readLog, writeLog] {
+      let warnings = log.all.filter { $0.contains("\(first.address) refused") }
+      #expect(warnings.count == 1)
+    }
+  }
+
+  @Test func `a token counts as refused only if every node that responds refuses it`() async throws {
     let first = try await FakeNode(.problem(401, "token_needed"))
-    let second = try await FakeNode(.value(5))
-    let client = try client(first.address, second.address)
-    for call in [{ try await client.read() }, { try await client.set(5).stamp }] as [() async throws -> Stamp] {
+    let second = try await FakeNode(.problem(401, "token_needed"))
+    let refused = try client(first.address, FakeNode.nobody, second.address)
+    for call in [{ try await refused.read() }, { try await refused.set(5).stamp }] as [() async throws -> Stamp] {
       let error = await #expect(throws: StoreError.self) { try await call() }
       #expect(error?.code == .refused)
-      #expect(error?.refusal?.reason == "token_needed")
-      #expect(second.requests.isEmpty)
+      #expect(error?.failures.map(\.address) == [first.address, second.address])
     }
+    let full = try await FakeNode(.problem(503, "overloaded"))
+    let error = await #expect(throws: StoreError.self) { try await client(full.address, first.address).set(5) }
+    #expect(error?.code == .unavailable)
   }
 
   @Test func `addresses are hosts, ports and URLs`() throws {

@@ -115,7 +115,11 @@ extension StoreError {
   }
 
   private func advice(trust: TrustOptions, hasToken: Bool) async -> String {
-    if refusal?.status == 401 { return await trust.adviceOnToken(hasToken: hasToken) }
+    if code == .refused, refusal?.status == 401 {
+      let advice = await trust.adviceOnToken(hasToken: hasToken)
+      let nodes = failures.map(\.address).joined(separator: ", ")
+      return "\(advice); refused by \(nodes)"
+    }
     guard exitCode == .noResponse else { return description }
     let remedy = failures.remedy ?? "name others, or set UNUM_ADDR"
     return "\(self); \(remedy)"

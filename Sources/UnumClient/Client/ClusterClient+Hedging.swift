@@ -54,6 +54,7 @@ extension ClusterClient {
         switch event {
         case .succeeded(let node, let value):
           selector.recordState(.ready, of: node)
+          selector.warnOfDeniedAccess(in: schedule.lastFailures(of: nodes), servedBy: node)
           return value
         case .failed(let node, let error):
           schedule.record(error, of: node)

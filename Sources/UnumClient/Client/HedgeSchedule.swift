@@ -66,11 +66,15 @@ struct HedgeSchedule {
     attempts[node.name]?.openCount -= 1
   }
 
+  func lastFailures(of nodes: [Endpoint]) -> [NodeError] {
+    nodes.compactMap { attempts[$0.name]?.error?.failures.last }
+  }
+
   /// The last errors of these nodes, combined into one; nil if there is none. The result is a refusal only if all of
   /// the cluster's nodes that responded refuse permanently. One node's refusal is not enough, because nodes get new
   /// tokens at different times.
   func failure(among nodes: [Endpoint]) -> (error: StoreError, haveAllFailed: Bool)? {
-    let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
+    let failures = lastFailures(of: nodes)
     guard !failures.isEmpty else { return nil }
     let haveAllFailed = failures.count == nodes.count
     let refusalsFromOurCluster = failures.filter { $0.refusal != nil && !$0.isInOtherCluster }

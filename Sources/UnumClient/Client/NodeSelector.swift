@@ -22,6 +22,8 @@ final class NodeSelector: Sendable {
   private let logger: Logger?
   /// Whether the client has warned of a cut-off node since a connected node last responded.
   private let hasWarned = NIOLockedValueBox(false)
+  /// The nodes that the client has warned of for denying access, and that have served no call since.
+  private let denyingNames = NIOLockedValueBox<Set<String>>([])
   private let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// The nodes that have not responded since they timed out, in the order of their timeouts.
   private let timedOutNames = NIOLockedValueBox<[String]>([])
@@ -38,19 +40,22 @@ final class NodeSelector: Sendable {
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
-    // A node that is cut off may have old tokens, so its refusal counts only if no other node responds.
+    // A node that is cut off may have old settings, so its refusal counts only if no other node responds.
     var cutOffRefusal: StoreError?
     var fallback: (node: Endpoint, state: Readiness, result: Result)?
     var triedNames: [String] = []
     while let node = await takeNextNode(triedNames: &triedNames) {
       do {
         let (result, state) = try await attempt(node)
-        if state == .ready { return result }
+        if state == .ready {
+          warnOfDeniedAccess(in: failures, servedBy: node)
+          return result
+        }
         // Keep the best of the other results, in case no connected node responds.
         if let fallback, fallback.state.isAtLeastAsGood(as: state) { continue }
         fallback = (node, state, result)
       } catch {
-        if error.isFinalRefusal {
+        if error.isFinalRefusal, !error.isAccessDenied {
           guard error.state == .alone else { throw .refused(error) }
           cutOffRefusal = .refused(error)
         }
@@ -62,6 +67,7 @@ final class NodeSelector: Sendable {
     // result would keep the client on a stamp that only a minority has.
     if failures.contains(where: \.isConnectedButBehind) { throw StoreError(afterAll: failures) }
     guard let fallback else { throw cutOffRefusal ?? StoreError(afterAll: failures) }
+    warnOfDeniedAccess(in: failures, servedBy: fallback.node)
     if fallback.state == .alone { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
@@ -103,10 +109,14 @@ final class NodeSelector: Sendable {
       }
       do throws(NodeError) {
         let (result, state) = try await attempt(node)
+        warnOfDeniedAccess(in: failures, servedBy: node)
         if state == .alone { warn(ofCutOff: node.name) }
         return result
       } catch {
-        if let storeError = finalError(error) { throw storeError }
+        if let storeError = finalError(error) {
+          warnOfDeniedAccess(in: failures, servedBy: node)
+          throw storeError
+        }
         failures.append(error)
       }
     }
@@ -115,7 +125,7 @@ final class NodeSelector: Sendable {
   }
 
   private static func errorIfRequestIsWrong(_ failure: NodeError) -> StoreError? {
-    guard failure.isFinalRefusal else { return nil }
+    guard failure.isFinalRefusal, !failure.isAccessDenied else { return nil }
     return .refused(failure)
   }
 
@@ -148,6 +158,16 @@ final class NodeSelector: Sendable {
     if wasAlreadyWarned { return }
     let risks = "its value may be stale, and a write there may be undone"
     logger?.warning("\(address) is cut off from the majority, and no better node answers; \(risks)")
+  }
+
+  /// Warns once of each node that has denied access to a call, which then went to another node.
+  func warnOfDeniedAccess(in failures: [NodeError], servedBy node: Endpoint) {
+    denyingNames.withLockedValue { _ = $0.remove(node.name) }
+    for failure in failures where failure.isAccessDenied && failure.address != node.name {
+      let isNew = denyingNames.withLockedValue { $0.insert(failure.address).inserted }
+      guard isNew, let refusal = failure.refusal else { continue }
+      logger?.warning("used \(node.name), because \(failure.address) refused: \(refusal.detail)")
+    }
   }
 
   private func wasRecentlyReady(_ node: Endpoint) -> Bool {
@@ -195,7 +215,7 @@ final class NodeSelector: Sendable {
 extension NodeError {
   fileprivate var isTemporaryRefusalByConnectedNode: Bool {
     let isStoppingOrHasFailedDisk = refusal?.code == .notReady
-    return state == .ready && !isStoppingOrHasFailedDisk
+    return state == .ready && !isStoppingOrHasFailedDisk && !isAccessDenied
   }
 }
 

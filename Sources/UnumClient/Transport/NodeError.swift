@@ -37,7 +37,7 @@ extension StoreError {
       self = .unknownOutcome(of: failure, receipt: nil)
       return
     }
-    if refusal.isRetryableElsewhere { return nil }
+    if refusal.isRetryableElsewhere || failure.isAccessDenied { return nil }
 
     self = .refused(failure)
     let reportedShortfalls = ShortfallReport(json: refusal.body)?.knownShortfalls ?? []
@@ -61,12 +61,15 @@ extension StoreError {
     return StoreError(.unknown, message, receipt: receipt, causes: [failure])
   }
 
-  /// The error after every address has failed, normally `unavailable`. If all addresses belong to another cluster, it
-  /// is a refusal, because no retry would help. If all nodes that responded give the same temporary reason, such as
-  /// `noMajority`, the error has that code.
+  /// The error after every address has failed, normally `unavailable`. It is a refusal if no retry would help: all
+  /// addresses belong to another cluster, or all of our nodes that responded deny access. If all nodes that responded
+  /// give the same temporary reason, such as `noMajority`, the error has that code.
   init(afterAll failures: [NodeError]) {
+    let responses = failures.filter { $0.isFromNode && !$0.isInOtherCluster }
     if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {
       self = .refused(failure)
+    } else if responses.allSatisfy(\.isAccessDenied), let refusal = responses.last?.refusal {
+      self = StoreError(.refused, refusal.detail, causes: responses)
     } else {
       self = .unavailable(failures)
     }
@@ -221,6 +224,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   var isFinalRefusal: Bool { refusal?.isFinal == true }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
+  /// Whether the node refused this client, and so did nothing. Another node may have other tokens.
+  package var isAccessDenied: Bool { [401, 403].contains(refusal?.status) }
   /// Whether a node responded at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }
 
