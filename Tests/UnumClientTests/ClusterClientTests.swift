@@ -145,6 +145,23 @@ import UnumClient
     #expect(error?.code == .refused)
   }
 
+  @Test func `a node with a degraded disk gets a write only if no other connected node takes it`() async throws {
+    let degraded = try await FakeNode {
+      $0.contains("/readyz") ? .node(200, "{}", fields: "Unum-Disk: degraded\r\n") : .value(5)
+    }
+    let good = try await FakeNode(.value(5))
+    let writer = try client(degraded.address, good.address)
+    // The read makes the degraded node the preferred one.
+    _ = try await writer.read()
+    try await writer.set(5)
+    #expect([degraded, good].map(\.writes) == [0, 1])
+
+    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let full = try await FakeNode(.problem(503, "overloaded"))
+    try await client(alone.address, degraded.address, full.address).set(5)
+    #expect([alone, degraded, full].map(\.writes) == [0, 1, 1])
+  }
+
   @Test func `a node that drains gets a write like any other`() async throws {
     let draining = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
     let other = try await FakeNode(.value(5))
@@ -154,7 +171,7 @@ import UnumClient
   }
 
   @Test(arguments: [(Duration.unreached, 1), (.zero, 3)])
-  func `a write needs a probe only if its node has not just responded`(stateLifetime: Duration, probes: Int)
+  func `a write needs a probe only if its node has not just been probed`(stateLifetime: Duration, probes: Int)
     async throws
   {
     let good = try await FakeNode(.value(5))

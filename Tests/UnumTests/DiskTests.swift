@@ -112,10 +112,11 @@ import UnumCore
     disk.store(stamp, lineage) { errors.add($0) }
     try await eventually("it is stored") { errors.all == [nil] }
     #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
+    #expect(disk.isDegraded(at: .sinceBoot))
     try FileManager.default.removeItem(atPath: directory + "/probe")
     try await eventually("the fault has ended") {
       disk.probeIfDue(at: deadline)
-      return disk.takeFault(at: .sinceBoot) == nil
+      return disk.takeFault(at: .sinceBoot) == nil && !disk.isDegraded(at: .sinceBoot)
     }
     await close(disk)
   }

@@ -54,6 +54,8 @@ package final class Disk: Sendable {
     /// When the last probe began. The node's start counts as a probe, because it writes and syncs the store.
     var probedAt = Instant.sinceBoot
 
+    func isHanging(at now: Instant) -> Bool { runningSince.values.contains { now - $0 >= Disk.hangTimeout } }
+
     /// Updates `copies` after this block was written.
     mutating func recordWritten(_ block: [UInt8], at offset: Int) {
       for copy in copies.indices { copies[copy].replaceSubrange(offset..<offset + block.count, with: block) }
@@ -315,7 +317,7 @@ extension Disk {
   /// Starts a probe if one is due, or if the last one failed. A probe overwrites and syncs one block of the file
   /// `probe`.
   func probeIfDue(at now: Instant) {
-    let path = directory + "/probe"
+    let path = probePath
     let probedAt = state.withLockedValue { $0.probedAt }
     let isDue = now - probedAt >= Disk.probeInterval
     guard isDue || hasError(path) else { return }
@@ -325,6 +327,14 @@ extension Disk {
       if ownsDirectory { trackingErrors(of: path) { try Disk.probe(path) } }
       state.withLockedValue { $0.runningSince[path] = nil }
     }
+  }
+
+  private var probePath: String { directory + "/probe" }
+
+  /// Whether the probe or the check fails or hangs, so that a write would probably do so too.
+  func isDegraded(at now: Instant) -> Bool {
+    if hasError(probePath) || hasError(path) { return true }
+    return state.withLockedValue { $0.isHanging(at: now) }
   }
 
   private static func probe(_ path: String) throws {
@@ -353,7 +363,7 @@ extension Disk {
       guard state.failure == nil else { return nil }
       // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
-      if let oldestStart = state.runningSince.values.min(), now - oldestStart >= Disk.hangTimeout {
+      if state.isHanging(at: now) {
         return "the disk of \(directory) has not answered for \(Disk.hangTimeout.formatted)"
       }
       return recent

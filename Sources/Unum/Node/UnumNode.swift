@@ -265,6 +265,9 @@ extension UnumNode {
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
   package var sendingProblem: String? { agent?.sendingFault?.detail }
 
+  /// Whether the node's disk would probably fail or hold up a write.
+  package var hasDegradedDisk: Bool { agent?.disk?.isDegraded(at: .sinceBoot) == true }
+
   /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
 

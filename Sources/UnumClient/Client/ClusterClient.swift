@@ -297,7 +297,7 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   private func send(_ write: Write, seen: Stamp?) async throws(StoreError) -> WriteResult {
-    try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
+    try await selector.probeThenAskBestNode(with: probe, isWrite: true) { node throws(NodeError) in
       var request = ClientRequest(write.change)
       request.query["seen"] = seen?.text
       request.condition = write.condition
@@ -456,12 +456,15 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   private func state(of node: Endpoint, at path: String) async throws(NodeError) -> Readiness {
+    let head: NodeHeaders
     do {
-      return try await ask(node, ClientRequest(path)).head.state
+      head = try await ask(node, ClientRequest(path)).head
     } catch {
-      guard let state = error.state else { throw error }
-      return state
+      guard let refusal = error.refusal, !error.isInOtherCluster else { throw error }
+      head = refusal.head
     }
+    selector.recordProbe(of: node, hasDegradedDisk: head.hasDegradedDisk)
+    return head.state
   }
 
   /// Probes in the background, and calls back if a node that is connected to its cluster responds. The connection is

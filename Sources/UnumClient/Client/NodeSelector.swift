@@ -3,17 +3,16 @@
 //
 // Every response reports its node's state. So a read is sent directly, and is repeated at the next node if the response
 // is not from a connected one. A request that must not be repeated probes `/readyz` first, unless there is only one
-// node, or the chosen node has just responded. The probe also detects a hung node, or a proxy in front of a dead node.
-// A write that was sent there would have an unknown outcome.
+// node, or the chosen node has just been probed. The probe also detects a hung node, a degraded disk, or a proxy in
+// front of a dead node. A write that was sent there would have an unknown outcome.
 
 import Logging
 import NIOConcurrencyHelpers
 
 final class NodeSelector: Sendable {
-  /// The last node that reported being connected to its cluster.
-  private struct Preferred {
-    var name: String
-    var lastReadyAt: ContinuousClock.Instant
+  private struct Probe {
+    var respondedAt: ContinuousClock.Instant
+    var hasDegradedDisk: Bool
   }
 
   private let resolver: EndpointResolver
@@ -24,7 +23,10 @@ final class NodeSelector: Sendable {
   private let hasWarned = NIOLockedValueBox(false)
   /// The nodes that the client has warned of for denying access, and that have served no call since.
   private let denyingNames = NIOLockedValueBox<Set<String>>([])
-  private let preferred = NIOLockedValueBox<Preferred?>(nil)
+  /// The last node that reported being connected to its cluster.
+  private let preferredName = NIOLockedValueBox<String?>(nil)
+  /// The result of each node's last probe, by the node's name.
+  private let lastProbes = NIOLockedValueBox<[String: Probe]>([:])
   /// The nodes that have not responded since they timed out, in the order of their timeouts.
   private let timedOutNames = NIOLockedValueBox<[String]>([])
 
@@ -76,7 +78,7 @@ final class NodeSelector: Sendable {
   /// - Parameter finalError: decides what follows a failed attempt. It returns an error to end the call, or nil to try
   ///   the next node.
   func probeThenAskBestNode<Result>(
-    with probe: (Endpoint) async throws(NodeError) -> Readiness,
+    with probe: (Endpoint) async throws(NodeError) -> Readiness, isWrite: Bool = false,
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness),
     finalError: (NodeError) -> StoreError? = NodeSelector.errorIfRequestIsWrong
   ) async throws(StoreError) -> Result {
@@ -88,9 +90,9 @@ final class NodeSelector: Sendable {
       if let next = await takeNextNode(triedNames: &triedNames) {
         node = next
         do throws(NodeError) {
-          let needsProbe = resolver.nodes.count != 1 && !wasRecentlyReady(node)
-          let state = needsProbe ? try await probe(node) : .ready
-          guard state == .ready else {
+          let state = needsProbe(node) ? try await probe(node) : .ready
+          let mayFailOnDisk = isWrite && lastProbe(of: node)?.hasDegradedDisk == true
+          guard state == .ready, !mayFailOnDisk else {
             // Keep the node as a last resort, best first. Even an unready node may accept a write once it has started.
             let position = lastResorts.count { $0.state.isAtLeastAsGood(as: state) }
             lastResorts.insert((node, state), at: position)
@@ -104,7 +106,8 @@ final class NodeSelector: Sendable {
         // Only the last resorts are left, and a write to a cut-off node may be lost later. So if a connected node has
         // refused only temporarily, we fail and let the caller retry.
         let shouldCallerRetry = failures.contains(where: \.isTemporaryRefusalByConnectedNode)
-        if lastResorts.isEmpty || shouldCallerRetry { break }
+        guard let best = lastResorts.first else { break }
+        if best.state != .ready, shouldCallerRetry { break }
         node = lastResorts.removeFirst().node
       }
       do throws(NodeError) {
@@ -133,10 +136,10 @@ final class NodeSelector: Sendable {
   func recordState(_ state: Readiness, of node: Endpoint) {
     timedOutNames.withLockedValue { names in names.removeAll { $0 == node.name } }
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
-    preferred.withLockedValue { preferred in
+    preferredName.withLockedValue { preferred in
       if state == .ready {
-        preferred = Preferred(name: node.name, lastReadyAt: .now)
-      } else if preferred?.name == node.name {
+        preferred = node.name
+      } else if preferred == node.name {
         preferred = nil
       }
     }
@@ -170,14 +173,27 @@ final class NodeSelector: Sendable {
     }
   }
 
-  private func wasRecentlyReady(_ node: Endpoint) -> Bool {
-    guard let preferred = preferred.withLockedValue({ $0 }), preferred.name == node.name else { return false }
-    return .now - preferred.lastReadyAt < tuning.stateLifetime
+  func recordProbe(of node: Endpoint, hasDegradedDisk: Bool) {
+    let currentNames = resolver.nodes.map(\.name)
+    lastProbes.withLockedValue { probes in
+      probes = probes.filter { currentNames.contains($0.key) }
+      probes[node.name] = Probe(respondedAt: .now, hasDegradedDisk: hasDegradedDisk)
+    }
+  }
+
+  private func lastProbe(of node: Endpoint) -> Probe? { lastProbes.withLockedValue { $0[node.name] } }
+
+  /// Other responses cannot stand in for a probe, because they say nothing about the disk.
+  private func needsProbe(_ node: Endpoint) -> Bool {
+    if resolver.nodes.count == 1 { return false }
+    let isPreferred = preferredName.withLockedValue { $0 == node.name }
+    guard isPreferred, let probe = lastProbe(of: node) else { return true }
+    return .now - probe.respondedAt >= tuning.stateLifetime
   }
 
   /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.
   func inPreferredOrder(_ nodes: [Endpoint]) -> [Endpoint] {
-    let preferredName = preferred.withLockedValue { $0?.name }
+    let preferredName = preferredName.withLockedValue { $0 }
     let start = nodes.firstIndex { $0.name == preferredName } ?? 0
     let rotated = nodes[start...] + nodes[..<start]
     // Move the nodes that have timed out to the end. All others have rank -1, and the stable sort keeps their order.

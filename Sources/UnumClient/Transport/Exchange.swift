@@ -47,6 +47,8 @@ struct NodeHeaders: Equatable, Sendable {
   /// The stamp in the ETag. In an error response, it is the stamp that was written despite the error, or the stamp that
   /// caused the error.
   var tag: Stamp?
+  /// Whether the node's disk fails or hangs. Only `/readyz` says so.
+  var hasDegradedDisk = false
 }
 
 extension NodeHeaders {
@@ -55,6 +57,7 @@ extension NodeHeaders {
     self.state = state
     cluster = fields.first(name: "Unum-Cluster").flatMap(Self.percentDecoded)
     tag = fields.first(name: "ETag").flatMap(Stamp.init(text:))
+    hasDegradedDisk = fields.first(name: "Unum-Disk") == "degraded"
   }
 
   private static func percentDecoded(_ text: String) -> String? {

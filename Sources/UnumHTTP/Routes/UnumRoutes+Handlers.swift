@@ -128,6 +128,8 @@ extension UnumRoutes {
       let detail = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
       response = RouteResponse(RouteError(.serviceUnavailable, "not_ready", detail), format)
     }
+    // The status stays as it is, because the node still serves readers.
+    if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }
     if allows(.read, in: request) { response.fields.add(clusterField) }
     return response
   }

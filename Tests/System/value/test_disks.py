@@ -132,6 +132,8 @@ def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_
           injected(away, "value", "pread64", hang)):
         for node, words in zip(nodes, ["read-only file system", "has not answered", "has not answered"], strict=True):
             assert words in alarms.await_raised(node, "disk_degraded", seen_by=other, within=60)
+            assert node.ask("GET /readyz").fields["unum-disk"] == "degraded"
+        assert "unum-disk" not in other.ask("GET /readyz").fields
         assert read_only.write(5) and hung.write(6) and read_only.is_ready() and hung.is_ready()
     for node in nodes:
         alarms.await_ended(node, "disk_degraded", seen_by=other)
