@@ -28,18 +28,23 @@ struct LocalNode {
   /// - Parameter cluster: the name that `--cluster` gives.
   static func find(cluster: String?) -> LocalNode? {
     let units = all
-    if let cluster, let named = units.first(where: { $0.knownCluster == cluster }) { return named }
-    if let node = LocalNode(variables: .ofProcess([:])), node.mayBelong(to: cluster) { return node }
-    // No local node belongs to the cluster that the user has named.
-    if cluster != nil { return nil }
+    let described = LocalNode(variables: .ofProcess([:]))
+    if let cluster {
+      if let named = units.first(where: { $0.knownCluster == cluster }) { return named }
+      return described?.cluster == cluster ? described : nil
+    }
+    if let described { return described }
     // Without `--cluster`, a unit is chosen only if all units belong to one cluster.
     guard Set(units.map(\.cluster)).count == 1 else { return nil }
     return units.first { $0.knownCluster != nil }
   }
 
-  private func mayBelong(to cluster: String?) -> Bool {
-    guard let cluster, let knownCluster else { return true }
-    return knownCluster == cluster
+  /// Finds the node of a cluster whose name came from a response. Variables that name no cluster count too, because
+  /// they may have led to that response.
+  static func find(learntCluster: String) -> LocalNode? {
+    if let named = find(cluster: learntCluster) { return named }
+    guard let described = LocalNode(variables: .ofProcess([:])), described.knownCluster == nil else { return nil }
+    return described
   }
 
   /// Nil if the variables say nothing that a client needs.

@@ -13,11 +13,12 @@ struct ClientSetup: Sendable {
   /// Why the client may ask the wrong node.
   private(set) var warning: String?
 
-  init(_ given: [String], trust: TrustOptions) throws {
+  /// - Parameter learntCluster: the cluster that an earlier client has reached, and that this one must keep to.
+  init(_ given: [String], trust: TrustOptions, learntCluster: String? = nil) throws {
     // An address that the user names might belong to another cluster, so it must not get the local node's secrets.
     let isLocal = ClusterClient.explicitAddresses(given).isEmpty
-    let node = isLocal ? trust.localNode : nil
-    cluster = trust.cluster ?? node?.knownCluster
+    let node = isLocal ? Self.localNode(trust: trust, learntCluster: learntCluster) : nil
+    cluster = trust.cluster ?? learntCluster ?? node?.knownCluster
     var addresses = given
     if let node { addresses = ["\(try node.address())"] }
     client = try Self.client(of: addresses, cluster: cluster)
@@ -25,6 +26,11 @@ struct ClientSetup: Sendable {
     if isLocal, node == nil, let cause = LocalNode.unitFileProblem {
       warning = "warning: \(cause), so the default port is asked, without that node's token"
     }
+  }
+
+  private static func localNode(trust: TrustOptions, learntCluster: String?) -> LocalNode? {
+    guard trust.cluster == nil, let learntCluster else { return trust.localNode }
+    return LocalNode.find(learntCluster: learntCluster)
   }
 
   /// Makes a client without secrets. It uses the addresses that the user has given, or else the default port.

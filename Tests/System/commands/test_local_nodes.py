@@ -88,6 +88,7 @@ def test_the_name_comes_from_the_same_place_as_the_port(host):
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
     assert "does not belong to the cluster" in ask(host, "set 3").stderr
     assert ask(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=":8099").stdout == "1\n"
+    assert ask(host, "get --cluster demo", HTTP_ADDR=":8099").stdout == "1\n"
     assert ask(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
 
 

@@ -70,11 +70,10 @@ final class PersistentWatch: Sendable {
   }
 
   private func findSetup() async throws -> ClientSetup? {
-    var trust = self.trust
-    if trust.cluster == nil { trust.cluster = followedCluster.withLockedValue { $0 } }
+    let learntCluster = followedCluster.withLockedValue { $0 }
     let wasFailing = problem != nil
     let result = await searchWorker.run(within: Self.searchTimeout) { [addresses, trust] in
-      Result { try ClientSetup(addresses, trust: trust) }
+      Result { try ClientSetup(addresses, trust: trust, learntCluster: learntCluster) }
     }
     try Task.checkCancellation()
     let hasRecovered = wasFailing && problem == nil
