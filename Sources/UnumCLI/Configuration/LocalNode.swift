@@ -11,6 +11,8 @@ struct LocalNode {
   static let directory = "/etc/default"
   /// The size limit of a file in bytes, which is far more than all of a node's variables take.
   private static let maximumFileSize = 65_536
+  /// The node's settings that a client needs.
+  private static let clientSettings: [Setting] = [.clusterName, .http, .secretsDirectory, .tokenFile]
 
   /// The unit's file; nil for the node that this process's variables describe.
   private let path: String?
@@ -49,8 +51,7 @@ struct LocalNode {
 
   /// Nil if the variables say nothing that a client needs.
   private init?(variables: OptionSources) {
-    let settings: [Setting] = [.clusterName, .http, .secretsDirectory, .tokenFile]
-    guard settings.contains(where: { variables.given($0) != nil }) else { return nil }
+    guard Self.clientSettings.contains(where: { variables.given($0) != nil }) else { return nil }
     path = nil
     options = variables
   }
@@ -72,6 +73,13 @@ struct LocalNode {
     } catch {
       problem = FilePath(path).explanation(of: error)
     }
+  }
+
+  /// Says which file or variables describe this node, for an error.
+  var origin: String {
+    if let path { return "the node was chosen by \(path)" }
+    let variables = Self.clientSettings.compactMap { options.given($0)?.description }
+    return "the node was chosen by \(variables.joined(separator: ", ")) in the environment"
   }
 
   private var explicitCluster: String? { options.given(.clusterName)?.trimmedText }

@@ -53,15 +53,20 @@ extension ClusterClient {
     _ addresses: [String], trust: TrustOptions, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
-    let setup = try ClientSetup(addresses, trust: trust)
+    try await run(ClientSetup(addresses, trust: trust), trust: trust, json: json, command)
+  }
+
+  static func run(
+    _ setup: ClientSetup, trust: TrustOptions, json: Bool = false, _ command: (ClusterClient) async throws -> Void
+  ) async throws {
     if let warning = setup.warning { Terminal.printError(warning) }
     do {
       try await setup.run(command)
     } catch let error as StoreError {
-      await error.report(asJSON: json, trust: trust, hasToken: setup.client.hasToken)
+      await error.report(asJSON: json, trust: trust, setup: setup)
       throw error.exitCode
     } catch let error as NodeError {
-      Terminal.printError(error.description)
+      Terminal.printError(error.description.noting(origin: setup.origin))
       throw ExitCode.noResponse
     }
   }
@@ -96,9 +101,11 @@ extension ExitCode {
 
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
-  func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) async {
+  func report(asJSON json: Bool, trust: TrustOptions, setup: ClientSetup) async {
     if json, let refusal { return Terminal.printLine(refusal.body) }
-    Terminal.printError(await advice(trust: trust, hasToken: hasToken))
+    let message = await advice(trust: trust, hasToken: setup.client.hasToken)
+    let origin = failures.contains(where: \.mayBeWrongNode) ? setup.origin : nil
+    Terminal.printError(message.noting(origin: origin))
   }
 
   /// Whether any node has responded, if only to refuse or to say that it is not ready.

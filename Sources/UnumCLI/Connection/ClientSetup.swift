@@ -9,6 +9,8 @@ struct ClientSetup: Sendable {
   let client: ClusterClient
   /// The cluster's name, if it is known before a node responds.
   let cluster: String?
+  /// Where the addresses and the name came from; nil if the user typed them.
+  let origin: String?
   private let reloaders: [FileReloader]
   /// Why the client may ask the wrong node.
   private(set) var warning: String?
@@ -19,6 +21,7 @@ struct ClientSetup: Sendable {
     let isLocal = ClusterClient.explicitAddresses(given).isEmpty
     let node = isLocal ? Self.localNode(trust: trust, learntCluster: learntCluster) : nil
     cluster = trust.cluster ?? learntCluster ?? node?.knownCluster
+    origin = Self.origin(of: given, node: node)
     var addresses = given
     if let node { addresses = ["\(try node.address())"] }
     client = try Self.client(of: addresses, cluster: cluster)
@@ -26,6 +29,12 @@ struct ClientSetup: Sendable {
     if isLocal, node == nil, let cause = LocalNode.unitFileProblem {
       warning = "warning: \(cause), so the default port is asked, without that node's token"
     }
+  }
+
+  private static func origin(of given: [String], node: LocalNode?) -> String? {
+    if let node { return node.origin }
+    guard given.isEmpty else { return nil }
+    return ClusterClient.addressesInEnvironment.isEmpty ? "the address is the default" : "the address is from UNUM_ADDR"
   }
 
   private static func localNode(trust: TrustOptions, learntCluster: String?) -> LocalNode? {
@@ -62,5 +71,13 @@ struct ClientSetup: Sendable {
       defer { tasks.cancelAll() }
       try await command(client)
     }
+  }
+}
+
+extension String {
+  /// This message, followed by a `ClientSetup.origin` if there is one.
+  func noting(origin: String?) -> String {
+    guard let origin else { return self }
+    return "\(self) (\(origin))"
   }
 }

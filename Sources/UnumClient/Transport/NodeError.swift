@@ -228,6 +228,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   package var isAccessDenied: Bool { [401, 403].contains(refusal?.status) }
   /// Whether a node responded at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }
+  /// Whether a wrong address or a wrong cluster name could explain the failure.
+  package var mayBeWrongNode: Bool { !isFromNode || isInOtherCluster || isAccessDenied }
 
   /// The address and the cause, for people.
   public var description: String {

@@ -92,6 +92,18 @@ def test_the_name_comes_from_the_same_place_as_the_port(host):
     assert ask(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
 
 
+def test_an_error_says_where_the_address_or_the_name_came_from_unless_it_was_typed(host):
+    assert "the address is the default" in complaint(ask(host, "get"), 2)
+    host.start("--cluster", "demo", "--size", "1").writable()
+    host.run("echo HTTP_ADDR=:8099 > /etc/default/unum")
+    assert "/etc/default/unum" in complaint(ask(host, "get"), 2)
+    assert "from UNUM_ADDR" in complaint(ask(host, "get", UNUM_ADDR=":8099"), 2)
+    assert "from UNUM_ADDR" not in complaint(ask(host, "get :8099", UNUM_ADDR=":8099"), 2)
+    for line in "set 1 --force", "status", "lock -- true", "watch", "health":
+        done = ask(host, line, CLUSTER_NAME="foreign")
+        assert "CLUSTER_NAME=foreign" in done.stdout + done.stderr, done
+
+
 def test_health_takes_the_usual_addresses_and_needs_no_secrets(clusters):
     for address in ":8081", "10.0.0.1", "http://10.0.0.1:8081":
         assert ask(clusters, f"health {address}", HTTP_ADDR=":8099").returncode == 0

@@ -86,7 +86,7 @@ struct HealthCommand: AsyncParsableCommand {
     } catch let error as ConfigurationError {
       throw error
     } catch {
-      Self.printEscaped("not ready: \(error)")
+      Self.printEscaped("not ready: \(error)".noting(origin: node?.origin))
     }
     throw ExitCode.failure
   }
@@ -101,7 +101,9 @@ struct HealthCommand: AsyncParsableCommand {
     } catch {
       guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
-      for failure in error.failures { Self.printEscaped(failure.refusal?.detail ?? "not ready: \(failure)") }
+      for failure in error.failures {
+        Self.printEscaped(failure.refusal?.detail ?? "not ready: \(failure)".noting(origin: node?.origin))
+      }
       if error.hasNodeResponse { await printAlarms(of: client, node: node, until: deadline) }
       return false
     }

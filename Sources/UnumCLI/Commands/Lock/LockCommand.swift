@@ -67,9 +67,10 @@ struct LockCommand: AsyncParsableCommand {
     let limit = try waitLimit()
     let holdTime = try minimumHoldTime()
     try trust.requireOneCluster(given: addresses)
-    try await ClusterClient.run(addresses, trust: trust) { client in
+    let setup = try ClientSetup(addresses, trust: trust)
+    try await ClusterClient.run(setup, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
-      let outcome = await runUnderLock(command, lease: lease, with: client, within: limit, atLeast: holdTime)
+      let outcome = await runUnderLock(command, lease: lease, with: setup, within: limit, atLeast: holdTime)
       // After Ctrl-C a shell continues its script, unless its child dies of SIGINT. So we do not just exit.
       if outcome.isInterrupted { JobControl.endByInterrupt() }
       switch outcome {
@@ -97,7 +98,7 @@ struct LockCommand: AsyncParsableCommand {
   }
 
   private func runUnderLock(
-    _ command: ExternalCommand, lease: Lease, with client: ClusterClient, within limit: Duration?,
+    _ command: ExternalCommand, lease: Lease, with setup: ClientSetup, within limit: Duration?,
     atLeast holdTime: Duration
   ) async -> LockHolder.Outcome {
     await withSignals { signalsForWait, signalsForCommand in
@@ -108,18 +109,19 @@ struct LockCommand: AsyncParsableCommand {
         // hand-over between two holders.
         var watchdog = try await startWatchdog()
         watchdogToDismiss = watchdog
-        let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
+        let waiter = LockWaiter(for: lease, with: setup.client, waits: !noWait, isQuiet: quiet)
         let token = try await acquire(with: waiter, within: limit, until: signalsForWait)
         if !watchdog.isAlive {
           await watchdog.dismiss()
           watchdog = try await startWatchdog()
           watchdogToDismiss = watchdog
         }
-        let holder = LockHolder(command, lease: lease, watchdog: watchdog, keepsDaemons: keepDaemons, on: client.loop)
+        let holder = LockHolder(
+          command, lease: lease, watchdog: watchdog, keepsDaemons: keepDaemons, on: setup.client.loop)
         let runOutcome = await holder.hold(token: token, forwarding: signalsForCommand)
         outcome = await release(lease, after: runOutcome, atLeast: holdTime)
       } catch {
-        outcome = await reportFailedWait(error, of: client)
+        outcome = await reportFailedWait(error, of: setup)
         await lease.release()
       }
       await watchdogToDismiss?.dismiss()
@@ -191,13 +193,13 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func reportFailedWait(_ error: any Error, of client: ClusterClient) async -> LockHolder.Outcome {
+  private func reportFailedWait(_ error: any Error, of setup: ClientSetup) async -> LockHolder.Outcome {
     switch error {
     case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
-    case let error as StoreError: await error.report(asJSON: false, trust: trust, hasToken: client.hasToken)
+    case let error as StoreError: await error.report(asJSON: false, trust: trust, setup: setup)
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)

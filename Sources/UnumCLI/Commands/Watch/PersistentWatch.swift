@@ -41,7 +41,7 @@ final class PersistentWatch: Sendable {
     while true {
       let next = try await withThrowingTaskGroup(of: Void.self) { [setup] tasks in
         tasks.addTask {
-          try await setup.run { client in try await self.follow(client, failureReport, onStamp) }
+          try await setup.run { _ in try await self.follow(setup, failureReport, onStamp) }
         }
         defer { tasks.cancelAll() }
         return try await waitForReplacement(of: setup)
@@ -100,14 +100,15 @@ final class PersistentWatch: Sendable {
   }
 
   private func follow(
-    _ client: ClusterClient, _ failureReport: @escaping @Sendable () -> String?, _ onStamp: (Stamp) async -> Void
+    _ setup: ClientSetup, _ failureReport: @escaping @Sendable () -> String?, _ onStamp: (Stamp) async -> Void
   ) async throws {
+    let client = setup.client
     var watch = client.watchWithWarnings()
     watch.name = name
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     for try await event in watch {
-      let warning = await event.warningText(trust: trust, hasToken: client.hasToken)
+      let warning = await event.warningText(trust: trust, hasToken: client.hasToken, origin: setup.origin)
       if let warning { Terminal.printError(warning) }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       switch event {
@@ -125,7 +126,7 @@ final class PersistentWatch: Sendable {
 
 extension ValueWatch.Event {
   /// The warning with its remedy; nil for other events.
-  func warningText(trust: TrustOptions, hasToken: Bool) async -> String? {
+  func warningText(trust: TrustOptions, hasToken: Bool, origin: String? = nil) async -> String? {
     guard case .warning(let warning) = self else { return nil }
     var remedy: String?
     if case .noResponse(let failures) = warning { remedy = failures.remedy }
@@ -134,6 +135,9 @@ extension ValueWatch.Event {
     }
     var line = "\(warning)"
     if let remedy { line += "; \(remedy)" }
-    return line
+    switch warning {
+    case .noResponse, .refused: return line.noting(origin: origin)
+    default: return line
+    }
   }
 }
