@@ -20,7 +20,7 @@ extension ClusterClient {
   ///
   /// That takes about two seconds if a member is silent, and up to a minute among 10,000 members. The client also
   /// probes its other addresses, because they may lead to nodes that the members do not know. If one of those nodes is
-  /// cut off or not ready, the status is unhealthy.
+  /// cut off, not ready, or not an active member in the report, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
     let queried = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
@@ -31,22 +31,20 @@ extension ClusterClient {
       return (result: (name: node.name, status: status), state: response.head.state)
     }
     var status = queried.status
-    for problem in await problems(ofNodesBesides: queried.name) { status.add(problem: problem) }
+    let members = Set(status.members.filter(\.isActive).map(\.address))
+    for problem in await problems(ofNodesBesides: queried.name, members: members) { status.add(problem: problem) }
     guard !Task.isCancelled else { throw .cancelled }
     return status
   }
 
-  /// Probes the other nodes, and describes each one that is cut off or not ready. A node that does not respond is only
-  /// logged, because the fault may lie in this client's network.
-  private func problems(ofNodesBesides queriedNode: String) async -> [String] {
+  /// Describes what is wrong with the other nodes. A node that does not respond is only logged, because the fault may
+  /// lie in this client's network.
+  private func problems(ofNodesBesides queriedNode: String, members: Set<Address>) async -> [String] {
     await withTaskGroup(of: String?.self) { tasks in
       for node in resolver.nodes where node.name != queriedNode && node.lookup != .pending {
         tasks.addTask {
           do {
-            let state = try await self.probe(node)
-            if state == .ready { return nil }
-            let fault = state == .alone ? "cut off" : "not ready"
-            return "The node at \(node.name) is \(fault); ask it alone for its status"
+            return try await self.problem(of: node, members: members, listedBy: queriedNode)
           } catch {
             if !Task.isCancelled { self.logger.warning("\(error)") }
             return nil
@@ -59,6 +57,22 @@ extension ClusterClient {
       }
       return problems.sorted()
     }
+  }
+
+  /// Describes a node that is cut off, not ready, or not among the members; nil for any other node.
+  private func problem(
+    of node: Endpoint, members: Set<Address>, listedBy queriedNode: String
+  ) async throws(NodeError) -> String? {
+    let state = try await probe(node)
+    guard state == .ready else {
+      let fault = state == .alone ? "cut off" : "not ready"
+      return "The node at \(node.name) is \(fault); ask it alone for its status"
+    }
+    // We may reach the node through a port mapping or a proxy, so ask it which address it has as a member.
+    let ownView: ClusterStatus = try await ask(node, ClientRequest("members")).decoded()
+    let isMember = ownView.members.contains { $0.isSelf && members.contains($0.address) }
+    if isMember { return nil }
+    return "The nodes at \(queriedNode) and \(node.name) are in separate clusters. Give both the same seeds"
   }
 
   /// Fetches the member list of one node, preferably one that is connected to its cluster.

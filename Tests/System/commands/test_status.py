@@ -124,6 +124,14 @@ def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, o
         assert f"NOT healthy.\nThe node at {stray.url} is {words};" in done.stdout
 
 
+def test_it_fails_beside_a_ready_node_that_is_no_member(start):
+    first, stray = start().writable(), start().writable()
+    second = start("--join", first.address)
+    until(lambda: unum(["status", first.url, second.url]).returncode == 0)
+    done = unum(["status", first.url, second.url, stray.url])
+    assert done.returncode == 1 and "are in separate clusters" in done.stdout and stray.url in done.stdout
+
+
 def test_it_names_every_stray_node(start):
     good, strays = start().writable(), [start("--size", "3") for _ in range(2)]
     text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout

@@ -9,8 +9,8 @@ struct StatusCommand: AsyncParsableCommand {
     commandName: "status", abstract: "Ask all members whether they hold the value, and for alarms.",
     discussion: """
       A cluster is healthy if all hold the value, every voter can vote, no member has an alarm, and no node that you \
-      name is cut off or not ready. Without a size, no member may be dead either. Otherwise the exit status is 1. \
-      Long lists of members are folded, except in JSON.
+      name is cut off, not ready or not a member. Without a size, no member may be dead either. Otherwise the exit \
+      status is 1. Long lists of members are folded, except in JSON.
 
       \(ClientOptions.commonHelp)
       """)
