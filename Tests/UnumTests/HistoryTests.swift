@@ -134,6 +134,16 @@ struct HistoryTests {
     #expect(HistoryEntry.merged(ours.list + theirs.entries(of: "c")).brief == ["1.5 alice +0", "2.5 notifier +0"])
   }
 
+  @Test func `the sender of a notify wins over members that passed it on, whatever the clocks say`() {
+    var (first, byDatagram, byTicker) = (History(), History(), History())
+    let stamp = Stamp(generation: 1, value: 5)
+    first.add(stamp, from: .notifier("", via: (Address(ipv4: 0x0A00_0009, port: 1), nil)), at: 9_000_000)
+    byDatagram.hear("1.5")
+    byTicker.add(stamp, from: .notifier("b", via: (Address(ipv4: 0x0A00_0002, port: 1), nil)), at: 0)
+    let merged = HistoryEntry.merged(byDatagram.list + first.entries(of: "b") + byTicker.entries(of: "c"))
+    #expect(merged.map(\.via) == ["10.0.0.9"])
+  }
+
   @Test func `the losses of a run neither displace older outcomes nor change restored ones`() {
     var earlier = History()
     earlier.write("1.1")

@@ -129,15 +129,17 @@ public struct HistoryEntry: Codable, Sendable {
   func beginsOrEnds(with other: Stamp) -> Bool { other == stamp || other == lastStamp }
 
   /// Merges the histories of several nodes. Every write is kept. Any other stamp keeps one entry: preferably one that
-  /// names the writer, otherwise the earliest.
+  /// names the writer, then one that names a sender outside the cluster, otherwise the earliest.
   ///
   /// The result is ordered by stamp rather than time, because stamps decide which write wins, and clocks may differ.
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let stamps = Set(entries.map(\.stamp))
     let splitEntries = entries.flatMap { $0.split(around: stamps, among: entries) }
+    let members = Set(entries.map(\.node))
+    let sortedEntries = splitEntries.sorted { precedes($0, $1, members: members) }
     // A run is a series of entries with the same value and timer.
     var runs: [[HistoryEntry]] = []
-    for entry in splitEntries.sorted(by: precedes) {
+    for entry in sortedEntries {
       if let previous = runs.last?.last, previous.stamp.hasSameContent(as: entry.stamp) {
         runs[runs.count - 1].append(entry)
       } else {
@@ -148,11 +150,19 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// Orders entries by stamp. Among those of one stamp, the entry that says most about the writer comes first.
-  private static func precedes(_ one: HistoryEntry, _ other: HistoryEntry) -> Bool {
+  private static func precedes(_ one: HistoryEntry, _ other: HistoryEntry, members: Set<String>) -> Bool {
     if one.stamp != other.stamp { return one.stamp < other.stamp }
     if one.isWrite != other.isWrite { return one.isWrite }
     if one.knowsWriter != other.knowsWriter { return one.knowsWriter }
+    let isFromOutside = one.isNotify(fromOutside: members)
+    if isFromOutside != other.isNotify(fromOutside: members) { return isFromOutside }
     return (one.timestamp, one.node) < (other.timestamp, other.node)
+  }
+
+  /// Whether a client sent the value to `/notify`. Members use that route too, but only to pass a value on.
+  private func isNotify(fromOutside members: Set<String>) -> Bool {
+    guard via != nil, let from else { return false }
+    return !members.contains(from)
   }
 
   /// Marks different writes of the same generation as `unknown`. At most one of them survived, but no node has reported
