@@ -91,6 +91,15 @@ struct AlarmFormatterTests {
     expect(taken, .addressUnreachable, says: "find another process")
   }
 
+  @Test func `a wrong address raises no alarms for its consequences`() {
+    let raised = faults {
+      $0.state.addressComplaint = AddressComplaint(problem: .unreachable, reporter: address)
+      $0.state.connectivity = .alone
+      $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: address)
+    }
+    #expect(raised.map(\.kind) == [.addressUnreachable])
+  }
+
   @Test func `a node says whether it waits for an incompatible seed`() {
     let peer = IncompatiblePeer(.otherKey, address)
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. After a")

@@ -58,7 +58,7 @@ extension UnumNode {
     {
       problems.append("Writes fail: \(problem.description)")
     }
-    if state.isCutOff, !localAlarmKinds.contains(.cutOff) {
+    if state.isCutOff, state.addressComplaint == nil, !localAlarmKinds.contains(.cutOff) {
       problems.append("Cut off: too few members are active, so the value may be out of date")
     }
     return problems

@@ -16,17 +16,19 @@ struct AlarmFormatter {
     let disk = health.state.diskFailure.map {
       Alarm(.diskFailed, "the disk failed (\($0)), so this node takes no writes; reads and gossip continue")
     }
+    // A wrong address also cuts the node off and blocks its gossip. The remedies of those alarms would mislead.
+    let isReachable = health.state.addressComplaint == nil
     return [
       disk,
       consensusFault(health),
       health.state.addressComplaint.map(addressFault),
-      cutOffFault(health),
+      isReachable ? cutOffFault(health) : nil,
       incompatibleSeed(health),
       cannotForce(health),
       keys.flatMap(unfinishedKeyChange),
       duplicateVoter(health),
       differingInitialValues(health),
-      health.blockedMember.map(gossipBlocked),
+      isReachable ? health.blockedMember.map(gossipBlocked) : nil,
     ].compactMap(\.self)
   }
 
