@@ -32,7 +32,8 @@ extension UnumNode {
     var status = ClusterStatus(
       cluster: configuration.cluster, size: configuration.size, stamp: stamp,
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
-      voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer)
+      voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer,
+      remembered: snapshot.rememberedAddresses)
     for problem in problems(in: snapshot, besides: status.alarms) { status.add(problem: problem) }
     status.notes = notes(in: snapshot)
     status.node.origin = agent?.currentHistory.origin(of: snapshot.stamp)

@@ -349,7 +349,8 @@ package struct Node: Equatable, Sendable {
       gossip.advance(replica.register.current, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
-      replica.advance(state: lifecycle.state, context, using: &generator, into: &outbox)
+      replica.advance(
+        state: lifecycle.state, lost: lifecycle.book.lostAddresses, context, using: &generator, into: &outbox)
       passOnNewsAndUpdateState()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)

@@ -68,6 +68,7 @@ package enum StatusText {
       addClause("left or dead, the latest first", count.gone)
     }
     if count.missing > 0 { clauses.append("\(count.missing) missing from the size") }
+    addClause("last seen at", count.remembered ?? [])
     return clauses.joined(separator: "; ")
   }
 

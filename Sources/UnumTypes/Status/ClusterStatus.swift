@@ -68,7 +68,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// `members`.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own localAlarms: [Alarm],
-    voters: [VoterStatus], proposer: String?
+    voters: [VoterStatus], proposer: String?, remembered: [Address] = []
   ) {
     self.members = members.map { listed in
       var member = listed
@@ -86,7 +86,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     self.cluster = cluster
     self.size = size
     self.stamp = stamp
-    self.count = stamp == nil ? nil : ValueCount(of: members, size: size)
+    self.count = stamp == nil ? nil : ValueCount(of: members, size: size, remembered: remembered)
     self.voters = voters
     self.proposer = proposer
     self.alarms = alarms

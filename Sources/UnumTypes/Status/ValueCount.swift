@@ -17,9 +17,12 @@ public struct ValueCount: Codable, Equatable, Sendable {
   public var gone: [String]
   /// How many nodes of the stated size are neither active nor listed as dead.
   public var missing: Int
+  /// The last addresses of missing nodes whose names the node no longer knows, as after its restart; the latest first.
+  /// It is nil if there are none.
+  public var remembered: [String]?
 
   /// Counts the members that a node lists, itself included.
-  package init(of members: [Member], size: Int?) {
+  package init(of members: [Member], size: Int?, remembered: [Address] = []) {
     let active = members.filter(\.isActive)
     all = max(size ?? 0, active.count)
     behind = active.filter { $0.convergence == .behind }.map(\.name)
@@ -35,5 +38,6 @@ public struct ValueCount: Codable, Equatable, Sendable {
     let isBelowSize = active.count < all
     gone = isBelowSize ? absent.map(\.name) : []
     missing = max(all - active.count - dead.count, 0)
+    if !remembered.isEmpty { self.remembered = remembered.map(\.description) }
   }
 }

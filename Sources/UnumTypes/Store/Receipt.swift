@@ -44,7 +44,7 @@ public struct Receipt: Equatable, Sendable {
   public var needed: Int
   /// The names of some members that have not confirmed the write. With ``CopyGoal/all``, this includes dead members
   /// even if the wait succeeds. Otherwise dead and departed members are named only if the active ones cannot meet the
-  /// goal.
+  /// goal. A missing member whose name the node no longer knows is given by its last address.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration

@@ -147,6 +147,18 @@ def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(st
     until(lambda: all(word in first.ask("GET /status").text for word in words))
 
 
+def test_after_a_power_cut_it_names_the_address_of_the_node_that_did_not_return(start, tmp_path):
+    data = tmp_path / "survivor"
+    first = start("--size", "2", "--alone", "--data", str(data))
+    other = start("--size", "2", "--join", first.address)
+    address = other.address
+    until(lambda: (data / "members").exists() and address in (data / "members").read_text())
+    first.kill()
+    other.kill()
+    first.start()
+    until(lambda: f"1 missing from the size; last seen at: {address}." in unum(["status", first.url]).stdout)
+
+
 def test_it_warns_of_a_named_node_that_does_not_respond(start):
     done = unum(["status", start().url, "127.0.0.1:1"])
     assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")

@@ -145,9 +145,10 @@ struct CopyWaits: Equatable, Sendable {
   ///   - latest: our newest stamp, which may still wait for the disk.
   ///   - current: the stamp that clients see.
   ///   - onOwnDisk: the stamp on our own disk; nil if we have no disk.
+  ///   - lost: the addresses of lost members, the latest first.
   mutating func advance(
-    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
-    using generator: inout Generator, into outbox: inout Outbox
+    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, lost: [Address],
+    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
     guard let oldest = waits.lazy.map(\.stamp).min() else { return }
@@ -173,7 +174,7 @@ struct CopyWaits: Equatable, Sendable {
       if isSuperseded == false { wait.descendant = latest }
       let isOver = copies.ends(wait, isSuperseded: isSuperseded, latest: latest)
       guard isOver || wait.deadline <= context.time else { return wait }
-      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, context)
+      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, lost: lost, context)
       outbox.emit(.complete(wait.request, .copied(receipt)))
       return nil
     }
@@ -447,13 +448,13 @@ private struct CopyCount {
   }
 
   /// The result for a waiting client. Copies are counted only if its write is among our ancestors.
-  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
+  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, lost: [Address], _ context: Context) -> Receipt {
     let isKept = isSuperseded == false
     var copies = 0
     var laggingNames: [String] = []
     if isKept {
       copies = holderCount(of: wait.stamp)
-      laggingNames = namesBehind(wait, context)
+      laggingNames = namesBehind(wait, lost: lost, context)
     }
     // An agreed write is in the votes on a majority of the voters' disks, even before those voters count as copies.
     let onVotersDisks = context.settings.voters?.majority ?? 0
@@ -478,10 +479,10 @@ private struct CopyCount {
 
   /// The names of a few members that are not known to hold this write; more would make the receipt long. See
   /// `Receipt.behind` for dead and departed members.
-  private func namesBehind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
+  private func namesBehind(_ wait: CopyWaits.Wait, lost: [Address], _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
     let unconfirmed = members.filter { $0.isActive && !hasConfirmed($0, wait, context) }
-    let maximumNames = 8
+    let maximumNames = MissingMembers.maximumNamed
     var names = Array(unconfirmed.prefix(maximumNames).map(\.name))
     let hasTooFewMembers = context.members.activeCount < needed(for: wait)
     guard hasTooFewMembers || wait.goal == .all else { return names }
@@ -496,6 +497,9 @@ private struct CopyCount {
       // A node that has restarted at another address is not missing.
       if !namesakes.haveReplaced(gone) { names.append(gone.name) }
     }
-    return names
+    guard hasTooFewMembers else { return names }
+    let missing = MissingMembers(from: context.members, lost: lost, size: max(configuredSize, needed(for: wait)))
+    names += missing.addresses.map(\.description)
+    return Array(names.prefix(maximumNames))
   }
 }

@@ -1,0 +1,38 @@
+// Whom a node names as missing after its restart.
+
+import Testing
+
+@testable import UnumCore
+
+struct MissingMembersTests {
+  /// A node of three that ran with peers 1 and 2, and had lost peer 9 long before.
+  private var fixture = NodeFixture(lastSeen: [
+    RememberedMember(address: Peer(1).address, lost: nil),
+    RememberedMember(address: Peer(2).address, lost: nil),
+    RememberedMember(address: Peer(9).address, lost: 1),
+  ]) { $0.size = 3 }
+
+  @Test mutating func `a status has only as many remembered addresses as the member list leaves unexplained`() {
+    fixture.join([Peer(2)])
+    #expect(fixture.status.rememberedAddresses == [Peer(1).address])
+    fixture.join([Peer(1)])
+    #expect(fixture.status.rememberedAddresses.isEmpty)
+    fixture.responding = []
+    fixture.pass(.seconds(60))
+    #expect(fixture.status.rememberedAddresses.isEmpty)
+  }
+
+  @Test(arguments: [CopyGoal.all, .majority])
+  mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal) {
+    fixture.join([Peer(2)])
+    fixture.pass(.seconds(2))
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), goal, within: .seconds(1), RequestID(2)))
+    effects += fixture.pass(.seconds(2))
+    let named: [[String]] = effects.results.compactMap {
+      if case .copied(let receipt) = $0 { receipt.behind } else { nil }
+    }
+    let expected = goal == .all ? [Peer(1).address.description] : []
+    #expect(named == [expected])
+  }
+}
