@@ -65,6 +65,14 @@ struct AlarmFormatterTests {
     expect(silent, .cutOff, says: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
+  @Test func `a cut-off node names who is missing, and is not among its silent seeds`() {
+    let raised = faults {
+      ($0.state.connectivity, $0.areSeedsSilent, $0.reachedSeeds) = (.alone, true, [0])
+      ($0.missingMembers, $0.omittedMissingCount) = (["n1", "10.0.0.3:7946"], 2)
+    }
+    expect(raised, .cutOff, says: "; missing: n1, 10.0.0.3:7946 and 2 more; no seed has answered (b:8080)")
+  }
+
   @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
     #expect(faults { $0.areSeedsSilent = true }.isEmpty)
     let peer = IncompatiblePeer(.cluster, address)

@@ -35,7 +35,7 @@ extension Agent {
     let isMajorityByItself = health.state.unreadyReason == nil && health.state.connectivity == .first
     if health.areSeedsSilent, isMajorityByItself, !alarmCheck.value.hasLoggedSilentSeeds {
       alarmCheck.value.hasLoggedSilentSeeds = true
-      let text = "This node is a majority by itself, but \(formatter.silentSeeds)"
+      let text = "This node is a majority by itself, but \(formatter.silentSeeds(in: health))"
       log.write(LogLine(.configuration, text, about: [.seeds]).event("seeds_silent"))
     }
     var faults = formatter.faults(in: health, keys: keys)

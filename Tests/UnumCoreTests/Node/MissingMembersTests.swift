@@ -22,6 +22,24 @@ struct MissingMembersTests {
     #expect(fixture.status.rememberedAddresses.isEmpty)
   }
 
+  @Test mutating func `a node knows who is missing while it waits or is cut off`() {
+    let (one, two) = (Peer(1).address.description, Peer(2).address.description)
+    #expect(fixture.node.health.missingMembers == [two, one])
+    fixture.join([Peer(2)])
+    fixture.pass(.seconds(2))
+    #expect(fixture.node.health.missingMembers.isEmpty)
+    fixture.responding = []
+    fixture.pass(.seconds(60))
+    #expect(fixture.node.health.missingMembers == ["p2", one])
+  }
+
+  @Test func `a long list of missing members is cut short`() {
+    let lost = (1...11).map { RememberedMember(address: Peer($0).address, lost: nil) }
+    let health = NodeFixture(lastSeen: lost) { $0.size = 12 }.node.health
+    #expect(health.missingMembers.count == 8)
+    #expect(health.omittedMissingCount == 3)
+  }
+
   @Test(arguments: [CopyGoal.all, .majority])
   mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal) {
     fixture.join([Peer(2)])

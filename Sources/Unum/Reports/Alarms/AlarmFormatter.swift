@@ -97,8 +97,17 @@ struct AlarmFormatter {
 
   private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
     guard var fault = stillWaitingToJoin(health) ?? inMinority(health) else { return nil }
-    if health.areSeedsSilent, health.incompatiblePeer == nil { fault.detail?.append("; \(silentSeeds)") }
+    if let missing = missingMembers(in: health) { fault.detail?.append("; missing: \(missing)") }
+    if health.areSeedsSilent, health.incompatiblePeer == nil { fault.detail?.append("; \(silentSeeds(in: health))") }
     return fault
+  }
+
+  /// Who is missing, as in `n1, 10.0.0.3:7946 and 2 more`; nil if the node knows of nobody.
+  private func missingMembers(in health: HealthSnapshot) -> String? {
+    guard !health.missingMembers.isEmpty else { return nil }
+    let list = UntrustedText.list(health.missingMembers)
+    guard health.omittedMissingCount > 0 else { return list }
+    return "\(list) and \(health.omittedMissingCount) more"
   }
 
   private func stillWaitingToJoin(_ health: HealthSnapshot) -> Alarm? {
@@ -125,8 +134,10 @@ struct AlarmFormatter {
   }
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
-  var silentSeeds: String {
-    let list = seeds.enumerated().map { index, seed -> String in
+  func silentSeeds(in health: HealthSnapshot) -> String {
+    let silent = seeds.enumerated().filter { !health.reachedSeeds.contains($0.offset) }
+    guard !silent.isEmpty else { return "its seeds lead only to itself" }
+    let list = silent.map { index, seed -> String in
       let name = UntrustedText.host(seed)
       if let failure = unresolved[index] { return "\(name) does not resolve: \(UntrustedText.host(failure))" }
       // A seed without a port is contacted at the default port, not at this node's own. So name that port.
@@ -136,7 +147,7 @@ struct AlarmFormatter {
     }
     // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
     let usualHTTPPorts = DefaultPort.http...(DefaultPort.http + 100)
-    let seedPorts = seeds.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
+    let seedPorts = silent.compactMap { HostPort($0.element, defaultPort: DefaultPort.gossip)?.port }
     var text = "no seed has answered (\(list.joined(separator: ", ")))"
     if let port = seedPorts.first(where: usualHTTPPorts.contains) {
       text += "; \(port) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)"

@@ -1,6 +1,6 @@
 // What the protocol knows of this node's standing faults. The agent combines them with its own to raise alarms.
 
-/// A node's faults at one moment. Making the snapshot does not scan the members.
+/// A node's faults at one moment. Making the snapshot scans the members only if too few are active.
 package struct HealthSnapshot: Equatable, Sendable {
   package var state: NodeState
   /// How many members are active, this node included.
@@ -14,6 +14,14 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var latest: Stamp
   /// Whether no seed has responded, although all seeds have had enough time.
   package var areSeedsSilent = false
+  /// The seeds that lead only to this node or to other active members, as indices into `Settings.seeds`. It is empty
+  /// unless `areSeedsSilent`.
+  package var reachedSeeds: [Int] = []
+  /// The first few missing members: names, and then remembered addresses. It is empty unless the node is cut off or
+  /// waits for the cluster's value.
+  package var missingMembers: [String] = []
+  /// How many more did not fit into `missingMembers`.
+  package var omittedMissingCount = 0
   /// The active members that share the first name in `ConsensusStatus.duplicated`.
   package var duplicateVoters: [Address] = []
   package var otherInitialValue: InitialValue?

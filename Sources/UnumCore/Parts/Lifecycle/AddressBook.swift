@@ -174,6 +174,11 @@ struct AddressBook: Equatable, Sendable {
   /// Whether we have tried to join for more than three seconds without an ack from a seed.
   var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 
+  /// The indices of the seeds that lead only to active members, of which this node is one.
+  func reachedSeeds(_ context: Context) -> [Int] {
+    seeds.indices.filter { seeds[$0].missingAddresses(context) == [] }
+  }
+
   /// Whether this is the address of a lost member or of a seed.
   func contains(_ address: Address) -> Bool {
     lostMembers.contains { $0.address == address } || isSeed(address)

@@ -89,6 +89,13 @@ struct AddressBookTests {
     #expect(!fixture.node.health.areSeedsSilent)
   }
 
+  @Test func `a node is not one of its own silent seeds`() {
+    var fixture = NodeFixture { $0.seeds = ["self", "other", "unresolved"] }
+    for seed in 0...1 { _ = fixture.handle(.resolved(seed: seed, [Peer(seed).address], failure: nil)) }
+    fixture.pass(.seconds(4))
+    #expect(fixture.node.health.reachedSeeds == [0])
+  }
+
   @Test func `a seed that does not resolve is reported more and more rarely, and never given up`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     var told = 0
