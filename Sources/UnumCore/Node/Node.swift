@@ -182,6 +182,7 @@ package struct Node: Equatable, Sendable {
         addingAccuser: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
       admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
+      lifecycle.receive(unverified: peer.message, context)
     case .ownJoin(let address): lifecycle.ownJoinReceived(at: address, context)
     case .notice(let problem, let sender): lifecycle.noticeReceived(problem, from: sender, context, into: &outbox)
     case .incompatibleResponse(let peer): lifecycle.incompatibleResponseReceived(from: peer, context)

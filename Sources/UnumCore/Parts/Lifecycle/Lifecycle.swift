@@ -162,6 +162,12 @@ struct Lifecycle: Equatable, Sendable {
     }
   }
 
+  /// Learns from an unverified peer's datagram whether that peer's pings reach the address that we advertise.
+  mutating func receive(unverified message: Message, _ context: Context) {
+    guard case .ping(let target) = message.body, target == context.localAddress else { return }
+    reachability.unverifiedPingReceived(from: message.sender.address, at: context.time)
+  }
+
   /// Handles a notice that a node could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
   mutating func noticeReceived(

@@ -15,6 +15,10 @@
 // A single member may lie, or may have lost three packets. So we raise a *complaint*, which makes the node unready,
 // only after notices from two members. If we have only one peer, we must trust it, and both notices may come from it.
 //
+// A peer also gets no ack if only the way back is broken, as behind a stale port mapping. Then we cannot verify that
+// peer, but its pings arrive, so we do not believe that it cannot reach us. Such pings prove nothing about other
+// members, because anybody can forge them.
+//
 // Rejected: pinging our own advertised address (whether we can reach it says nothing about whether others can).
 
 struct ReachabilityMonitor: Equatable, Sendable {
@@ -32,6 +36,13 @@ struct ReachabilityMonitor: Equatable, Sendable {
   private var ackedBy: Address?
   /// How many members in a row listed us.
   private var confirmations = 0
+  /// The latest ping of each unverified peer, oldest first.
+  private var unverifiedPings: [UnverifiedPing] = []
+
+  private struct UnverifiedPing: Equatable, Sendable {
+    let sender: Address
+    let receivedAt: Instant
+  }
 
   init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
 
@@ -45,6 +56,18 @@ struct ReachabilityMonitor: Equatable, Sendable {
     withdrawComplaint()
   }
 
+  /// Records a ping to our address from a peer that only claims to be `sender`.
+  mutating func unverifiedPingReceived(from sender: Address, at now: Instant) {
+    unverifiedPings.removeAll { $0.sender == sender }
+    if unverifiedPings.count == ReachabilityMonitor.maximumUnverifiedPings { unverifiedPings.removeFirst() }
+    unverifiedPings.append(UnverifiedPing(sender: sender, receivedAt: now))
+  }
+
+  private func hasRecentPing(from sender: Address, at now: Instant) -> Bool {
+    guard let ping = unverifiedPings.first(where: { $0.sender == sender }) else { return false }
+    return now - ping.receivedAt < ReachabilityMonitor.recheckInterval
+  }
+
   /// Records that the member that we contacted has acked. A notice may still come.
   mutating func ackReceived(from member: Address) { ackedBy = member }
 
@@ -56,6 +79,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
     ackedBy = nil
     confirmations = 0
     if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return }
+    if problem == .unreachable, hasRecentPing(from: member, at: now) { return }
     lastNoticeAt = now
     if complaint != nil || isConclusive(problem, from: member, among: others) {
       complaint = AddressComplaint(problem: problem, reporter: member)
@@ -139,4 +163,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
   /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.
   private static let confirmationsToWithdraw = 3
+  /// How many unverified peers' pings we remember. A notice usually comes 0.2 s after its sender's last ping, so this
+  /// covers 160 peers a second. A longer list would slow down each such ping.
+  private static let maximumUnverifiedPings = 32
 }

@@ -140,6 +140,38 @@ struct ReachabilityMonitorTests {
     #expect(fixture.status.counters.addressNotices == 40)
   }
 
+  @Test(arguments: [
+    (2, 0, AdvertisedAddressProblem.unreachable, false),
+    // Another peer's ping, a ping for another node, and a problem that no ping disproves.
+    (3, 0, .unreachable, true), (2, 5, .unreachable, true), (2, 0, .taken, true),
+  ])
+  func `a node does not believe that it is unreachable from a peer whose pings arrive`(
+    sender: Int, target: Int, problem: AdvertisedAddressProblem, isBelieved: Bool
+  ) {
+    var fixture = Self.fixture()
+    let nonces = (0..<2).map { _ in
+      fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
+    }
+    fixture.receive(.ping(target: Peer(target).address), from: Peer(sender), nonce: 1)
+    for nonce in nonces { fixture.receive(.notice(problem), from: Peer(2), nonce: nonce) }
+    #expect(fixture.status.counters.addressNotices == 2)
+    #expect((fixture.status.state.addressComplaint != nil) == isBelieved)
+  }
+
+  @Test(arguments: [(4, 31, false), (5, 0, true), (0, 32, true)])
+  func `an unverified ping is forgotten after five seconds, or after pings of 32 other peers`(
+    seconds: Int, otherPeers: Int, isForgotten: Bool
+  ) {
+    var reachability = ReachabilityMonitor(at: start)
+    for peer in 1...(1 + otherPeers) {
+      for _ in 1...3 { reachability.unverifiedPingReceived(from: Peer(peer).address, at: start) }
+    }
+    for _ in 1...2 {
+      reachability.noticeReceived(.unreachable, from: Peer(1).address, among: 1, at: start + .seconds(seconds))
+    }
+    #expect((reachability.complaint != nil) == isForgotten)
+  }
+
   @Test func `a single notice of an unreachable address is ignored, but one of a taken address counts`() {
     for (why, isBelieved) in [(AdvertisedAddressProblem.unreachable, false), (.taken, true)] {
       var fixture = Self.fixture()
