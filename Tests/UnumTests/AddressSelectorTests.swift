@@ -54,6 +54,19 @@ struct AddressSelectorTests {
     #expect((choice.isPremature(best) ? "waits" : best?.address.host) == taken)
   }
 
+  @Test func `a seed that is this machine ranks after other seeds and members, but before the default route`() {
+    let machine = Self.machine("eth0 10.0.0.2, eth1 10.1.0.2, eth2 10.2.0.2")
+    let routes = Self.routes("10.1.0.2 10.1.0.2, 10.2.0.3 10.2.0.2, default 10.0.0.2")
+    func taken(otherSeed: [Address] = [], members: [Address] = []) -> String? {
+      let seeds = [("node1", [Self.ip("10.1.0.2").with(port: 7946)]), ("node2", otherSeed)]
+      let selector = AddressSelector(bound: Self.ip("::"), port: 7946, seeds: seeds, members: members)
+      return selector.best(of: machine, route: routes)?.address.host
+    }
+    #expect(taken(otherSeed: [Self.ip("10.2.0.3")]) == "10.2.0.2")
+    #expect(taken(members: [Self.ip("10.2.0.3")]) == "10.2.0.2")
+    #expect(taken() == "10.1.0.2")
+  }
+
   @Test func `an interface or a network limits the choice`() throws {
     let machine = Self.machine("eth0 10.0.0.2, eth1 fe80::2, eth1 10.1.0.2, eth1 fd00::2, eth2 fe80::3")
     func taken(_ scope: AdvertisedAddress.InterfaceFilter, seed: String = "10.0.0.1") -> String? {

@@ -43,7 +43,7 @@ import UnumCore
   }
 
   @Test func theRouteToTheFirstSeedDecides() async throws {
-    let found = try await find(nil, bound: any, seeds: ["not a host", "127.0.0.1:9999", "192.0.2.9"])
+    let found = try await find(nil, bound: any, seeds: ["not a host", "127.0.0.1:9999", "127.0.0.2"])
     let loopback = Loopback.address.with(port: 7000)
     #expect(found == AdvertisedAddress(address: loopback, source: .route(seed: "127.0.0.1:9999")))
     #expect(try await find(nil, bound: any, seeds: ["localhost"]).source == .route(seed: "localhost"))

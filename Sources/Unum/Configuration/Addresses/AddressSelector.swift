@@ -11,8 +11,8 @@ package struct AddressSelector: Sendable {
   private let bound: Address
   private let port: UInt16
   private let scope: AdvertisedAddress.InterfaceFilter?
-  /// The addresses whose routes to try, starting with those most likely to lead to the cluster.
-  private var targets: [Target] = []
+  /// The addresses of seeds, and then of members.
+  private var peers: [Target] = []
   /// Whether some seed or member is on another machine.
   private var hasRemotePeers = false
   /// Whether some seed does not resolve. Such a seed may be on another machine, because no name resolves while the
@@ -50,14 +50,13 @@ package struct AddressSelector: Sendable {
       // A shared list of seeds includes this machine's own name, which many systems resolve to loopback. Other machines
       // could not reach us there. So a seed may select loopback only if it is `localhost` or an IP literal.
       let isExplicit = host == "localhost" || Address(ip: host, port: 0) != nil
-      targets += candidates(addresses).map {
+      peers += candidates(addresses).map {
         Target(address: $0, source: .route(seed: seed), mayBeLoopback: isExplicit)
       }
       if addresses.isEmpty { hasUnresolvedSeed = true }
     }
-    targets += candidates(members).map { Target(address: $0, source: .member($0)) }
-    hasRemotePeers = targets.contains { !$0.address.isLoopback }
-    targets += candidates(AddressSelector.defaultRouteProbes).map { Target(address: $0, source: .defaultRoute) }
+    peers += candidates(members).map { Target(address: $0, source: .member($0)) }
+    hasRemotePeers = peers.contains { !$0.address.isLoopback }
   }
 
   /// The best address; nil if the machine has none that others could use.
@@ -67,7 +66,7 @@ package struct AddressSelector: Sendable {
     if let boundAddress = usable.first(where: { $0.address == bound.with(port: 0) }) {
       return advertised(boundAddress, source: .bound)
     }
-    for target in targets {
+    for target in targets(on: localAddresses) {
       guard let sourceAddress = route(target.address) else { continue }
       guard let routeSource = localAddresses.first(where: { $0.address == sourceAddress }) else { continue }
       if let stable = stableAddress(near: routeSource, among: usable, for: target) {
@@ -81,6 +80,18 @@ package struct AddressSelector: Sendable {
     let firstStable = candidates.first { $0.state == .stable }
     guard let fallback = firstStable ?? candidates.first else { return nil }
     return advertised(fallback, source: .interface(fallback.interface))
+  }
+
+  /// The addresses whose routes to try, starting with those most likely to lead to the cluster. A shared list of seeds
+  /// names this machine too, and the route to ourselves says little about where the others are.
+  private func targets(on localAddresses: [InterfaceAddress]) -> [Target] {
+    func isLocal(_ peer: Target) -> Bool {
+      peer.address.isLoopback || localAddresses.contains { $0.address == peer.address.with(port: 0) }
+    }
+    let remotePeers = peers.filter { !isLocal($0) }
+    let localPeers = peers.filter(isLocal)
+    let probes = AddressSelector.defaultRouteProbes.filter(bound.canSend)
+    return remotePeers + localPeers + probes.map { Target(address: $0, source: .defaultRoute) }
   }
 
   private func advertised(_ selected: InterfaceAddress, source: AdvertisedAddress.Source) -> AdvertisedAddress {
