@@ -39,7 +39,8 @@ RUN share=/image/usr/share && \
     /image/usr/bin/unum --generate-completion-script zsh > $share/zsh/site-functions/_unum && \
     /image/usr/bin/unum --generate-completion-script fish > $share/fish/vendor_completions.d/unum.fish
 # Copy the loader and the libraries to the paths where the program looks for them. glibc's built-in order of host look-ups
-# has changed between versions, so we write it down: /etc/hosts first, as Docker and Kubernetes expect.
+# has changed between versions, so we write it down: /etc/hosts first, as Docker and Kubernetes expect. Without
+# `multi on`, a name in that file would stand only for its first address.
 #
 # Clients such as `unum get https://…` need the authorities' certificates.
 #
@@ -49,6 +50,7 @@ RUN share=/image/usr/share && \
 RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {} /image && \
     mkdir -p /image/etc && \
     echo 'hosts: files dns' > /image/etc/nsswitch.conf && \
+    echo 'multi on' > /image/etc/host.conf && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt && \
     install -d -o 10001 -g 10001 /image/data
 # The versions and licences of what we copied from Debian, at the paths where scanners for vulnerabilities look.

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from unum_harness.client import Client
-from unum_harness.commands import run, write_secret
+from unum_harness.commands import attempt, run, write_secret
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
@@ -89,6 +89,11 @@ def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
     assert inspect(name)["State"]["ExitCode"] == 0
     absent = subprocess.run("docker run --rm unum health".split(), capture_output=True, text=True)
     assert absent.returncode != 0 and (absent.stdout + absent.stderr).startswith("not ready: ")
+
+
+def test_a_name_in_the_hosts_file_stands_for_all_its_addresses(container):
+    name = container("--network none --add-host nodes:127.0.0.2 --add-host nodes:127.0.0.3 -e HTTP_ADDR=127.0.0.3:8080")
+    until(lambda: attempt("docker", "exec", name, "unum", "get", "nodes").stdout == "42\n")
 
 
 @pytest.fixture
