@@ -89,6 +89,7 @@ USER 10001:10001
 EXPOSE 7946/udp 8080/tcp
 # On SIGTERM the node tells the others that it is leaving. It takes at most five of the ten seconds that Docker waits.
 STOPSIGNAL SIGTERM
-# Asks the node's own /readyz, at the port that HTTP_ADDR names.
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=2 CMD ["unum", "health"]
+# Asks the node's own /livez, at the port that HTTP_ADDR names. The check must not depend on other nodes: a swarm kills
+# an unhealthy task, and lists only healthy ones in DNS.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=2 CMD ["unum", "health", "--live"]
 ENTRYPOINT ["unum"]

@@ -42,6 +42,7 @@ x-node: &node
     # Each node has a volume of its own there, so the value outlives the containers and a power cut.
     DATA_DIR: /data
   healthcheck:
+    # Unlike the image's check, this one tests readiness, so that `up --wait` waits for the cluster.
     test: [CMD, unum, health]
     interval: 2s
     timeout: 3s

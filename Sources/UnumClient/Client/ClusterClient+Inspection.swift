@@ -106,6 +106,9 @@ extension ClusterClient {
   /// - Throws: `unavailable` if none is ready, with each node's reason.
   package func requireReady() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
+  /// Checks that some node runs, ready or not, and returns that node's one-line response to `/livez`.
+  package func requireAlive() async throws(StoreError) -> String { try await page("livez", as: .text) }
+
   private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError) -> String
   {
     var request = ClientRequest(path, query: query)

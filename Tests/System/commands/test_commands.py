@@ -136,6 +136,16 @@ def test_health_is_one_line_for_a_ready_node_a_closed_port_and_a_silent_server(n
     assert done.returncode == 1 and f"no answer from {address} within 2" in done.stdout
 
 
+def test_a_node_that_waits_for_others_is_alive_but_not_ready(start):
+    address = f"127.0.0.1:{start('--size', '3', '--join', NOBODY).port}"
+    assert unum("health", HTTP_ADDR=address).returncode == 1
+    done = unum("health --live", HTTP_ADDR=address)
+    assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("alive\n")
+    done = unum("health --live", HTTP_ADDR=NOBODY)
+    assert (done.returncode, done.stdout) == (1, f"not alive: nobody listens at {NOBODY}\n")
+    assert "--voter is given too" in unum("health --live --voter a").stderr
+
+
 @pytest.mark.parametrize("command, status", [("health --http", 1), ("get", 2)])
 def test_a_command_needs_twelve_files_however_many_processors_there_are(node, command, status):
     few, enough = (

@@ -84,7 +84,7 @@ OPTIONS = {
     "trace": "last about json cluster secrets-dir token-file ca-file",
     "keygen": "",
     "status": "json cluster secrets-dir token-file ca-file",
-    "health": "http voter cluster secrets-dir token-file ca-file",
+    "health": "http live voter cluster secrets-dir token-file ca-file",
 }
 
 

@@ -1,4 +1,5 @@
-// `unum health`: asks the local node's `/readyz`, or runs a `VoterHealthCheck`. The exit status is the result.
+// `unum health`: asks the local node's `/readyz` or `/livez`, or runs a `VoterHealthCheck`. The exit status is the
+// result.
 //
 // It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. A marker file
 // would not do: it would still say "ready" while the server hangs, and the image is read-only.
@@ -18,6 +19,9 @@ struct HealthCommand: AsyncParsableCommand {
       alarms, and 1 if it is not or does not answer. It takes addresses and finds the local node as unum get does, \
       but ignores UNUM_ADDR.
 
+      With --live it is 0 if the node answers, ready or not. Use that for a check that can get the node killed, \
+      because readiness depends on other nodes.
+
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
       asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
       tokens then work as for unum get.
@@ -29,6 +33,8 @@ struct HealthCommand: AsyncParsableCommand {
     help: ArgumentHelp(
       "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.http.defaultText)]", valueName: "ip:port"))
   var http: String?
+  @Flag(help: "Check only that the node runs.")
+  var live = false
   @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
   var voter: String?
   @Argument(
@@ -48,9 +54,12 @@ struct HealthCommand: AsyncParsableCommand {
       targets = ["\(address)"]
     }
     if let voter {
+      guard !live else {
+        throw ConfigurationError(given: "--live", problem: "--voter is given too", remedy: "give one or the other")
+      }
       try await checkSeat(of: voter, at: targets)
     } else {
-      try await checkReadiness(at: targets)
+      try await checkNode(at: targets)
     }
   }
 
@@ -64,7 +73,7 @@ struct HealthCommand: AsyncParsableCommand {
     }
   }
 
-  private func checkReadiness(at targets: [String]) async throws {
+  private func checkNode(at targets: [String]) async throws {
     let node = targets.isEmpty ? trust.localNode : nil
     let localAddress = try node?.address() ?? OptionSources().localHTTPAddress()
     let nodeAddresses = targets.isEmpty ? ["\(localAddress)"] : targets
@@ -78,31 +87,34 @@ struct HealthCommand: AsyncParsableCommand {
       } else {
         _ = try trust.load(into: client)
       }
-      let isReady = try await printReadiness(of: client, node: node)
-      if isReady { return }
+      let hasPassed = try await printResult(of: client, node: node)
+      if hasPassed { return }
     } catch is ExitCode {
       // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
       throw ExitCode.failure
     } catch let error as ConfigurationError {
       throw error
     } catch {
-      Self.printEscaped("not ready: \(error)".noting(origin: node?.origin))
+      Self.printEscaped("\(failureLabel): \(error)".noting(origin: node?.origin))
     }
     throw ExitCode.failure
   }
 
-  /// Prints the node's readiness and its alarms, and returns whether it is ready.
-  private func printReadiness(of client: ClusterClient, node: LocalNode?) async throws -> Bool {
+  private var failureLabel: String { live ? "not alive" : "not ready" }
+
+  /// Prints the node's response and its alarms, and returns whether it has passed the check.
+  private func printResult(of client: ClusterClient, node: LocalNode?) async throws -> Bool {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
-      Self.printEscaped(try await client.requireReady())
+      let response = try await live ? client.requireAlive() : client.requireReady()
+      Self.printEscaped(response)
       await printAlarms(of: client, node: node, until: deadline)
       return true
     } catch {
       guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
       for failure in error.failures {
-        Self.printEscaped(failure.refusal?.detail ?? "not ready: \(failure)".noting(origin: node?.origin))
+        Self.printEscaped(failure.refusal?.detail ?? "\(failureLabel): \(failure)".noting(origin: node?.origin))
       }
       if error.hasNodeResponse { await printAlarms(of: client, node: node, until: deadline) }
       return false
