@@ -1,4 +1,4 @@
-"""The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 and 8090 to 8094 of this machine."""
+"""The image, and the documents' commands for Docker, Swarm and compose. They use the ports 8080 to 8084 and 8090 to 8094."""
 
 import json
 import os
@@ -12,6 +12,8 @@ import pytest
 
 from unum_harness.client import Client
 from unum_harness.commands import attempt, run, write_secret
+from unum_harness.documents import blocks
+from unum_harness.hosts.docker import free_ports
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
@@ -112,6 +114,38 @@ def test_the_commands_of_the_tutorial_that_this_api_comes_from(empty_bridge, con
     container("-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080")
     await_members(NODES[:4], 4)
     share(NODES[:4], 5)
+
+
+@pytest.fixture
+def swarm():
+    """Makes the engine a swarm of one machine, and removes what the guide's service leaves behind."""
+    volumes = {"unum-1", "unum-2", "unum-3"}
+    existing_volumes = volumes & set(run("docker volume ls --quiet").split())
+    if run("docker info --format '{{.Swarm.LocalNodeState}}'") != "inactive" or existing_volumes:
+        pytest.skip("the engine is in a swarm already, or has volumes of the guide's service")
+    (port,) = free_ports(1)
+    run(f"docker swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:{port}")
+    yield
+    print(attempt("timeout", "10", "docker", "service", "logs", "--tail", "40", "unum").stdout)
+    run("docker swarm leave --force")
+    until(lambda: attempt("docker", "volume", "rm", "--force", *volumes).returncode == 0)
+    attempt("docker", "network", "rm", "docker_gwbridge")
+
+
+def test_the_guides_swarm_forms_a_cluster_and_keeps_the_value_when_all_tasks_are_replaced(swarm, image):
+    def client(words):
+        return attempt("docker", "run", "--rm", "--network", "unum", image, *words.split(), "unum:8080")
+
+    (commands,) = blocks(ROOT / "deploy/README.md", "Docker Swarm")
+    for command in commands:
+        run(command.line, within=180)
+    until(lambda: client("status").returncode == 0, within=60)
+    assert client("set 7 --wait all").stdout == "7\n"
+    run("docker service scale --detach unum=0")
+    until(lambda: not run("docker ps --all --quiet --filter label=com.docker.swarm.service.name=unum"), within=60)
+    run("docker service scale --detach unum=3")
+    until(lambda: client("status").returncode == 0, within=90)
+    assert client("get").stdout == "7\n"
 
 
 def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_more(compose):

@@ -25,7 +25,7 @@ ELSEWHERE = {
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "`.ci/run nightly`",
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
-    r"docker (build|network|run|compose)": "test_containers.py",
+    r"docker (build|network|run|compose|service)": "test_containers.py",
     r"kubectl|.* deploy/kubernetes/encrypted/keys|\.ci/kubernetes": "test_kubernetes.py, and the step of CI that runs it",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
