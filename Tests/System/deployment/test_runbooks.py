@@ -17,6 +17,7 @@ pytestmark = pytest.mark.slow
 
 PAGE = GUIDE / "Runbooks.md"
 ALL = "node1,node2,node3"
+SAVE, PREPARE, STOP, START, (STATUS,), MOVE_CLIENTS = blocks(PAGE, "Recover from a lost quorum")
 each_unit = pytest.mark.parametrize("unit", ["unum", "unum@shop"])
 
 
@@ -88,9 +89,8 @@ def configure(host, unit, variables):
 
 
 def await_healthy(hosts):
-    *_, (check,) = blocks(PAGE, "Found a new cluster")
     for host in hosts:
-        until(lambda: "is healthy" in host.output(check.line), 40, pause=0.5)
+        until(lambda: "is healthy" in host.output(STATUS.line), 40, pause=0.5)
 
 
 def await_alarm(hosts, name):
@@ -99,14 +99,14 @@ def await_alarm(hosts, name):
         until(lambda: re.search(rf"Alarm {name}\b[^\n]*: .*\n.*Runbooks.md", host.output("unum status --cluster $cluster")), 40, pause=0.5)
 
 
-def found_cluster(hosts, name="shop2"):
-    prepare, stop, start, _ = blocks(PAGE, "Found a new cluster")
-    hosts[0].type(prepare, name=name, size=len(hosts))
+def found_cluster(hosts, name="shop2", prepare=PREPARE, **choices):
+    """Follows steps 3 to 7 of the recovery."""
+    hosts[0].type(prepare, name=name, size=len(hosts), **choices)
     for host in hosts:
         hosts[0].copy(name, host)
-        host.type(stop)
+        host.type(STOP)
     for host in hosts:
-        host.type(start, cluster=name)
+        host.type(START, cluster=name)
     await_healthy(hosts)
 
 
@@ -122,13 +122,12 @@ def boot(hosts):
 
 def take_back(old, new):
     """Follows "When an old machine returns"."""
-    _, stop, start, _ = blocks(PAGE, "Found a new cluster")
     for host in old:
-        host.type(stop)
+        host.type(STOP)
     new[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
     for host in old:
         new[0].copy("shop2", host)
-        host.type(start)
+        host.type(START)
     await_healthy(new)
     for host in new:
         host.run("echo CLUSTER_SIZE=3 >> /etc/default/$unit; systemctl restart $unit")
@@ -141,20 +140,18 @@ def back_up(host):
 
 
 @pytest.mark.parametrize("unit", [pytest.param("unum", marks=pytest.mark.release), "unum@shop"])
-def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_old_voters_return(start_cluster):
+def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_old_voters_return(start_cluster, unit):
     survivor, *lost = start_cluster(f"VOTERS={ALL}")
     lost[0].run("systemd-run unum lock --cluster shop --for 5s -- sleep infinity")
     until(lambda: survivor.run("unum get --cluster shop") != "0")
     power_off(lost)
     await_alarm([survivor], "no_quorum")
 
-    survivor.follow("Recover from a lost quorum")
+    survivor.type(SAVE, unit=unit)
     assert survivor.run("cat backup").endswith(".5000.0")
-    survivor.follow("Choose the voters")
     found_cluster([survivor])
     first = survivor.fencing_token()
-    _, stop, start, _ = blocks(PAGE, "Found a new cluster")
-    survivor.type(stop + start)
+    survivor.type(STOP + START)
 
     boot(lost)
     await_alarm([survivor, *lost], "seed_incompatible")
@@ -171,16 +168,14 @@ def test_a_counter_goes_on_through_changes_of_voters_and_the_return_of_one_that_
     power_off([away])
     assert present[0].run("unum add 1000 --timeout 20s --cluster shop") == "1000"
     present[0].follow("Change the voters")
-    present[0].follow("Choose the voters", voters="node2")
-    found_cluster(present)
+    found_cluster(present, voters="node2")
 
     boot([away])
     await_alarm(hosts, "seed_incompatible")
     assert present[0].run("unum add 1 --cluster shop2 --secrets-dir /etc/$unit node3 node1") == "1001"
     take_back([away], present)
     present[0].follow("Change the voters")
-    present[0].follow("Choose the voters", voters=ALL)
-    found_cluster(hosts, "shop3")
+    found_cluster(hosts, "shop3", voters=ALL)
     power_off(hosts[1:2])
     assert away.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
 
@@ -215,7 +210,6 @@ def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cl
         # A damaged disk leaves the unit failed.
         for host in present:
             host.run("systemctl stop $unit; echo damaged > /var/lib/$unit/value; ! systemctl start $unit")
-        present[0].follow("Choose the voters")
         found_cluster(present, name)
         tokens.append(present[1].fencing_token())
     boot([away])
@@ -236,10 +230,10 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
         first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
     power_off([away])
 
-    first.follow("Discard a stamp that is years ahead")
-    found_cluster(present)
+    (prepare,) = blocks(PAGE, "Discard a stamp that is years ahead")
+    found_cluster(present, prepare=prepare)
     first.follow("Restore a backup")
-    first.follow("Move the clients")
+    first.type(MOVE_CLIENTS)
 
     boot([away])
     await_alarm(hosts, "seed_incompatible")
