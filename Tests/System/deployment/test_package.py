@@ -313,7 +313,7 @@ def scrape(network, host, token, folder):
 
 
 def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
-    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restored, status = blocks(GUIDE / "Production.md")
+    prepare, start, members, switch, trial, hand_out, revoke, _, token, backup, lose, restored, status = blocks(GUIDE / "Production.md")
     assert (len(start), len(switch)) == (4, 3)
     hosts = [add_host(number) for number in (1, 2, 3)]
 

@@ -309,6 +309,29 @@ def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
 
 
 @pytest.mark.release
+@pytest.mark.parametrize("unit", ["unum"])
+def test_the_check_of_a_revocation_finds_the_host_that_was_off(start_cluster):
+    first, second, away = hosts = start_cluster()
+    turn_on, _ = blocks(PAGE, "Turn TLS on")
+    hand_out, revoke, (check,) = blocks(GUIDE / "Production.md", "Hand out a token, and revoke it")
+    make_certificates(hosts)
+    for host in hosts:
+        host.type(turn_on)
+    await_healthy(hosts)
+    first.type(hand_out)
+    power_off([away])
+    for host in first, second:
+        host.type(revoke)
+    assert not check.fits(first.output(check.line))
+
+    boot([away])
+    await_healthy(hosts)
+    assert not check.fits(first.output(check.line))
+    away.type(revoke)
+    until(lambda: check.fits(first.output(check.line)), pause=0.5)
+
+
+@pytest.mark.release
 @each_unit
 def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(start_cluster):
     *others, retired = start_cluster()
