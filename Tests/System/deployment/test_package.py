@@ -300,6 +300,16 @@ def extend_rollout(old, new):
     until(lambda: old.can("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
 
 
+def remove_unum(machine):
+    """Follows the runbook while the site is closed."""
+    machine.run("unum set 1 --force --cluster shop")
+    until(lambda: machine.run("curl -s $(hostname)") == "We will be back soon.")
+    for commands in blocks(GUIDE / "Runbooks.md", "Remove Unum"):
+        type_on([machine], commands)
+    assert machine.run("curl -s $(hostname)") == "Welcome."
+    assert machine.run("find /etc /usr /var/lib -name '*unum*'") == ""
+
+
 def scrape(network, host, token, folder):
     client = network.host("10.0.0.9/24")
     client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
@@ -369,3 +379,5 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in hosts[0].run("unum history --cluster shop")
     assert "does not know this token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")
+
+    remove_unum(hosts[1])

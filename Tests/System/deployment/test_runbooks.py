@@ -333,6 +333,34 @@ def test_the_check_of_a_revocation_finds_the_host_that_was_off(start_cluster):
 
 @pytest.mark.release
 @each_unit
+def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_token(start_cluster, network, unit):
+    first, second, old = start_cluster(f"VOTERS={ALL}")
+    pack, start, (status,), (check,) = blocks(PAGE, "Replace a host")
+    first.run("unum set 7 --timeout 20s --cluster shop; umask 077; grep ^write /etc/$unit/tokens > revoked")
+    assert not check.fits(first.output(check.line))
+    power_off([old])
+    for host in first, second:
+        host.run("sed -i /^write/d /etc/$unit/tokens")
+
+    with booted(network, "/", "10.0.0.4/24") as machine:
+        machine.take_name(3)
+        machine.install()
+        new = Terminal(machine, unit)
+        for host in first, second, new:
+            host.run("sed s/10.0.0.3/10.0.0.4/ /etc/hosts > hosts; cat hosts > /etc/hosts")
+        first.type(pack)
+        first.copy("host.tar", new)
+        new.type(start)
+        until(lambda: new.succeeds(status.line), 40, pause=0.5)
+        for host in first, second, new:
+            first.copy("revoked", host)
+            until(lambda: check.fits(host.output(check.line)), pause=0.5)
+        power_off([first])
+        assert new.run("unum add 1 --timeout 20s --cluster shop") == "8"
+
+
+@pytest.mark.release
+@each_unit
 def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(start_cluster):
     *others, retired = start_cluster()
     retire, shrink, (check,) = blocks(PAGE, "Retire a host")
