@@ -52,6 +52,29 @@ def parse(path):
     return MarkdownIt().enable("table").parse(path.read_text())
 
 
+def spans(path, kind):
+    return [span for token in parse(path) for span in token.children or [] if span.type == kind]
+
+
+def anchors(path):
+    """Its headings, as GitHub spells them in links."""
+    tokens = parse(path)
+    headings = [tokens[index + 1].content for index, token in enumerate(tokens) if token.type == "heading_open"]
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def dead_links(path):
+    links = [span.attrs["href"] for span in spans(path, "link_open")] + [span.attrs["src"] for span in spans(path, "image")]
+
+    def exists(link):
+        file, _, anchor = link.partition("#")
+        target = path.parent / file if file else path
+        return target.exists() and (not anchor or anchor in anchors(target))
+
+    # `.ci/docs` checks DocC's own links, and the internet is not ours to test.
+    return [link for link in links if not re.match("https?:|doc:", link) and not exists(link)]
+
+
 def section(path, heading):
     """The tokens from this heading to the next."""
     tokens = parse(path)

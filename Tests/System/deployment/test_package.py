@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from unum_harness.commands import run, tool
-from unum_harness.documents import GUIDE, blocks, recipe_for_instance
+from unum_harness.documents import GUIDE, blocks, dead_links, recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import IMAGE_FILES, PROGRAM, ROOT
 from unum_harness.waiting import until
@@ -81,7 +81,9 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
 def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path):
     run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
     for copy in "usr", "unum-*":
-        run(f"diff -r {GUIDE} {copy}/share/doc/unum/deploy/docs", cwd=tmp_path)
+        (folder,) = tmp_path.glob(f"{copy}/share/doc/unum/deploy")
+        assert sorted(os.listdir(folder / "docs")) == sorted(os.listdir(GUIDE))
+        assert [link for page in folder.rglob("*.md") for link in dead_links(page)] == []
     named = run(["grep", "-aohE", r"[a-z/]*deploy/docs/\w+\.md", PROGRAM, ROOT / "deploy/monitoring/alerts.yaml"]).split()
     assert [page for page in named if not (tmp_path / page.lstrip("/")).exists()] == []
 

@@ -6,12 +6,13 @@ Each document runs from top to bottom, as its reader would type it, on a host of
 import json
 import re
 import shlex
+import shutil
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.commands import run
-from unum_harness.documents import GUIDE, Reader, blocks, parse
+from unum_harness.documents import GUIDE, Reader, blocks, dead_links, parse, spans
 from unum_harness.project import PROGRAM, ROOT
 
 DOCUMENTS = sorted(
@@ -40,17 +41,6 @@ IN_CONTAINERS = list(blocks(ROOT / "README.md", "In containers"))
 
 def is_elsewhere(command):
     return any(re.match(rf"(\w+=\S+ )*({pattern})", command.line) for pattern in ELSEWHERE)
-
-
-def spans(path, kind):
-    return [span for token in parse(path) for span in token.children or [] if span.type == kind]
-
-
-def anchors(path):
-    """Its headings, as GitHub spells them in links."""
-    tokens = parse(path)
-    headings = [tokens[index + 1].content for index, token in enumerate(tokens) if token.type == "heading_open"]
-    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
 def rows(article, head):
@@ -108,12 +98,15 @@ def test_the_system_test_that_contributors_start_from_passes(network):
 
 @each_document
 def test_links_lead_somewhere(path):
-    links = [span.attrs["href"] for span in spans(path, "link_open")] + [span.attrs["src"] for span in spans(path, "image")]
-    # `.ci/docs` checks DocC's own links, and the internet is not ours to test.
-    for link in (link for link in links if not re.match("https?:|doc:", link)):
-        file, _, anchor = link.partition("#")
-        target = path.parent / file if file else path
-        assert target.exists() and (not anchor or anchor in anchors(target)), link
+    assert dead_links(path) == []
+
+
+def test_a_copy_of_the_guide_keeps_its_own_links_and_names_the_files_that_it_lacks(tmp_path):
+    copy = shutil.copytree(GUIDE, tmp_path / "deploy/docs")
+    run([ROOT / "deploy/packaging/replace-dead-links", tmp_path])
+    assert [link for page in copy.glob("*.md") for link in dead_links(page)] == []
+    assert "(Production.md)" in (copy / "README.md").read_text()
+    assert "(`.github/SECURITY.md` in Unum's source)" in (copy / "Security.md").read_text()
 
 
 def test_the_index_of_the_guide_has_every_page():
