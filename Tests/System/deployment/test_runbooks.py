@@ -306,6 +306,8 @@ def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
             assert "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
         client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
     assert first.succeeds(check.line)
+    ((ask_other_host,),) = blocks(GUIDE / "Troubleshooting.md", "Troubleshooting")
+    until(lambda: first.succeeds(ask_other_host.line.replace("/etc/unum", "/etc/$unit")), pause=0.5)
 
 
 @pytest.mark.release

@@ -31,6 +31,7 @@ ELSEWHERE = {
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
     r"deploy/chaos": "test_readme.py",
+    r"unum status --secrets-dir /etc/unum ": "test_runbooks.py",
     r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
     r".* /etc/default/unum|systemctl enable --now unum": "test_systemd.py and test_package.py",
     r"systemd-sysusers|.*(unum[@-]rollout|rollout\.tar|--cluster rollout)": "test_systemd.py and test_package.py",
