@@ -16,7 +16,7 @@ from unum_harness.chaos import queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.causal import UNWRITTEN, CausalClient
 from unum_harness.chaos.plan import Step
-from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, verdict
+from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, detection_times, verdict
 from unum_harness.chaos.run import Run
 
 # Ten times as many questions, and bounds of a tenth.
@@ -55,13 +55,13 @@ def chaos(tmp_path, monkeypatch):
 def test_an_honest_cluster_holds_through_every_fault_and_two_changes_of_its_key(chaos):
     run, events = chaos(steps=sorted([*FAULTS, Step(0.5, (), "rotate"), Step(1.05, (), "rotate")]), seconds=2, encrypts=True)
     status, line = verdict(run)
-    assert (status, line[:3], verdict(run, "lost")[0]) == (HELD, "OK ", BROKEN)
+    assert (status, line[:3], verdict(run, "lost")[0]) == (HELD, "OK:", BROKEN)
     assert events.count(" is removed: after ") == 2
 
 
 def test_an_honest_cluster_with_disks_holds_when_all_nodes_end_at_once(chaos):
     status, line = verdict(chaos(steps=[*FAULTS, replace(BLACKOUT, time=1.6)], seconds=2, keeps=True)[0])
-    assert status == HELD and " 0 of them lost;" in line
+    assert status == HELD and re.fullmatch(r"OK: \d+ writes, none lost; all nodes agreed [\d.]+ s after healing\.", line)
 
 
 def test_without_disks_a_node_may_forget(chaos):
@@ -147,10 +147,9 @@ def test_the_verdict_has_the_value_on_which_all_agreed_and_claims_nothing_that_t
         return results[-1]
 
     run, _ = chaos(patch={"run.Run._is_agreed": once})
-    status, line = verdict(run)
-    assert status == HELD and run.final
+    assert verdict(run)[0] == HELD and run.final
     # Every run ends with a restart of each node, which may be seen or not. But nobody was cut off.
-    assert "another loss never seen (not checked: none outlasted its bound)" in line
+    assert "Not checked: the deadline to notice an unreachable node. No case lasted that long." in detection_times(run.judge)
 
 
 def test_a_process_that_ends_by_itself_is_not_the_bug_that_was_asked_for(chaos):
@@ -178,4 +177,4 @@ def with_ended_delay(engine):
 ], ids=["a dead thread", "few observations", "few writes", "no hops", "no delay"])
 def test_a_run_that_saw_too_little_is_not_mistaken_for_one_that_found_nothing(chaos, why, how):
     status, line = verdict(chaos(**how)[0])
-    assert status == RUN_FAILED and re.match(f"NOTHING PROVED .*{why}", line)
+    assert status == RUN_FAILED and re.match(f"NOTHING PROVED: .*{why}", line)

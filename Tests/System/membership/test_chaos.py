@@ -3,6 +3,7 @@
 The seeds are fixed, so that every checkout meets the same faults. The step `chaos` of `.ci/run nightly` tries new ones.
 """
 
+import collections
 import os
 import re
 
@@ -13,10 +14,12 @@ from unum_harness.commands import run
 from unum_harness.project import PLANTED_BUGS, PROGRAM, ROOT
 from unum_harness.tools import clock
 
+Ending = collections.namedtuple("Ending", "faults verdict")
+
 
 @pytest.fixture
 def chaos(tmp_path, monkeypatch):
-    """Returns the verdict of a run that succeeds."""
+    """Returns the faults and the verdict of a run that succeeds."""
     if os.geteuid() != 0:
         pytest.skip("most faults need root")
     monkeypatch.setenv("TMPDIR", str(tmp_path))
@@ -24,8 +27,8 @@ def chaos(tmp_path, monkeypatch):
     def verdict(*options):
         said = run([ROOT / "deploy/chaos", *options], within=600)
         # A run succeeds without the faults that it cannot make. Only a tool that is not installed is a reason for that.
-        assert not re.findall(r" s  no \w+: (?![\w -]+ not found$).*", said, re.M)
-        return said.splitlines()[-1]
+        assert not re.findall(r" s  skipping the fault \w+: (?![\w -]+ not found$).*", said, re.M)
+        return Ending(*said.splitlines()[-2:])
 
     return verdict
 
@@ -53,7 +56,7 @@ def test_containers_with_disks_and_keys_hold(program_image, chaos):
     # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
     run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
     try:
-        assert chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507").startswith("OK ")
+        assert chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507").verdict.startswith("OK: ")
     finally:
         run("docker network rm unum-in-the-way || true")
 
@@ -61,14 +64,14 @@ def test_containers_with_disks_and_keys_hold(program_image, chaos):
 @pytest.mark.slow
 def test_processes_without_disks_and_keys_hold(chaos):
     # With this seed a node is replaced, and is muted before it has learnt the value.
-    assert chaos("--engine", "netns", "--binary", PROGRAM, "--seed", "283663425").startswith("OK ")
+    assert chaos("--engine", "netns", "--binary", PROGRAM, "--seed", "283663425").verdict.startswith("OK: ")
 
 
 @pytest.mark.alone
 def test_containers_with_voters_hold(image, chaos):
     # The shortest run has each of the main faults once.
-    verdict = chaos("--voters", "--seconds", "1", "--seed", "1")
-    assert verdict.startswith("OK ") and all(fault in verdict for fault in ("kill", "pause", "split", "wipe", "blackout"))
+    faults, verdict = chaos("--voters", "--seconds", "1", "--seed", "1")
+    assert verdict.startswith("OK: ") and all(fault in faults for fault in ("kill", "pause", "split", "wipe", "blackout"))
 
 
 @pytest.mark.parametrize("bug", sorted(PLANTED_BUGS.glob("*.swift")), ids=lambda path: path.stem)
@@ -77,4 +80,4 @@ def test_a_planted_bug_is_found(chaos, patched, bug):
     kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]
     # This seed has every kind of fault that the bugs need early, so half the time is enough.
     options = "--engine", "netns", "--seconds", "30", "--seed", "1", *" ".join(re.findall(r"// Options: (.*)", bug.read_text())).split()
-    assert chaos(*options, "--expect", kind, "--binary", patched(bug)).startswith("FOUND ")
+    assert chaos(*options, "--expect", kind, "--binary", patched(bug)).verdict.startswith("FOUND: ")

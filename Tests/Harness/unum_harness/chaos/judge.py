@@ -117,7 +117,6 @@ class Judge:
         # The directions in which something lasted longer than its bound, so that a node could miss it.
         self.outlasted = set()
         self.observations = [0] * len(addresses)
-        self.false_alarms = 0
 
     def locate(self, addresses):
         """Notes the address of each node."""
@@ -259,7 +258,6 @@ class Judge:
                 self.ends.setdefault((subject, state.epoch), []).append(now - since)
         if was_right:
             self._count(node, subject, "mistaken", is_right, text)
-            self.false_alarms += is_reachable and status in GONE
 
     def judge_ends(self):
         """Once the run is over: whether ended processes were noticed as soon as they should be."""
@@ -273,12 +271,6 @@ class Judge:
         self.responses[node, what] = responses, wrong = responses + 1, wrong + (not is_right)
         if not is_right and responses >= self.bounds.responses and wrong > responses * self.bounds.mistaken:
             self._tell_once(kind, node, what, f"{text}, and was wrong in {wrong} of {responses} answers")
-
-    @property
-    def most_mistaken(self):
-        """The greatest share of lists in which one node was wrong about another."""
-        return max((wrong / responses for (_, what), (responses, wrong) in self.responses.items()
-                    if isinstance(what, int) and responses >= self.bounds.responses), default=0.0)
 
     # What all checks share.
 

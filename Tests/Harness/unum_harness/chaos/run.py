@@ -46,8 +46,7 @@ class Run:
         self.keys = Keys(engine, self.truth, self.report, bounds.response, pace)
         self.faults = Faults(engine, self.truth, self.report, self.watch, self.keys, seed)
         # Figures for the verdict.
-        self.final, self.lost, self.value_after, self.members_after, self.copies_after = None, [], 0.0, 0.0, 0.0
-        self.watchers_after = 0.0
+        self.final, self.lost, self.value_after = None, [], 0.0
 
     # The course of a run.
 
@@ -104,7 +103,7 @@ class Run:
     def _possible_steps(self):
         missing = self.engine.cannot()
         for action, why in missing.items():
-            self.report.say(f"no {action}: {why}")
+            self.report.say(f"skipping the fault {action}: {why}")
         left_out = {*missing, *(ENDS.get(action) for action in missing)}
         return [step for step in self.steps if step.action not in left_out]
 
@@ -167,12 +166,12 @@ class Run:
         self.judge.judge_ends()
         now = time.monotonic()
         self.value_after = self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
-        self.members_after = self._await("all nodes know each other", self._is_fully_joined, self.bounds.members, since=now)
+        self._await("all nodes know each other", self._is_fully_joined, self.bounds.members, since=now)
         if self.final:
             # Without disks a watcher may have a greater stamp, which was lost with the processes that held it.
-            self.watchers_after = self._await(
+            self._await(
                 "all watchers have the last value", lambda: min(self.watch.seen) >= self.final, self.bounds.spread)
-            self.copies_after = self._await(
+            self._await(
                 "all nodes know that all hold it", self._is_known, self.bounds.copies(self.engine.count), since=now)
         floor = self.truth.floor(time.monotonic())
         if self.final and floor and self.final < floor:
@@ -310,7 +309,7 @@ class Run:
             ("answers to the client that passes its ETag", self.causal.met, self.bounds.conditions * self.seconds),
         ):
             if seen < least:
-                self.report.failure(f"only {seen} {what}, and fewer than {least:g} prove nothing")
+                self.report.failure(f"only {seen} {what}, fewer than the {least:g} that a run needs")
 
     def keep_evidence(self):
         """Leaves each node's log and trace, and each watch's output, in the directory."""

@@ -248,13 +248,8 @@ class VotersRun(Run):
         seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
         for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (PLAIN_READ, DONE):
             if seen[kind, outcome] < (least := MINIMUM_EACH * self.seconds):
-                self.report.failure(f"only {seen[kind, outcome]} times {kind}: {outcome}, and fewer than {least:g} prove nothing")
+                self.report.failure(f"only {seen[kind, outcome]} '{kind}' requests ended as '{outcome}'; a run needs {least:g}")
 
     def figures(self):
-        done, mismatch, not_applied, unknown = (
-            len(ledger.writes(self.clients.entries, outcome)) for outcome in (DONE, MISMATCH, NOT_APPLIED, UNKNOWN))
-        return (
-            f"the counter is {self.counter}, after {done} acknowledged writes and {unknown} unknown ones; {mismatch} failed their "
-            f"condition, and {not_applied} were not applied; no number was given twice, and none of {len(self.clients.entries)} "
-            f"requests was out of order; every node took writes again within {max(self.recoveries[1:]):.1f} s; no process ended "
-            "on its own")
+        done = len(ledger.writes(self.clients.entries, DONE))
+        return f"{done} writes, none lost or repeated; all nodes took writes again within {max(self.recoveries[1:]):.1f} s"

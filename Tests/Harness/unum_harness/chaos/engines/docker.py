@@ -26,7 +26,12 @@ class DockerEngine(Engine):
         return self.nodes[node].name
 
     def up(self):
-        docker("image", "inspect", self.image)
+        try:
+            docker("image", "inspect", self.image)
+        except CommandError as error:
+            if "No such image" not in str(error):
+                raise
+            raise CommandError(f"Docker has no image {self.image}. Build it with `docker build --tag {self.image} .`") from error
         self.gossip_network = self._make_gossip_network()
         self.client_network = self.host.network("client")
         for node, port in enumerate(free_ports(self.count)):
@@ -85,7 +90,7 @@ class DockerEngine(Engine):
             except CommandError as error:
                 if "overlap" not in str(error):
                     raise
-        raise CommandError("no free subnet from 10.77.0.0/24 on: are there networks of runs that were killed?")
+        raise CommandError("no subnet from 10.77.0.0/24 on is free. Remove old unum-chaos networks with `docker network rm`")
 
     def down(self):
         for node in list(self.delays):
