@@ -326,7 +326,7 @@ def scrape(network, host, token, folder):
 
 def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
     prepare, start, members, switch, trial, hand_out, revoke, _, token, backup, lose, restored, status = blocks(GUIDE / "Production.md")
-    assert (len(start), len(switch)) == (4, 3)
+    assert (len(start), len(switch)) == (4, 5)
     hosts = [add_host(number) for number in (1, 2, 3)]
 
     # `deploy/package` has run.
@@ -353,6 +353,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     for machine in hosts:
         machine.reboot()
         try_switch(machine)
+        assert "unum-watch@maintenance.service" in machine.run("systemctl show --property After nginx")
     follow(hosts[0], backup)
     type_on(hosts, lose)
     restore_backup(hosts[0])
