@@ -14,7 +14,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Its process ended or hangs, or its machine is gone. The others keep the value and take writes."
+          description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
       - alert: UnumMembersMissing
         # A pod that is gone is no target, so it is not down. The node that sees most members decides.
         expr: >-
@@ -24,7 +24,7 @@ groups:
         for: 5m
         annotations:
           summary: "Cluster {{ $labels.unum_cluster }} lacks {{ $value }} of its members"
-          description: "Ask unum status who is missing. Start them, or lower CLUSTER_SIZE if they are gone for good."
+          description: "They are down or unreachable. Run unum status to see which, and start them."
       # One series for each cluster, so that the next rule need not read a day of every node's samples.
       - record: unum_cluster:nodes:count
         expr: count by (cluster, job, namespace, unum_cluster) (unum_cluster_info)
@@ -35,27 +35,30 @@ groups:
         for: 3m
         annotations:
           summary: "Prometheus reaches no node of {{ $labels.unum_cluster }}"
-          description: "Start its nodes. If it was retired or renamed, silence this alert, which ends after a day."
+          description: >-
+            They are down or unreachable: start them. If you have retired or renamed the cluster, silence this for a
+            day.
       - alert: UnumNotReady
         expr: unum_ready == 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: "Ask its /readyz for the reason. It answers /get only if it holds a value."
+          description: "Load balancers leave it out. Run unum status on its host to see why."
       - alert: UnumDiskFailed
         expr: unum_alarm{alarm="disk_failed"} == 1
         annotations:
           summary: "The disk of {{ $labels.instance }} failed or hangs"
           description: >-
-            It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too; a disk
-            that only hangs is used again as soon as it answers.
+            It takes no writes, but still serves reads. Run unum status on its host to see the disk's fault.
       - alert: UnumKeyChangeUnfinished
         expr: unum_alarm{alarm="key_change_unfinished"} == 1
         # Each change of keys raises this alarm for as long as its three steps take.
         for: 1h
         annotations:
           summary: "{{ $labels.instance }} has accepted a second key, or plain datagrams, for an hour"
-          description: "Finish the change of keys. unum status shows who uses which key."
+          description: >-
+            A change of keys is unfinished. Finish it: see "Change the key" in
+            /usr/share/doc/unum/deploy/docs/Security.md.
       - alert: UnumAlarm
         # All other alarms, including those of later releases.
         expr: unum_alarm{alarm!~"disk_failed|key_change_unfinished"} == 1
@@ -63,7 +66,7 @@ groups:
         for: 45s
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}"
-          description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
+          description: "Run unum status on its host to see the cause and the next step."
       - alert: UnumMembersDiffer
         # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
@@ -77,7 +80,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} of the running nodes of {{ $labels.unum_cluster }}"
-          description: "Compare their /members: some cannot reach others, or have other keys."
+          description: "The cluster is split, so its nodes may serve different values. Run unum status on that host."
       - alert: UnumSizeTooSmall
         expr: sum without (status) (unum_members{status=~"alive|suspect"}) > unum_cluster_size
         # A rollout may add a node for a few minutes.
@@ -93,21 +96,19 @@ groups:
         for: 1m
         annotations:
           summary: "Voter {{ $labels.voter }} of {{ $labels.unum_cluster }} cannot vote: {{ $labels.state }}"
-          description:
-            "At least one node sees it so. /usr/share/doc/unum/deploy/docs/Voters.md says what to do."
+          description: "Writes need a majority of the voters. Run unum status on that voter's host."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m
         annotations:
           summary: "{{ $value }} members have held an older value than {{ $labels.instance }} for a minute"
-          description: "Writes usually arrive within milliseconds. Check for lost datagrams, or another --initial."
+          description: "Writes do not reach them. Run unum status on that host to see which they are."
       - alert: UnumWritesOverwritten
         expr: increase(unum_overwritten_writes_total[10m]) > 0
         annotations:
-          summary: "Writes on {{ $labels.instance }} gave way to concurrent ones"
+          summary: "Writes on {{ $labels.instance }} were overwritten"
           description: >-
-            Its log names them. Clients that write at the same time need ?seen=, or a database with
-            transactions.
+            Clients wrote to different nodes at the same time. Run unum history to see which writes were lost.
       - alert: UnumSuspicions
         # Every node counts each suspicion, so the average counts it once, in a cluster of any size. A member that dies
         # raises one. More than two a minute mean that the network or the machines are in trouble.
@@ -116,38 +117,37 @@ groups:
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info) * 60 > 2
         for: 5m
         annotations:
-          summary: "{{ $value | humanize }} suspicions a minute in {{ $labels.unum_cluster }}"
+          summary: "{{ $value | humanize }} times a minute, a member seems to be down in {{ $labels.unum_cluster }}"
           description: >-
-            Datagrams get lost, or machines are too busy. unum_local_health tells which nodes doubt
-            themselves.
+            Datagrams are lost, or hosts are overloaded. Check the hosts whose unum_local_health is above 0.
       - alert: UnumDatagramsRefused
         expr: rate(unum_messages_dropped_total[5m]) > 1
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
-          description:
-            "A non-member, faulty peer or other version. See /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
+          description: >-
+            Look up that reason under "Datagrams are dropped" in /usr/share/doc/unum/deploy/docs/Troubleshooting.md.
       - alert: UnumConnectionsNearLimit
         expr: unum_http_connections > 0.9 * unum_http_connections_limit
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has nearly all of its HTTP connections open"
-          description: "Soon it closes the oldest silent ones to make room. Check for a client that leaks connections."
+          description: "At the limit, it closes idle ones. Run ss -tn on its host to see which client holds them."
       - alert: UnumDiskSlow
         expr: rate(unum_disk_fsync_seconds_sum[5m]) / rate(unum_disk_fsync_seconds_count[5m]) > 0.05
         for: 5m
         annotations:
           summary: "Each write on {{ $labels.instance }} waits {{ $value | humanizeDuration }} for the disk"
-          description: "Give it a disk with less to do."
+          description: "The disk is slow or busy. Move the node's data directory to a faster one."
       - alert: UnumClocksDiffer
         expr: unum_members_clock_ahead > 0
         annotations:
           summary: "The clocks of {{ $value }} members are days ahead of that of {{ $labels.instance }}"
           description: >-
-            Set the clocks right. No restart is needed. The alert for a clock that was five days ahead ends three
-            days later.
+            Run date on each host, and correct the wrong clock. After a clock was five days ahead, this alert lasts
+            three more days.
       - alert: UnumReplayDiffers
         expr: increase(unum_replays_total{outcome="different"}[1h]) > 0
         annotations:
           summary: "A replay on {{ $labels.instance }} ended in a different state from the node"
-          description: "This is a bug in Unum. Please report it, with what /trace says."
+          description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."

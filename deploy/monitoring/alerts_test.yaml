@@ -14,13 +14,11 @@ tests:
           - exp_labels: {job: unum, instance: a}
             exp_annotations:
               summary: "a does not answer"
-              description: >-
-                Its process ended or hangs, or its machine is gone. The others keep the value and take writes.
+              description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
           - exp_labels: {job: unum-rollout, instance: c}
             exp_annotations:
               summary: "c does not answer"
-              description: >-
-                Its process ended or hangs, or its machine is gone. The others keep the value and take writes.
+              description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
       - {eval_time: 8m, alertname: UnumDown, exp_alerts: []}
   # Two pods of five go, and come back. Other clusters are whole: in the same job, and with the same name elsewhere.
   - interval: 1m
@@ -43,8 +41,7 @@ tests:
           - exp_labels: {unum_cluster: shop}
             exp_annotations:
               summary: "Cluster shop lacks 2 of its members"
-              description: >-
-                Ask unum status who is missing. Start them, or lower CLUSTER_SIZE if they are gone for good.
+              description: "They are down or unreachable. Run unum status to see which, and start them."
       - {eval_time: 8m, alertname: UnumMembersMissing, exp_alerts: []}
   # No target is known for two minutes, as after a restart of Prometheus. Then one cluster of three goes, and comes back
   # in a new pod.
@@ -62,7 +59,9 @@ tests:
           - exp_labels: {unum_cluster: shop}
             exp_annotations:
               summary: "Prometheus reaches no node of shop"
-              description: "Start its nodes. If it was retired or renamed, silence this alert, which ends after a day."
+              description: >-
+                They are down or unreachable: start them. If you have retired or renamed the cluster, silence this for a
+                day.
       - {eval_time: 9m, alertname: UnumClusterGone, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -74,7 +73,7 @@ tests:
           - exp_labels: {instance: a}
             exp_annotations:
               summary: "a is not ready"
-              description: "Ask its /readyz for the reason. It answers /get only if it holds a value."
+              description: "Load balancers leave it out. Run unum status on its host to see why."
       - {eval_time: 8m, alertname: UnumNotReady, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -87,8 +86,7 @@ tests:
             exp_annotations:
               summary: "The disk of a failed or hangs"
               description: >-
-                It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too;
-                a disk that only hangs is used again as soon as it answers.
+                It takes no writes, but still serves reads. Run unum status on its host to see the disk's fault.
       - {eval_time: 8m, alertname: UnumDiskFailed, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -101,7 +99,9 @@ tests:
           - exp_labels: {instance: a, alarm: key_change_unfinished}
             exp_annotations:
               summary: "a has accepted a second key, or plain datagrams, for an hour"
-              description: "Finish the change of keys. unum status shows who uses which key."
+              description: >-
+                A change of keys is unfinished. Finish it: see "Change the key" in
+                /usr/share/doc/unum/deploy/docs/Security.md.
       - {eval_time: 68m, alertname: UnumKeyChangeUnfinished, exp_alerts: []}
   # The first scrape misses a lost quorum, whose alarm is held back. The alarms of c have alerts of their own.
   - interval: 15s
@@ -119,11 +119,11 @@ tests:
           - exp_labels: {instance: a, alarm: no_quorum}
             exp_annotations:
               summary: "a has the alarm no_quorum"
-              description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
+              description: "Run unum status on its host to see the cause and the next step."
           - exp_labels: {instance: b, alarm: of_a_later_release}
             exp_annotations:
               summary: "b has the alarm of_a_later_release"
-              description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
+              description: "Run unum status on its host to see the cause and the next step."
       - {eval_time: 3m, alertname: UnumAlarm, exp_alerts: []}
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
   - interval: 1m
@@ -148,11 +148,13 @@ tests:
           - exp_labels: {job: unum, instance: a, unum_cluster: shop}
             exp_annotations:
               summary: "a sees only 1 of the running nodes of shop"
-              description: "Compare their /members: some cannot reach others, or have other keys."
+              description: >-
+                The cluster is split, so its nodes may serve different values. Run unum status on that host.
           - exp_labels: {job: unum, instance: b, unum_cluster: shop}
             exp_annotations:
               summary: "b sees only 1 of the running nodes of shop"
-              description: "Compare their /members: some cannot reach others, or have other keys."
+              description: >-
+                The cluster is split, so its nodes may serve different values. Run unum status on that host.
       - {eval_time: 12m, alertname: UnumMembersDiffer, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -164,7 +166,7 @@ tests:
           - exp_labels: {instance: a, copy: behind}
             exp_annotations:
               summary: "1 members have held an older value than a for a minute"
-              description: "Writes usually arrive within milliseconds. Check for lost datagrams, or another --initial."
+              description: "Writes do not reach them. Run unum status on that host to see which they are."
       - {eval_time: 8m, alertname: UnumCopiesBehind, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -175,10 +177,9 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
-              summary: "Writes on a gave way to concurrent ones"
+              summary: "Writes on a were overwritten"
               description: >-
-                Its log names them. Clients that write at the same time need ?seen=, or a database with
-                transactions.
+                Clients wrote to different nodes at the same time. Run unum history to see which writes were lost.
       - {eval_time: 20m, alertname: UnumWritesOverwritten, exp_alerts: []}
   # One cluster is in trouble. In the other, many nodes count the same few suspicions.
   - interval: 1m
@@ -199,10 +200,9 @@ tests:
         exp_alerts:
           - exp_labels: {unum_cluster: shop}
             exp_annotations:
-              summary: "6 suspicions a minute in shop"
+              summary: "6 times a minute, a member seems to be down in shop"
               description: >-
-                Datagrams get lost, or machines are too busy. unum_local_health tells which nodes doubt
-                themselves.
+                Datagrams are lost, or hosts are overloaded. Check the hosts whose unum_local_health is above 0.
       - {eval_time: 25m, alertname: UnumSuspicions, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -214,8 +214,8 @@ tests:
           - exp_labels: {instance: a, reason: flood}
             exp_annotations:
               summary: "a refuses 10 datagrams a second: flood"
-              description:
-                "A non-member, faulty peer or other version. See /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
+              description: >-
+                Look up that reason under "Datagrams are dropped" in /usr/share/doc/unum/deploy/docs/Troubleshooting.md.
       - {eval_time: 25m, alertname: UnumDatagramsRefused, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -228,9 +228,7 @@ tests:
           - exp_labels: {instance: a}
             exp_annotations:
               summary: "a has nearly all of its HTTP connections open"
-              description: >-
-                Soon it closes the oldest silent ones to make room. Check for a client that leaks
-                connections.
+              description: "At the limit, it closes idle ones. Run ss -tn on its host to see which client holds them."
       - {eval_time: 8m, alertname: UnumConnectionsNearLimit, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -243,7 +241,7 @@ tests:
           - exp_labels: {instance: a}
             exp_annotations:
               summary: "Each write on a waits 100ms for the disk"
-              description: "Give it a disk with less to do."
+              description: "The disk is slow or busy. Move the node's data directory to a faster one."
       - {eval_time: 25m, alertname: UnumDiskSlow, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -256,8 +254,8 @@ tests:
             exp_annotations:
               summary: "The clocks of 1 members are days ahead of that of a"
               description: >-
-                Set the clocks right. No restart is needed. The alert for a clock that was five days ahead
-                ends three days later.
+                Run date on each host, and correct the wrong clock. After a clock was five days ahead, this alert lasts
+                three more days.
       - {eval_time: 8m, alertname: UnumClocksDiffer, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -269,7 +267,7 @@ tests:
           - exp_labels: {instance: a, outcome: different}
             exp_annotations:
               summary: "A replay on a ended in a different state from the node"
-              description: "This is a bug in Unum. Please report it, with what /trace says."
+              description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."
       - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}
   # The disk of b hangs for a while, and two nodes say so. Another cluster has a healthy voter of that name.
   - interval: 1m
@@ -289,8 +287,7 @@ tests:
           - exp_labels: {unum_cluster: shop, voter: b, state: disk_hung}
             exp_annotations:
               summary: "Voter b of shop cannot vote: disk_hung"
-              description:
-                "At least one node sees it so. /usr/share/doc/unum/deploy/docs/Voters.md says what to do."
+              description: "Writes need a majority of the voters. Run unum status on that voter's host."
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
   - interval: 1m
     input_series:
