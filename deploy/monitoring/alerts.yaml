@@ -12,6 +12,7 @@ groups:
         # A node that is down has no metrics, so the name of its job must begin with `unum`.
         expr: up{job=~"unum.*"} == 0
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
@@ -22,6 +23,7 @@ groups:
           (unum_cluster_size - sum without (status) (unum_members{status=~"alive|suspect"}))
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info) > 0
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.unum_cluster }} lacks {{ $value }} of its members"
           description: "They are down or unreachable. Run unum status to see which, and start them."
@@ -33,6 +35,7 @@ groups:
         expr: max_over_time(unum_cluster:nodes:count[24h]) unless unum_cluster:nodes:count
         # After its own restart, Prometheus must first find and scrape its targets.
         for: 3m
+        labels: {severity: critical}
         annotations:
           summary: "Prometheus reaches no node of {{ $labels.unum_cluster }}"
           description: >-
@@ -41,11 +44,13 @@ groups:
       - alert: UnumNotReady
         expr: unum_ready == 0
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: "Load balancers leave it out. Run unum status on its host to see why."
       - alert: UnumDiskFailed
         expr: unum_alarm{alarm="disk_failed"} == 1
+        labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} failed or hangs"
           description: >-
@@ -54,6 +59,7 @@ groups:
         expr: unum_alarm{alarm="key_change_unfinished"} == 1
         # Each change of keys raises this alarm for as long as its three steps take.
         for: 1h
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has accepted a second key, or plain datagrams, for an hour"
           description: >-
@@ -64,6 +70,11 @@ groups:
         expr: unum_alarm{alarm!~"disk_failed|key_change_unfinished"} == 1
         # A node holds some alarms back for five seconds, and the alert should fire within a minute of the fault.
         for: 45s
+        labels:
+          # With these alarms, clients are usually still served. An unknown alarm counts as critical.
+          severity: >-
+            {{ if match "certificate_expiring|secrets_refused|disk_degraded|gossip_blocked" $labels.alarm -}}
+            warning{{ else }}critical{{ end }}
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}"
           description: "Run unum status on its host to see the cause and the next step."
@@ -78,6 +89,7 @@ groups:
           < on (cluster, job, namespace, unum_cluster) group_left ()
           count by (cluster, job, namespace, unum_cluster) (unum_cluster_info and unum_cluster_info offset 5m)
         for: 5m
+        labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} of the running nodes of {{ $labels.unum_cluster }}"
           description: "The cluster is split, so its nodes may serve different values. Run unum status on that host."
@@ -85,6 +97,7 @@ groups:
         expr: sum without (status) (unum_members{status=~"alive|suspect"}) > unum_cluster_size
         # A rollout may add a node for a few minutes.
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} members, which is more than the cluster's size"
           description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
@@ -94,17 +107,20 @@ groups:
           max by (cluster, job, namespace, unum_cluster, voter, state) (unum_voter_state{state!="voting"}
           * ignoring (unum_cluster, voter, state) group_left (unum_cluster) unum_cluster_info) == 1
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "Voter {{ $labels.voter }} of {{ $labels.unum_cluster }} cannot vote: {{ $labels.state }}"
           description: "Writes need a majority of the voters. Run unum status on that voter's host."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m
+        labels: {severity: critical}
         annotations:
           summary: "{{ $value }} members have held an older value than {{ $labels.instance }} for a minute"
           description: "Writes do not reach them. Run unum status on that host to see which they are."
       - alert: UnumWritesOverwritten
         expr: increase(unum_overwritten_writes_total[10m]) > 0
+        labels: {severity: warning}
         annotations:
           summary: "Writes on {{ $labels.instance }} were overwritten"
           description: >-
@@ -116,6 +132,7 @@ groups:
           avg by (cluster, job, namespace, unum_cluster) (rate(unum_suspicions_total[5m])
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info) * 60 > 2
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} times a minute, a member seems to be down in {{ $labels.unum_cluster }}"
           description: >-
@@ -123,6 +140,7 @@ groups:
       - alert: UnumDatagramsRefused
         expr: rate(unum_messages_dropped_total[5m]) > 1
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
           description: >-
@@ -130,17 +148,20 @@ groups:
       - alert: UnumConnectionsNearLimit
         expr: unum_http_connections > 0.9 * unum_http_connections_limit
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has nearly all of its HTTP connections open"
           description: "At the limit, it closes idle ones. Run ss -tn on its host to see which client holds them."
       - alert: UnumDiskSlow
         expr: rate(unum_disk_fsync_seconds_sum[5m]) / rate(unum_disk_fsync_seconds_count[5m]) > 0.05
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: "Each write on {{ $labels.instance }} waits {{ $value | humanizeDuration }} for the disk"
           description: "The disk is slow or busy. Move the node's data directory to a faster one."
       - alert: UnumClocksDiffer
         expr: unum_members_clock_ahead > 0
+        labels: {severity: warning}
         annotations:
           summary: "The clocks of {{ $value }} members are days ahead of that of {{ $labels.instance }}"
           description: >-
@@ -148,6 +169,7 @@ groups:
             three more days.
       - alert: UnumReplayDiffers
         expr: increase(unum_replays_total{outcome="different"}[1h]) > 0
+        labels: {severity: warning}
         annotations:
           summary: "A replay on {{ $labels.instance }} ended in a different state from the node"
           description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."

@@ -11,11 +11,11 @@ tests:
       - eval_time: 3m
         alertname: UnumDown
         exp_alerts:
-          - exp_labels: {job: unum, instance: a}
+          - exp_labels: {severity: warning, job: unum, instance: a}
             exp_annotations:
               summary: "a does not answer"
               description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
-          - exp_labels: {job: unum-rollout, instance: c}
+          - exp_labels: {severity: warning, job: unum-rollout, instance: c}
             exp_annotations:
               summary: "c does not answer"
               description: "The node has stopped, hangs, or is out of Prometheus' reach. Run unum status on its host."
@@ -38,7 +38,7 @@ tests:
       - eval_time: 6m
         alertname: UnumMembersMissing
         exp_alerts:
-          - exp_labels: {unum_cluster: shop}
+          - exp_labels: {severity: warning, unum_cluster: shop}
             exp_annotations:
               summary: "Cluster shop lacks 2 of its members"
               description: "They are down or unreachable. Run unum status to see which, and start them."
@@ -56,7 +56,7 @@ tests:
       - eval_time: 7m
         alertname: UnumClusterGone
         exp_alerts:
-          - exp_labels: {unum_cluster: shop}
+          - exp_labels: {severity: critical, unum_cluster: shop}
             exp_annotations:
               summary: "Prometheus reaches no node of shop"
               description: >-
@@ -70,7 +70,7 @@ tests:
       - eval_time: 3m
         alertname: UnumNotReady
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "a is not ready"
               description: "Load balancers leave it out. Run unum status on its host to see why."
@@ -82,7 +82,7 @@ tests:
       - eval_time: 0m
         alertname: UnumDiskFailed
         exp_alerts:
-          - exp_labels: {instance: a, alarm: disk_failed}
+          - exp_labels: {severity: critical, instance: a, alarm: disk_failed}
             exp_annotations:
               summary: "The disk of a failed or hangs"
               description: >-
@@ -96,7 +96,7 @@ tests:
       - eval_time: 60m
         alertname: UnumKeyChangeUnfinished
         exp_alerts:
-          - exp_labels: {instance: a, alarm: key_change_unfinished}
+          - exp_labels: {severity: warning, instance: a, alarm: key_change_unfinished}
             exp_annotations:
               summary: "a has accepted a second key, or plain datagrams, for an hour"
               description: >-
@@ -108,6 +108,7 @@ tests:
     input_series:
       - {series: 'unum_alarm{instance="a",alarm="no_quorum"}', values: '0 1x7 0x10'}
       - {series: 'unum_alarm{instance="a",alarm="cut_off"}', values: '0x18'}
+      - {series: 'unum_alarm{instance="b",alarm="certificate_expiring"}', values: '1x8 0x10'}
       - {series: 'unum_alarm{instance="b",alarm="of_a_later_release"}', values: '1x8 0x10'}
       - {series: 'unum_alarm{instance="c",alarm="disk_failed"}', values: '1x18'}
       - {series: 'unum_alarm{instance="c",alarm="key_change_unfinished"}', values: '1x18'}
@@ -116,13 +117,17 @@ tests:
       - eval_time: 1m
         alertname: UnumAlarm
         exp_alerts:
-          - exp_labels: {instance: a, alarm: no_quorum}
+          - exp_labels: {severity: critical, instance: a, alarm: no_quorum}
             exp_annotations:
               summary: "a has the alarm no_quorum"
               description: "Run unum status on its host to see the cause and the next step."
-          - exp_labels: {instance: b, alarm: of_a_later_release}
+          - exp_labels: {severity: critical, instance: b, alarm: of_a_later_release}
             exp_annotations:
               summary: "b has the alarm of_a_later_release"
+              description: "Run unum status on its host to see the cause and the next step."
+          - exp_labels: {severity: warning, instance: b, alarm: certificate_expiring}
+            exp_annotations:
+              summary: "b has the alarm certificate_expiring"
               description: "Run unum status on its host to see the cause and the next step."
       - {eval_time: 3m, alertname: UnumAlarm, exp_alerts: []}
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
@@ -145,12 +150,12 @@ tests:
       - eval_time: 10m
         alertname: UnumMembersDiffer
         exp_alerts:
-          - exp_labels: {job: unum, instance: a, unum_cluster: shop}
+          - exp_labels: {severity: critical, job: unum, instance: a, unum_cluster: shop}
             exp_annotations:
               summary: "a sees only 1 of the running nodes of shop"
               description: >-
                 The cluster is split, so its nodes may serve different values. Run unum status on that host.
-          - exp_labels: {job: unum, instance: b, unum_cluster: shop}
+          - exp_labels: {severity: critical, job: unum, instance: b, unum_cluster: shop}
             exp_annotations:
               summary: "b sees only 1 of the running nodes of shop"
               description: >-
@@ -163,7 +168,7 @@ tests:
       - eval_time: 3m
         alertname: UnumCopiesBehind
         exp_alerts:
-          - exp_labels: {instance: a, copy: behind}
+          - exp_labels: {severity: critical, instance: a, copy: behind}
             exp_annotations:
               summary: "1 members have held an older value than a for a minute"
               description: "Writes do not reach them. Run unum status on that host to see which they are."
@@ -175,7 +180,7 @@ tests:
       - eval_time: 5m
         alertname: UnumWritesOverwritten
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "Writes on a were overwritten"
               description: >-
@@ -198,7 +203,7 @@ tests:
       - eval_time: 12m
         alertname: UnumSuspicions
         exp_alerts:
-          - exp_labels: {unum_cluster: shop}
+          - exp_labels: {severity: warning, unum_cluster: shop}
             exp_annotations:
               summary: "6 times a minute, a member seems to be down in shop"
               description: >-
@@ -211,7 +216,7 @@ tests:
       - eval_time: 12m
         alertname: UnumDatagramsRefused
         exp_alerts:
-          - exp_labels: {instance: a, reason: flood}
+          - exp_labels: {severity: warning, instance: a, reason: flood}
             exp_annotations:
               summary: "a refuses 10 datagrams a second: flood"
               description: >-
@@ -225,7 +230,7 @@ tests:
       - eval_time: 3m
         alertname: UnumConnectionsNearLimit
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "a has nearly all of its HTTP connections open"
               description: "At the limit, it closes idle ones. Run ss -tn on its host to see which client holds them."
@@ -238,7 +243,7 @@ tests:
       - eval_time: 12m
         alertname: UnumDiskSlow
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "Each write on a waits 100ms for the disk"
               description: "The disk is slow or busy. Move the node's data directory to a faster one."
@@ -250,7 +255,7 @@ tests:
       - eval_time: 1m
         alertname: UnumClocksDiffer
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "The clocks of 1 members are days ahead of that of a"
               description: >-
@@ -264,7 +269,7 @@ tests:
       - eval_time: 5m
         alertname: UnumReplayDiffers
         exp_alerts:
-          - exp_labels: {instance: a, outcome: different}
+          - exp_labels: {severity: warning, instance: a, outcome: different}
             exp_annotations:
               summary: "A replay on a ended in a different state from the node"
               description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."
@@ -284,7 +289,7 @@ tests:
       - eval_time: 3m
         alertname: UnumVoterCannotVote
         exp_alerts:
-          - exp_labels: {unum_cluster: shop, voter: b, state: disk_hung}
+          - exp_labels: {severity: warning, unum_cluster: shop, voter: b, state: disk_hung}
             exp_annotations:
               summary: "Voter b of shop cannot vote: disk_hung"
               description: "Writes need a majority of the voters. Run unum status on that voter's host."
@@ -299,7 +304,7 @@ tests:
       - eval_time: 11m
         alertname: UnumSizeTooSmall
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "a sees 4 members, which is more than the cluster's size"
               description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."

@@ -29,6 +29,11 @@ def test_each_alert_fires_and_clears_in_its_own_tests():
     run(["promtool", "test", "rules", "alerts_test.yaml"], cwd=MONITORING)
 
 
+def test_each_alert_has_a_severity():
+    (group,) = yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
+    assert {rule["alert"] for rule in group["rules"] if "severity" in rule.get("labels", {})} == ALERTS
+
+
 def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
     node = start(disk=True).writable()
     assert node.ask("POST /set/1?for=1h").status == 200
@@ -62,7 +67,7 @@ def test_a_long_rollout_fires_no_alert(tmp_path, are_targets_replaced):
 
 def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):
     series = {f'unum_cluster_info{{unum_cluster="gone-{hours}h"}}': f"1x{60 - hours}" for hours in (23, 25)}
-    alert = 'ALERTS{alertname="UnumClusterGone",alertstate="firing",unum_cluster="gone-23h"}'
+    alert = 'ALERTS{alertname="UnumClusterGone",alertstate="firing",severity="critical",unum_cluster="gone-23h"}'
     check_queries(tmp_path, series, {"ALERTS": [{"labels": alert, "value": 1}]}, unit="h")
 
 
