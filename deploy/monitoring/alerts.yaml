@@ -41,6 +41,25 @@ groups:
           description: >-
             They are down or unreachable: start them. If you have retired or renamed the cluster, silence this for a
             day.
+      # A node that restarts is not ready until it has the cluster's value, so it counts in neither of the next rules.
+      - record: unum_cluster:generation:min
+        expr: >-
+          min by (cluster, job, namespace, unum_cluster) ((unum_generation and unum_ready == 1)
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
+      - alert: UnumValueLost
+        # Every node is behind a generation that all had reached. A comparison with the greatest earlier generation
+        # would also fire when the only node that has it cannot be scraped.
+        expr: >-
+          max by (cluster, job, namespace, unum_cluster) ((unum_generation and unum_ready == 1)
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
+          < max_over_time(unum_cluster:generation:min[24h])
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.unum_cluster }} has lost its value"
+          description: >-
+            Its nodes have started over without their data, or with old data. Follow "Restore a backup" in
+            /usr/share/doc/unum/deploy/docs/Runbooks.md.
       - alert: UnumNotReady
         expr: unum_ready == 0
         for: 1m

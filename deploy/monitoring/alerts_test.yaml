@@ -309,3 +309,60 @@ tests:
               summary: "a sees 4 members, which is more than the cluster's size"
               description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
       - {eval_time: 15m, alertname: UnumSizeTooSmall, exp_alerts: []}
+  # After an outage, a cluster starts over in a new pod, until a write is forced. Another cluster keeps its value.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_generation{instance="a"}', values: '7 7 stale'}
+      - {series: 'unum_ready{instance="a"}', values: '1 1 stale'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
+      - {series: 'unum_generation{instance="new"}', values: '_x90 0x4 1800000000000'}
+      - {series: 'unum_ready{instance="new"}', values: '_x90 1x5'}
+      - {series: 'unum_cluster_info{instance="new",unum_cluster="shop"}', values: '_x90 1x5'}
+      - {series: 'unum_generation{instance="b"}', values: '9x95'}
+      - {series: 'unum_ready{instance="b"}', values: '1x95'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="lock"}', values: '1x95'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}
+      - eval_time: 91m
+        alertname: UnumValueLost
+        exp_alerts:
+          - exp_labels: {severity: critical, unum_cluster: shop}
+            exp_annotations:
+              summary: "Cluster shop has lost its value"
+              description: >-
+                Its nodes have started over without their data, or with old data. Follow "Restore a backup" in
+                /usr/share/doc/unum/deploy/docs/Runbooks.md.
+      - {eval_time: 95m, alertname: UnumValueLost, exp_alerts: []}
+  # One node starts over, while the other keeps the value.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_generation{instance="a"}', values: '7x9'}
+      - {series: 'unum_ready{instance="a"}', values: '1x9'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1x9'}
+      - {series: 'unum_generation{instance="b"}', values: '7 7 0x7'}
+      - {series: 'unum_ready{instance="b"}', values: '1x9'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '1x9'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}
+  # The only node with the latest write cannot be scraped.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_generation{instance="a"}', values: '7 7 stale'}
+      - {series: 'unum_ready{instance="a"}', values: '1 1 stale'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
+      - {series: 'unum_generation{instance="b"}', values: '6x9'}
+      - {series: 'unum_ready{instance="b"}', values: '1x9'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '1x9'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}
+  # One node restarts and waits for the other, which cannot be scraped.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_generation{instance="a"}', values: '7 7 stale'}
+      - {series: 'unum_ready{instance="a"}', values: '1 1 stale'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
+      - {series: 'unum_generation{instance="b"}', values: '7 7 0x7'}
+      - {series: 'unum_ready{instance="b"}', values: '1 1 0x7'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '1x9'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}

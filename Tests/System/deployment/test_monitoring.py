@@ -239,7 +239,21 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
     assert ALERTS - prometheus.expected == {
-        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumClusterGone", "UnumVoterCannotVote"}
+        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumClusterGone", "UnumVoterCannotVote",
+        "UnumValueLost"}
+
+
+@pytest.mark.slow
+def test_a_cluster_that_starts_over_raises_its_alert_until_a_write_is_forced(network):
+    (node,) = network.cluster(1, "--size", 1)
+    until(lambda: node.write(1))
+    prometheus = Prometheus(network, 1)
+    prometheus.expected |= {"UnumDown", "UnumNotReady"}
+    until(lambda: prometheus.query("unum_cluster:generation:min > 0"))
+    node.start()
+    prometheus.expect("UnumValueLost")
+    assert node.ask("POST /set/1?force").status == 200
+    until(lambda: not prometheus.firing())
 
 
 @pytest.mark.slow
