@@ -94,7 +94,8 @@ def blocks(path, heading=None):
         elif token.info == "console":
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
-            assert token.info in ("text", "swift", "python", "yaml", "ini", "promql", "crontab", "nginx", "caddy", "mermaid"), token.content
+            languages = "text", "swift", "python", "yaml", "ini", "promql", "crontab", "nginx", "caddy", "haproxy", "mermaid"
+            assert token.info in languages, token.content
 
 
 def recipe_for_instance(name="rollout", number=0, variables=""):

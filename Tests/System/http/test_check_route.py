@@ -7,7 +7,7 @@ import pytest
 from unum_harness.client import JSON
 from unum_harness.commands import tool
 from unum_harness.project import ROOT
-from unum_harness.tools.nginx import MAIN, start_nginx
+from unum_harness.tools.nginx import start_nginx
 from unum_harness.waiting import until
 
 
@@ -45,7 +45,7 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0_and_opens_no_route(ne
     lines = lines.replace("127.0.0.1:8080", "unum.internal:8080")
     (tmp_path / "page").write_text("Welcome.")
     if server == "nginx":
-        start_nginx(node.host, tmp_path, MAIN.replace("include unum.conf;", f"server {{ root {tmp_path};\n{lines}}}"))
+        start_nginx(node.host, tmp_path, f"root {tmp_path};\n{lines}")
     else:
         (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
         node.host.spawn([tool("caddy"), "run", "--config", tmp_path / "Caddyfile"], {"HOME": tmp_path})

@@ -1,4 +1,4 @@
-"""A node that stops loses no response: alone, and in a rolling restart behind nginx, HAProxy and a client with a pool of connections."""
+"""A node that stops loses no response: alone, and in a rolling restart behind HAProxy and a client with a pool of connections."""
 
 import collections
 import contextlib
@@ -8,16 +8,13 @@ import itertools
 import random
 import resource
 import select
-import shutil
 import socket
 import threading
 
 import pytest
 
 from unum_harness.client import JSON, request
-from unum_harness.commands import run, tool
-from unum_harness.project import ROOT
-from unum_harness.tools.nginx import NAME, NGINX_CERTIFICATE, start_nginx
+from unum_harness.commands import tool
 from unum_harness.waiting import meanwhile, until
 
 
@@ -119,15 +116,8 @@ def start_balancer(name, host, directory):
     """The addresses that clients use."""
     if name == "a pool":
         return [(address, 8080) for address in ADDRESSES]
-    if name == "haproxy":
-        (directory / "haproxy.cfg").write_text(HAPROXY)
-        host.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
-    else:
-        # Our own file, with a port without TLS, and each client on another node.
-        shutil.copy(ROOT / "deploy/nginx/unum.conf", directory)
-        run("sed -i 's/listen 443 ssl/listen 8080/; s/hash $remote_addr/hash $remote_port/' unum.conf", cwd=directory)
-        run(NGINX_CERTIFICATE, cwd=directory)
-        start_nginx(host, directory)
+    (directory / "haproxy.cfg").write_text(HAPROXY)
+    host.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
     until(lambda: socket.socket().connect_ex(("127.0.0.1", 8080)) == 0)
     return [("127.0.0.1", 8080)]
 
@@ -143,14 +133,14 @@ class PooledClient:
             self.connection = http.client.HTTPConnection(*next(self.addresses), timeout=20)
             with contextlib.suppress(ConnectionRefusedError):
                 self.connection.connect()
-        self.connection.request("POST", "/set/1", headers={"Host": NAME})
+        self.connection.request("POST", "/set/1")
         response = self.connection.getresponse()
         response.read()
         return response.status
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("balancer", ["nginx", "haproxy", "a pool"])
+@pytest.mark.parametrize("balancer", ["haproxy", "a pool"])
 def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_path, balancer):
     nodes = network.cluster(3, "--drain", "1")
     host = network.join("10.0.0.100/24")
@@ -162,7 +152,7 @@ def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_pat
             statuses[status] += 1
 
     def are_all_in_use():
-        """nginx takes a restarted node back after ten seconds, and a pool only when its own node stops."""
+        """A pool takes a restarted node back only when its own node stops."""
         return statuses[200] > 100 if balancer == "a pool" else all(node.metrics()["unum_sets_total"] > 100 for node in nodes)
 
     until(lambda: PooledClient(addresses).write() == 200)
