@@ -202,7 +202,8 @@ def test_the_archive_brings_a_unit_that_runs(machine):
     await_value(machine, 42)
     machine.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
     assert machine.run("cat /var/lib/unum-watch/file/value") == "42"
-    assert not machine.can("systemctl start unum-watch@b") and "There is an instance unum@b" in machine.journal()
+    assert not machine.can("systemctl start unum-watch@b") and "also has the cluster of unum@b" in machine.journal()
+    assert "Not started" not in machine.run("systemctl status --full unum-watch@file")
 
 
 @pytest.fixture
