@@ -310,7 +310,7 @@ def remove_unum(machine):
     for commands in blocks(GUIDE / "Runbooks.md", "Remove Unum"):
         type_on([machine], commands)
     assert machine.run("curl -s $(hostname)") == "Welcome."
-    assert machine.run("find /etc /usr /var/lib -name '*unum*'") == ""
+    assert machine.run("find /etc /usr /var/lib -name '*unum*' -o -name after-watch.conf") == ""
 
 
 def scrape(network, host, token, folder):
