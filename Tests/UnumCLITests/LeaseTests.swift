@@ -158,7 +158,14 @@ private final class FakeVoters: ValueStore, LeaseStore {
     }
     try await lease.renew()
     while lease.permission() == .mayRun { voters.advance(.seconds(step)) }
-    #expect(lease.causeOfLoss.contains(step == 1 ? "no answer" : "slept, or this process was stopped, for 60"))
+    #expect(lease.causeOfLoss.contains(step == 1 ? "no node answered" : "slept, or this process was stopped, for 60"))
+  }
+
+  @Test func `a node's error gets a line of its own`() async throws {
+    let lease = try await held()
+    voters.fail(.refused(.noMajority))
+    try await lease.renew()
+    #expect(voters.reports.all == ["refused", "the voters have not confirmed a write to the lock; still trying"])
   }
 
   @Test func `a holder that was paused gets no more time before the kill`() async throws {

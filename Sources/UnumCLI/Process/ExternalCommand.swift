@@ -27,7 +27,7 @@ struct ExternalCommand: Sendable {
 
   /// Why the program did not start. The system also says "no such file" if only a script's interpreter is missing.
   func explanation(of error: Errno) -> (cause: String, remedy: String) {
-    let generalRemedy = "name a program and its arguments, or give a shell's line to sh -c"
+    let generalRemedy = "check its name, or use sh -c '...' for a shell command"
     guard error == .noSuchFileOrDirectory || error == .permissionDenied else {
       return (error.description, generalRemedy)
     }
@@ -36,7 +36,7 @@ struct ExternalCommand: Sendable {
       return ("there is no such program", generalRemedy)
     }
     guard CurrentProcess.mayExecute(path) else { return ("it is not executable", "allow that with chmod +x \(path)") }
-    return ("the interpreter that it names is missing", "begin it with a line such as #!/bin/sh")
+    return ("its interpreter is missing", "check its first line, such as #!/bin/sh")
   }
 
   /// The paths at which the system looks for the program.

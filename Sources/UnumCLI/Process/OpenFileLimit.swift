@@ -13,7 +13,7 @@ enum OpenFileLimit {
   /// The error for a limit that is too low for a client.
   struct TooLowError: Error, CustomStringConvertible {
     let allowed: Int
-    var description: String { "this process may open \(allowed) files, and needs \(minimumForClient) to ask" }
+    var description: String { "this process may open \(allowed) files, and needs \(minimumForClient); raise ulimit -n" }
   }
 
   static func raiseForNode() throws(StartError) -> Int {

@@ -135,7 +135,7 @@ final class Supervisor: Sendable {
     let daemons = run.abandonUnstoppableDaemons()
     guard !daemons.isEmpty else { return }
     Terminal.printError(
-      "not permitted to signal \(daemons.names), which will run on without the lock; give --keep-daemons if it should",
+      "not permitted to signal \(daemons.names), which keeps running without the lock; stop it if it needs the lock",
       level: .warning)
   }
 

@@ -148,7 +148,7 @@ final class ValueFile: Sendable {
       guard isPermanent else { throw error }
       // As a last resort, replace the file with one that belongs to us.
       try replace(with: text, like: original, keepsOwner: false)
-      return "it now belongs to this user, who may neither write to the old file nor keep its owner"
+      return "written, but it now belongs to this user, who had no permission to write to the old file"
     }
   }
 

@@ -152,7 +152,7 @@ def test_a_command_needs_twelve_files_however_many_processors_there_are(node, co
         unum(f"{command} 127.0.0.1:{node.port}", before=["prlimit", f"--nofile={files}"], NIO_SINGLETON_GROUP_LOOP_COUNT="32")
         for files in (8, 12))
     assert (few.returncode, enough.returncode) == (status, 0)
-    assert "this process may open 8 files, and needs 12 to ask" in few.stdout + few.stderr
+    assert "this process may open 8 files, and needs 12; raise ulimit -n" in few.stdout + few.stderr
 
 
 def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):

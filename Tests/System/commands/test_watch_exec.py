@@ -492,7 +492,7 @@ def test_a_mistake_is_one_line(watch, options, complaint):
 
 @pytest.mark.parametrize("name, text, mode, complaint", [
     ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
-    ("./job", "#!/bin/sh\r\n", 0o755, "(the interpreter that it names is missing;"),
+    ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
     ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"), ("./other", "", 0o755, "(there is no such program;")])
 def test_a_script_that_cannot_start_is_told_why_and_raises_the_alarm(node, watch, tmp_path, name, text, mode, complaint):
     (tmp_path / "job").touch(mode)

@@ -39,7 +39,7 @@ final class Lease: Sendable {
     var conflictingStamp: Stamp?
     /// When to kill the command. Set once the lease is lost, which is final.
     var killTime: Instant?
-    var lastFailure: String?
+    var lastFailure: StoreError?
     /// When `permission()` was last called. The holder calls it many times in each renewal interval.
     var checkedAt: Instant?
     /// For how long this process was suspended, if the lease ran out during the suspension.
@@ -123,7 +123,7 @@ final class Lease: Sendable {
     repeat {
       attempt += 1
       if attempt == Self.attemptWithWarning {
-        report("writes take too long for a lock of \(duration.formatted); raise --for; still trying")
+        report("still trying to take the lock: writes are too slow for --for \(duration.formatted); raise it")
       }
       stamp = try await claim(value, on: stamp, every: round, retriesAllErrors: false, timeout: { timeout })
     } while needsRenewalBeforeStart
@@ -190,8 +190,8 @@ final class Lease: Sendable {
         return "this machine slept, or this process was stopped, for \(roundedSuspension.formatted)"
       }
       if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
-      let failure = state.lastFailure ?? "no answer"
-      return "it was not renewed in time (\(failure))"
+      let cause = state.lastFailure?.briefCause ?? "no node answered"
+      return "it was not renewed in time, because \(cause); check the cluster with unum status"
     }
   }
 
@@ -305,12 +305,11 @@ final class Lease: Sendable {
         return Response(stamp: current, outcome: .refused)
       }
     } onFailure: { error, haveAllNodesFailed in
-      state.withLockedValue { $0.lastFailure = error.description }
+      state.withLockedValue { $0.lastFailure = error }
       // Failures of single nodes are routine.
       guard haveAllNodesFailed else { return }
       guard retriesAllErrors || error.code.isRetryable else { throw error }
-      let isNewCause = causes.insert(error)
-      if isNewCause { report("\(error); still trying") }
+      causes.reportIfNew(error, outcome: "the voters have not confirmed a write to the lock", to: report)
     }
     response.hasOtherCopies = copies.withLockedValue { $0 > 1 }
     return response
@@ -321,9 +320,22 @@ final class Lease: Sendable {
 struct ReportedCauses {
   private var texts: Set<String> = []
 
-  /// Returns whether the error has a new cause. Digits are ignored, because they may change from try to try.
-  mutating func insert(_ error: StoreError) -> Bool {
+  /// Reports the error, and in a second line what it means for the lock.
+  mutating func reportIfNew(_ error: StoreError, outcome: String, to report: (String) -> Void) {
+    // Digits are ignored, because they may change from try to try.
     let cause = error.description.filter { !$0.isNumber }
-    return texts.insert(cause).inserted
+    guard texts.insert(cause).inserted else { return }
+    report(error.description)
+    report("\(outcome); still trying")
+  }
+}
+
+extension StoreError {
+  /// What the node did, as a clause without an outcome or a remedy.
+  fileprivate var briefCause: String {
+    guard let failure = failures.last else { return "the last write failed (\(code.rawValue))" }
+    guard let refusal = failure.refusal else { return "\(failure.address) did not answer" }
+    if [401, 403].contains(refusal.status) { return "\(failure.address) refused the token" }
+    return "\(failure.address) did not confirm the write (\(code.rawValue))"
   }
 }

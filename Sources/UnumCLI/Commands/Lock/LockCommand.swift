@@ -168,7 +168,7 @@ struct LockCommand: AsyncParsableCommand {
     do {
       return try await Watchdog()
     } catch {
-      Terminal.printError("cannot run /bin/sh, which ends the command if this process is killed (\(error)); install it")
+      Terminal.printError("the command has not run: unum lock needs /bin/sh, which cannot be started (\(error))")
       throw ExitCode(Status.notStarted)
     }
   }
@@ -198,7 +198,7 @@ struct LockCommand: AsyncParsableCommand {
     case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
-      Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
+      Terminal.printError("the command has not run: a lock needs voters, and this cluster has none; see --voters")
     case let error as StoreError: await error.report(asJSON: false, trust: trust, setup: setup)
     default: Terminal.printError("\(error)")
     }

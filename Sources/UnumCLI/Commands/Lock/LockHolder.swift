@@ -105,8 +105,8 @@ final class LockHolder: Sendable {
   private func reportEndedDaemons() {
     guard !run.endedDaemons.isEmpty else { return }
     Terminal.printError(
-      "ended \(run.endedDaemons.names) in another session; "
-        + "a daemon stays only with --keep-daemons, and only if the command ends by itself")
+      "ended \(run.endedDaemons.names), which \(command.name) left running; "
+        + "--keep-daemons keeps daemons if the command ends by itself")
   }
 
   private func enforceLease() {

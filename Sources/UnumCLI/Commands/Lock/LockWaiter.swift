@@ -77,12 +77,13 @@ final class LockWaiter: Sendable {
 
   private func reportGivingUp(after limit: Duration?) {
     let reason = lastReason.withLockedValue { $0 }
-    let haveVotersResponded = reason != nil
-    if !haveVotersResponded { Terminal.printError("the voters, or the name servers, have not answered") }
     if isQuiet, reason == .heldByOther { return }
     var failure = "did not get the lock"
     if waits, let limit { failure += " within \(limit.formatted)" }
-    Terminal.printError("\(failure), so the command has not run")
+    failure += ", so the command has not run"
+    let haveVotersResponded = reason != nil
+    if !haveVotersResponded { failure += ": the voters have not answered; check them with unum status" }
+    Terminal.printError(failure)
   }
 
   private func contend() async throws -> Outcome {
@@ -131,8 +132,8 @@ final class LockWaiter: Sendable {
     if !hasExplicitCluster, let address = client.addressInOtherCluster {
       throw StoreError(
         .refused,
-        "\(address) belongs to another cluster than '\(client.cluster ?? "")', so it is unclear which lock is meant; "
-          + "name the cluster with --cluster")
+        "did not get the lock: \(address) belongs to another cluster than '\(client.cluster ?? "")'; "
+          + "choose one with --cluster")
     }
     guard stamp.value == 0 else {
       report(BusyReason(stamp))
@@ -153,8 +154,8 @@ final class LockWaiter: Sendable {
     var text =
       switch reason {
       case .heldByOther: "another command holds the lock"
-      case .valueWithoutTimer(let value): "the value \(value) has no timer, so it is not a lock that will end \(advice)"
-      case .timer(let then): "the value's timer ends in \(then) and not in 0, so it will not free the lock \(advice)"
+      case .valueWithoutTimer(let value): "the lock is blocked: the value \(value) has no timer \(advice)"
+      case .timer(let then): "the lock is blocked: the value's timer ends in \(then), not in 0 \(advice)"
       }
     if waits { text += "; waiting" }
     Terminal.printError(text)
@@ -204,8 +205,7 @@ final class LockWaiter: Sendable {
     } onFailure: { error, haveAllNodesFailed in
       guard haveAllNodesFailed else { return }
       guard shouldRetry(error) else { throw error }
-      let isNewCause = causes.insert(error)
-      if isNewCause { Terminal.printError("\(error); still trying") }
+      causes.reportIfNew(error, outcome: "cannot tell whether the lock is free") { Terminal.printError($0) }
       // The last line printed is now this error, so report the lock's state again once the nodes respond.
       lastReason.withLockedValue { $0 = nil }
     }
