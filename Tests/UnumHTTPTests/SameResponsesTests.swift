@@ -94,7 +94,7 @@ import UnumText
     }
     let tooLong = try await RawResponse(
       to: "POST /set/1", unknown, body: String(repeating: " ", count: 4097), atPort: port)
-    #expect(tooLong.has(413, "at most 4096 bytes"))
+    #expect(tooLong.has(413, "the limit is 4096 bytes"))
     return responses
   }
 

@@ -75,7 +75,7 @@ struct AccessRules: Equatable, Sendable {
     let example = hasToken ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
     var problem = RouteError(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
-      problem.detail = "No member signed this with a key of this node; write with /set. " + problem.detail
+      problem.detail = "Not written: /notify needs a member's signature, or a token with the scope \(scope). Use /set."
       problem.settings = [.opensNotify]
     }
     var challenge = "Bearer realm=\"unum\""
@@ -85,7 +85,8 @@ struct AccessRules: Equatable, Sendable {
       problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
     } else if !authorization.isEmpty {
-      problem.detail = "This node does not know the token that came with this request. " + problem.detail
+      problem.detail = "This node refused the token. Use a current one with the scope \(scope)."
+      problem.settings = []
       challenge += ", error=\"invalid_token\""
     }
     problem.fields = ["WWW-Authenticate": challenge]

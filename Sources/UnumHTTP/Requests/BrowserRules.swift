@@ -107,15 +107,15 @@ struct BrowserRules: Sendable {
       let hostName = UntrustedText.visible(host?.host ?? "")
       throw RouteError(
         .misdirectedRequest, "other_host",
-        "This node does not answer browsers under the name \"\(hostName)\": "
-          + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
+        "The host name \"\(hostName)\" is not allowed for browsers. Use the node's IP address, or allow the name.",
+        about: [.allowedHosts])
     }
     guard changesState(request) else { return }
     // `mayBeBrowser` is not needed here. Another site's page can fake its User-Agent only in a CORS request, whose
     // Origin field makes `isBrowser` true.
     guard fields.isBrowser else { return }
     guard let reason = reasonToRefuseWrite(fields, host) else { return }
-    throw RouteError(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
+    throw RouteError(.forbidden, "forbidden", "Not written: \(reason). Write with a program such as curl.")
   }
 
   /// Whether a request may change the value or an alarm. A watcher that gives its name may raise or clear an alarm.
@@ -134,9 +134,9 @@ struct BrowserRules: Sendable {
   }
 
   private func reasonToRefuseWrite(_ fields: BrowserFields, _ host: Authority) -> String? {
-    if fields.isPrefetch { return "a browser asked in advance, before anybody clicked" }
+    if fields.isPrefetch { return "a browser prefetched this link" }
     if fields.site == nil, fields.origin == nil {
-      return "a browser sent this, and browsers name the requesting page only with POST, over HTTPS or to localhost"
+      return "a browser may write only with POST, over HTTPS or to localhost"
     }
     if let site = fields.site, site != "same-origin", site != "none" {
       return "a browser sent this for a page of another site"

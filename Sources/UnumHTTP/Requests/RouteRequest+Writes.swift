@@ -19,12 +19,10 @@ extension RouteRequest {
     if hasVoters, fields["idempotency-key"] != nil {
       throw RouteError(
         .badRequest, "idempotency_key",
-        "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
-          + "ETag that you read makes a write safe to repeat.")
+        "Not written: Idempotency-Key is not supported. To repeat a write safely, use If-Match instead.")
     }
     guard fields["if-none-match"] == nil else {
-      throw .badRequest(
-        "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
+      throw .badRequest("Not written: writes do not support If-None-Match. Leave it out.")
     }
     if !hasVoters {
       let isUnconditionalSet = route == .set && fields["if-match"] == nil
@@ -42,7 +40,7 @@ extension RouteRequest {
     let (duration, then) = try parseTimer()
     if namesSingleBit {
       guard duration == nil else {
-        throw .badRequest("Nothing was written: only a whole value can be timed, so a single bit takes no for=.")
+        throw .badRequest("Not written: a single bit cannot be timed. Leave out for=, or set the whole value.")
       }
       let (bit, isOn) = try parseBitState()
       return .setBit(bit, to: isOn)
@@ -71,8 +69,8 @@ extension RouteRequest {
       ["on", "off"].contains(arguments[1])
     else {
       throw .badRequest(
-        "Nothing was done: a single bit is one of bit-0 to bit-63 and then on or off, as in "
-          + "\(specification.path)/bit-3/on, and \(quoted(arguments.joined(separator: "/"))) is not.")
+        "Nothing was done: invalid bit \(quoted(arguments.joined(separator: "/"))). "
+          + "Expected bit-0 to bit-63 and then on or off, as in \(specification.path)/bit-3/on.")
     }
     return (bit, arguments[1] == "on")
   }
@@ -82,7 +80,7 @@ extension RouteRequest {
     let duration = try self.duration("for", allowed: Stamp.Timer.durations)
     let then = try parameter("then", is: Self.valueDescription) { Int64(valueText: $0) }
     if then != nil, duration == nil {
-      throw .badRequest("Nothing was done: then= needs for=, the time after which it follows, as in for=30m&then=0.")
+      throw .badRequest("Nothing was done: then= needs for=, as in for=30m&then=0.")
     }
     return (duration, then)
   }
@@ -99,14 +97,15 @@ extension RouteRequest {
     guard !text.isEmpty else { throw missingValueError }
     guard let value = Int64(valueText: text) else {
       throw .badRequest(
-        "A value is \(Self.valueDescription), as in \(specification.path)/5, and \(quoted(text)) is not.")
+        "Nothing was done: invalid value \(quoted(text)). "
+          + "Expected \(Self.valueDescription), as in \(specification.path)/5.")
     }
     return value
   }
 
   var missingValueError: RouteError {
     .badRequest(
-      "Nothing was written, because there is no value: give one as in \(specification.path)/5, or as the body of POST "
+      "Not written: the request has no value. Give one as in \(specification.path)/5, or as the body of POST "
         + "\(specification.path).")
   }
 
@@ -114,7 +113,7 @@ extension RouteRequest {
   private func bodyText() throws(RouteError) -> String {
     guard let body else { return "" }
     guard body.readableBytes <= RouteRequest.maximumValueBodySize else {
-      throw .badRequest("Nothing was written: a value is \(Self.integerDescription), and the body is longer than that.")
+      throw .badRequest("Not written: the body is too long. Expected \(Self.integerDescription).")
     }
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
   }
@@ -124,7 +123,7 @@ extension RouteRequest {
     guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
       throw .badRequest(
-        "Nothing was written: If-Match is one ETag, as in \"7.5\", or *, and \(UntrustedText.visible(tag)) is not.")
+        "Not written: invalid If-Match \(UntrustedText.visible(tag)). Expected one ETag, as in \"7.5\", or *.")
     }
     return stamp
   }
@@ -150,16 +149,17 @@ extension RouteRequest {
   /// Parses an unencrypted notify: `/notify/<value>/<generation>` and its query.
   func parseNotify() throws(RouteError) -> NotifyContent {
     guard arguments.count == 2 else {
-      throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
+      throw .badRequest("Not written: invalid path. Expected /notify/<value>/<generation>?notifier=<name>.")
     }
     guard let value = Int64(arguments[0]) else {
-      throw .badRequest("A value is \(Self.integerDescription), and \(quoted(arguments[0])) is not.")
+      throw .badRequest("Not written: invalid value \(quoted(arguments[0])). Expected \(Self.integerDescription).")
     }
     guard let generation = UInt64(arguments[1]) else {
-      throw .badRequest("A generation is an integer from 0 to \(UInt64.max), and \(quoted(arguments[1])) is not.")
+      throw .badRequest(
+        "Not written: invalid generation \(quoted(arguments[1])). Expected an integer from 0 to \(UInt64.max).")
     }
     guard self["wait"] == nil else {
-      throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.")
+      throw .badRequest("Not written: /notify does not support wait=. To wait for copies, write with /set.")
     }
     // Only Unum nodes send a `Lineage`. A notify from curl or from the Go tutorial's program has none.
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
@@ -173,7 +173,7 @@ extension RouteRequest {
   private func notifiedTimer() throws(RouteError) -> Stamp.Timer? {
     let (duration, then) = try parseTimer()
     guard let duration else { return nil }
-    guard let then else { throw .badRequest("Nothing was merged: a notify with for= needs then= too.") }
+    guard let then else { throw .badRequest("Not written: a notify with for= needs then= too.") }
     return Stamp.Timer(duration: duration, then: then)
   }
 

@@ -104,7 +104,7 @@ final class RouteRequest: Sendable {
         // `GET /set/5` is allowed, so the mistake in `GET /set` is the missing value.
         missingValueError.detail
       } else {
-        "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
+        "\(method.rawValue) is not allowed at \(specification.path); it takes \(allowedMethods)."
       }
     var problem = RouteError(.methodNotAllowed, "method_not_allowed", detail)
     problem.fields = ["Allow": allowedMethods]
@@ -161,13 +161,13 @@ final class RouteRequest: Sendable {
   {
     guard let text = self[name] else { return nil }
     guard let value = read(text) else {
-      throw .badRequest("Nothing was done: \(name)= is \(expected()), and \(quoted(text)) is not.")
+      throw .badRequest("Nothing was done: invalid \(name)=\(quoted(text)). Expected \(expected()).")
     }
     return value
   }
 
   func stamp(_ name: String) throws(RouteError) -> Stamp? {
-    try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
+    try parameter(name, is: "<generation>.<value>, as in the ETag of a response") { Stamp(text: $0) }
   }
 
   func duration(_ name: String, allowed range: ClosedRange<Duration>) throws(RouteError) -> Duration? {

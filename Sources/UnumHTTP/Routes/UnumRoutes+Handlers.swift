@@ -209,7 +209,7 @@ extension UnumRoutes {
     guard configuration.showsTraces || request.isFromThisMachine else {
       throw RouteError(
         .forbidden, "forbidden",
-        "Only this node's own machine may ask for traces, and not through a proxy, unless any machine is allowed to.",
+        "Remote traces are not allowed. Run unum trace on this node's own machine, without a proxy.",
         about: [.showsTraces])
     }
     // A minute is what people mean by "just now".
@@ -223,7 +223,7 @@ extension UnumRoutes {
         throw .retryable("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
       case .off:
         throw RouteError(
-          .serviceUnavailable, "off", "This node records nothing: it has no memory for traces.", about: [.traceMemory])
+          .serviceUnavailable, "off", "Tracing is turned off on this node.", about: [.traceMemory])
       }
     }
   }

@@ -30,7 +30,7 @@ extension UnumRoutes {
     let clientStamp = try request.stamp("after")
     let waitTime = try request.duration("wait", allowed: WaitTime.waitRange)
     if waitTime != nil, clientStamp == nil {
-      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of a response.")
     }
     return try withUpToDateStamp(for: request) { [self] stamp throws(RouteError) in
       guard let clientStamp else { return .ready(readResponse(to: request, with: stamp)) }
@@ -168,7 +168,7 @@ extension UnumRoutes {
     guard let ceiling = error.ceiling else { return RouteError(error) }
     return RouteError(
       .badRequest, "above_ceiling",
-      "Generation \(generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
+      "Not written: generation \(generation) is too high. The limit is \(ceiling): this node's clock in "
         + "microseconds since 1970, plus a day.")
   }
 }

@@ -65,7 +65,7 @@ final class IncomingRequest {
     if isHTTP10, hosts.isEmpty { return "" }
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
     guard hosts.count == 1 else {
-      throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
+      throw .badRequest("Invalid request: it has \(hosts.count) Host fields. Send exactly one.")
     }
     // Some probes send an empty Host, which is valid (RFC 9110, section 7.2).
     guard let host = hosts.first, !host.isEmpty else { return "" }
@@ -75,7 +75,7 @@ final class IncomingRequest {
   /// Validates a host. The error does not quote the text, which may contain a secret, as in `token@node1`.
   private static func checked(host: String) throws(RouteError) -> String {
     guard Authority(host) != nil else {
-      throw .badRequest("A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")
+      throw .badRequest("Invalid host in the request. Expected one such as node1:8080 or [fd00::1]:8080.")
     }
     return host
   }

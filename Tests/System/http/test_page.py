@@ -85,7 +85,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     until(lambda: "5 of 5 hold it; dead: victim" in last["copies"].text)
     until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
     first["new"].send_keys("99999999999999999999", Keys.ENTER)
-    until(lambda: "is not" in first["receipt"].text)
+    until(lambda: "invalid value" in first["receipt"].text)
     # The browser itself notes that a request got a 400 response.
     console = first.get_log("browser") + last.get_log("browser")
     assert [entry for entry in console if "status of 400" not in entry["message"]] == []
@@ -378,7 +378,7 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     assert (page["number"].text, page["rows"].text) == ("?", "")
     page.switch_to.active_element.send_keys(Keys.TAB)
     page.switch_to.active_element.send_keys(read.upper(), Keys.ENTER)
-    until(lambda: "does not know the token" in page["access"].text)
+    until(lambda: "refused the token" in page["access"].text)
     page["token"].send_keys(read, Keys.ENTER)
     until(lambda: page["number"].text == "42" and page["link"].text == "Live" and page["new"].is_displayed())
     page["new"].send_keys("7", Keys.ENTER)

@@ -149,7 +149,7 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
     done = unum(["history", "--json"], **variables)
-    assert done.returncode == 1 and "the list lacks what n2 knows: This node does not know the token" in done.stderr
+    assert done.returncode == 1 and "the list lacks what n2 knows: This node refused the token" in done.stderr
     assert "if n2 has another address, add that" in done.stderr.splitlines()[-1]
     assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
 
