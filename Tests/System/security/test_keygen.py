@@ -27,7 +27,7 @@ def test_the_files_are_private_and_random_and_the_output_shows_no_secret(tmp_pat
     words = re.findall(r"\S{32,}", "".join([*contents(made).values(), *contents(secrets).values()]))
     assert len(set(words)) == 8 and not any(word in done.stdout for word in words)
     assert len(re.findall(r" unum_[A-Za-z0-9]{32} ", (made / "tokens").read_text())) == 3
-    assert "unum serve --secrets-dir a/b " in done.stdout
+    assert done.stdout.startswith("Wrote a key to a/b/keys, ") and len(done.stdout.splitlines()) == 2
 
 
 @pytest.mark.parametrize("missing", [[], ["keys"], ["tokens"]])

@@ -26,7 +26,7 @@ struct KeygenCommand: ParsableCommand {
     if let directory {
       let secrets = try SecretsDirectory(OptionValue(directory, of: "keygen"))
       try Self.fill(secrets)
-      try Terminal.printResult(Self.nextSteps(with: secrets))
+      try Terminal.printResult(Self.summary(of: secrets))
     } else {
       try Terminal.printResult(ClusterKeys.generate())
     }
@@ -78,13 +78,10 @@ struct KeygenCommand: ParsableCommand {
     return UntrustedText.tokenPrefix + String(characters)
   }
 
-  private static func nextSteps(with secrets: SecretsDirectory) -> String {
+  private static func summary(of secrets: SecretsDirectory) -> String {
     """
     Wrote a key to \(secrets.path(of: .keys)), and read, write and admin tokens to \(secrets.path(of: .tokens)).
     For TLS, add a certificate as \(secrets.path(of: .certificate)), and its key as \(secrets.path(of: .privateKey)).
-    Copy the directory to each node, as the user that runs it. Then:
-      unum serve --secrets-dir \(secrets.path) --join <hosts>    (for TLS, add --https :<port>)
-      unum members --secrets-dir \(secrets.path)                 (for TLS, add https://<host>:<port>)
     """
   }
 }
