@@ -45,7 +45,7 @@ extension Setting {
 
   static let nodeName = Setting(
     "name", .text("name"), variable: "NODE_NAME", default: "host name",
-    help: "The member's name, a label of at most 64 bytes."
+    help: "The node's name, at most 64 bytes."
   ) { configuration, given in configuration.node.name = given.trimmedText }
 
   static let clusterName = Setting(
@@ -65,7 +65,7 @@ extension Setting {
 
   static let initial = Setting(
     "initial", .integer, variable: "INITIAL_VALUE", default: "\(Stamp.initial.value)",
-    help: "The value that all nodes start with; with voters also generation.value."
+    help: "The value before the first write; with voters, generation.value works too."
   ) { configuration, given in
     // Settings are applied in the order of `all`, so the voters are known by now.
     let stamp = try given.initial(hasVoters: !configuration.node.voters.isEmpty)
@@ -76,7 +76,7 @@ extension Setting {
 
   static let notify = Setting(
     "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
-    help: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
+    help: "More hosts to send the value to, by HTTP /notify (port \(DefaultPort.http))."
   ) { configuration, given in configuration.node.notifyPeers = try given.hosts() }
 
   static let data = Setting(
@@ -86,7 +86,7 @@ extension Setting {
 
   static let alone = Setting(
     "alone", .flag, variable: "ALONE", default: "no",
-    help: "Start even without a majority, or if a seed is incompatible."
+    help: "Become ready even without a majority, or if a seed is incompatible."
   ) { configuration, given in configuration.node.startsAlone = try given.isYes() }
 
   // MARK: Security
@@ -95,7 +95,7 @@ extension Setting {
 
   static let secretsDirectory = Setting(
     "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none", mayBeSecret: true,
-    help: "The keys and tokens of unum keygen; for --https also tls.crt and tls.key."
+    help: "A directory from unum keygen; for --https, add tls.crt and tls.key."
   ) { configuration, given in
     // Settings are applied in the order of `all`, so `--token-file` and `--key-file` can still override these files.
     let directory = try SecretsDirectory(given)
@@ -158,22 +158,22 @@ extension Setting {
 
   static let connectionsPerClient = Setting(
     "connections-per-client", .text("count"), variable: "CONNECTIONS_PER_CLIENT", default: "a sixteenth",
-    help: "Connections that one client host may keep at the connection limit."
+    help: "One client host's share of all connections when the node is full."
   ) { configuration, given in configuration.server.routes.connectionsPerClient = try given.count() }
 
   static let watchers = Setting(
     "watchers", .text("count"), variable: "WATCHERS", default: "1024",
-    help: "Clients that may wait for changes at once; each takes 10 KB."
+    help: "How many clients may wait for changes at once; each takes 10 KB."
   ) { configuration, given in configuration.server.routes.watchers = try given.count() }
 
   static let expectWatch = Setting(
     "expect-watch", .list("name,…"), variable: "EXPECT_WATCH", default: "none",
-    help: "Raise an alarm while no unum watch with this --name follows the node."
+    help: "Raise an alarm while no unum watch with this --name is connected."
   ) { configuration, given in configuration.server.routes.expectedWatches = try given.watchNames() }
 
   static let drain = Setting(
     "drain", .text("time"), variable: "DRAIN_SECONDS", default: "0",
-    help: "Time to keep serving after a signal, while /readyz already says 503."
+    help: "Time to keep serving after a stop signal, while /readyz returns 503."
   ) { configuration, given in configuration.server.drainTime = try given.time() }
 
   // MARK: Diagnostics

@@ -14,13 +14,14 @@ struct ClientOptions: ParsableArguments {
 
   /// The part of the help that all client commands share.
   static let commonHelp = """
-    An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
-    UNUM_ADDR, else the local node with its secrets, as /etc/default or the node's own variables describe it, else \
-    127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, and \
-    UNUM_CA_FILE for --ca-file.
+    An address is host, host:port, :port, or an http or https URL. Given several, the command prefers a node that is \
+    connected to its cluster. Given none, it uses UNUM_ADDR, or else the local node, or else 127.0.0.1:8080. It finds \
+    the local node and its secrets through /etc/default or the node's environment variables.
 
-    The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
-    itself is wrong.
+    UNUM_SECRETS_DIR, UNUM_TOKEN_FILE and UNUM_CA_FILE set the defaults of --secrets-dir, --token-file and --ca-file.
+
+    The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 for a usage \
+    error.
     """
 
   func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {

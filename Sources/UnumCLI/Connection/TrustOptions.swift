@@ -12,7 +12,7 @@ struct TrustOptions: ParsableArguments {
   var cluster: String?
   @Option(
     help: ArgumentHelp(
-      "Use the tokens in this directory, and for https its ca.crt, or else its tls.crt.", valueName: "dir"),
+      "Use this directory's tokens; for https, trust its ca.crt, or else its tls.crt.", valueName: "dir"),
     completion: .directory)
   private var secretsDir: String?
   @Option(

@@ -18,7 +18,7 @@ struct FleetCommand: ParsableCommand {
   @Option(help: "Number of nodes, \(Self.sizes.lowerBound) to \(Self.sizes.upperBound).") var nodes = 300
   @Option(help: "Percent of datagrams lost, a whole number up to \(Self.maximumLossPercent).") var loss = 0
   @Option(help: "The seed of all random choices.") var seed: UInt64 = 1
-  @Option(help: "Play only this situation.") var only: Fleet.Situation?
+  @Option(help: "Simulate only this situation.") var only: Fleet.Situation?
   @Flag(help: "Fail if members send one address over 1000 requests in a second.") var limitLoad = false
   @Flag(help: "Print JSON instead of text.") var json = false
 

@@ -10,9 +10,10 @@ struct TrialsCommand: AsyncParsableCommand {
     commandName: "trials",
     abstract: "Check that clusters recover from every kind of fault.",
     discussion: """
-      Each trial is a cluster that meets every kind of fault for --seconds. Trial 1 uses --seed, trial 2 the next \
-      seed, and so on. Invariants are checked after every step, and in the end the cluster must agree again. The exit \
-      status is 1 when a trial broke a rule.
+      Each trial injects faults into a simulated cluster for --seconds. Trial 1 uses --seed, trial 2 the next seed, \
+      and so on. Invariants are checked after every step, and in the end the cluster must agree again.
+
+      The exit status is 1 if a trial broke a rule, or if the clusters settled too slowly after the faults.
       """)
 
   /// What to print instead of the plain summary.

@@ -9,9 +9,11 @@ struct AddCommand: AsyncParsableCommand {
     discussion: """
       \(ClientOptions.commonHelp)
 
-      It is 3 if the amount may have been added; a second try could count twice, unless both have the same --if. \
-      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits. \
-      It is 5 if the amount was added, but too few members confirm it for --wait.
+      Status 3: the amount may or may not be added. A retry could add it twice, unless both tries have the same --if.
+
+      Status 4: not added, because --if does not match, a timer is running, or the sum would overflow 64 bits.
+
+      Status 5: added, but too few nodes confirmed it for --wait.
       """)
 
   @Argument(

@@ -13,7 +13,7 @@ struct GetCommand: AsyncParsableCommand {
   @Flag(help: "Ask the voters, so that the value is never stale.") var linearizable = false
   @Option(help: ArgumentHelp("How long to wait for the voters, up to 2m; 2s if unset.", valueName: "time"))
   var timeout: String?
-  @Flag(help: "Print the stamp, <generation>.<value>, as --if and --initial take it.") var etag = false
+  @Flag(help: "Print the stamp, <generation>.<value>, for use with --if or --initial.") var etag = false
   @Flag var notation: BitNotation?
   @OptionGroup var options: ClientOptions
 

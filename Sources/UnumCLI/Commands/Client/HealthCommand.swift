@@ -15,16 +15,16 @@ struct HealthCommand: AsyncParsableCommand {
     commandName: "health",
     abstract: "Ask whether the local node, or a voter, is ready.",
     discussion: """
-      Prints one line, and the node's alarms if you may read. The exit status is 0 if the node is ready, even with \
-      alarms, and 1 if it is not or does not answer. It takes addresses and finds the local node as unum get does, \
-      but ignores UNUM_ADDR.
+      Prints one line, and the node's alarms if you have read access. The exit status is 0 if the node is ready, even \
+      with alarms, and 1 if it is not ready or does not answer. Addresses work as for unum get, but UNUM_ADDR is \
+      ignored.
 
-      With --live it is 0 if the node answers, ready or not. Use that for a check that can get the node killed, \
-      because readiness depends on other nodes.
+      With --live, the status is 0 if the node answers, ready or not. Use that for a check that can get the node \
+      killed, because readiness depends on other nodes.
 
-      With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
-      asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
-      tokens then work as for unum get.
+      With --voter, the status is 0 only if that voter is ready, can vote, and reaches a quorum. Addresses and tokens \
+      then work exactly as for unum get, and the command finds the voter through any node. If you use a token without \
+      TLS, give the voter's own address.
       """)
 
   /// The node's HTTP address. The option is named like the node's own, so that the node and this check can share the
@@ -35,7 +35,7 @@ struct HealthCommand: AsyncParsableCommand {
   var http: String?
   @Flag(help: "Check only that the node runs.")
   var live = false
-  @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
+  @Option(help: ArgumentHelp("Check that the voter with this name can vote.", valueName: "name"))
   var voter: String?
   @Argument(
     help: ArgumentHelp("Nodes to ask, in place of the local one.", valueName: "address"),

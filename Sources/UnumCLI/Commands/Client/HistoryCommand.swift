@@ -12,8 +12,8 @@ struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
     discussion: """
-      It asks all active members, and exits with 1 if one with HTTP does not answer. If the node that you name has TLS, \
-      it asks the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
+      Merges the histories of all active members, and exits with 1 if a member that serves HTTP does not answer. With \
+      an https address, all members are asked over TLS, on that port. If the nodes require tokens, use an admin token.
 
       \(ClientOptions.commonHelp)
       """)

@@ -12,14 +12,15 @@ struct KeygenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "keygen", abstract: "Print a new key, or write a key and tokens.",
     discussion: """
-      With a directory, it writes the files that --secrets-dir reads: keys, and tokens with one token for each scope. \
-      Only their owner may read them, and in a set-group-ID directory also its group. If \
-      either exists, it changes nothing, and exits with 1.
+      Without a directory, prints a new key for --key-file.
 
-      Without one, it prints a key, for --key-file or for changing a cluster's key.
+      With a directory, writes the two files that --secrets-dir reads: keys and tokens. There is one token for each \
+      scope. Only the owner can read the files, and also the group if the directory is set-group-ID. If either file \
+      exists, nothing is written and the exit status is 1.
       """)
 
-  @Argument(help: ArgumentHelp("Where to write; it is created if need be.", valueName: "dir"), completion: .directory)
+  @Argument(
+    help: ArgumentHelp("The directory to write to; created if missing.", valueName: "dir"), completion: .directory)
   var directory: String?
 
   func run() throws {

@@ -5,12 +5,12 @@ import UnumClient
 
 struct MembersCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "members", abstract: "Print what a running node knows about the members.",
+    commandName: "members", abstract: "List the cluster's members, as one node sees them.",
     discussion: ClientOptions.commonHelp)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
-  @Flag(help: "List the members that are gone even in a long table.") var all = false
+  @Flag(help: "Include members that are dead or have left, even in a long table.") var all = false
   @OptionGroup var options: ClientOptions
 
   func run() async throws {

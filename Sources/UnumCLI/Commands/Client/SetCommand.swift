@@ -9,12 +9,14 @@ struct SetCommand: AsyncParsableCommand {
     discussion: """
       A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
 
-      \(ClientOptions.commonHelp)
+      \(ClientOptions.commonHelp) With --wait, it is also 1 if a concurrent write has replaced the value.
 
-      It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
-      repeat, with the same stamp. It is 4 if the condition does not hold, or --bit has met a timer. \
-      It is 5 if the value was written, but not as asked: it could not be forced, or too few members confirm it in \
-      time. With --wait it is also 1 if a concurrent write has replaced the value.
+      Status 3: the value may or may not be written, now or later. Check with unum get. A retry can undo somebody \
+      else's write, unless both tries have the same --if.
+
+      Status 4: not written, because --if does not match, or --bit was used while a timer is running.
+
+      Status 5: written, but it could not be forced, or too few nodes confirmed it in time.
       """)
 
   // ArgumentParser would take a negative number for an option, so collect all unrecognised words.
@@ -34,13 +36,13 @@ struct SetCommand: AsyncParsableCommand {
 struct SetOptions: ParsableArguments {
   @Option(
     name: .customLong("for"),
-    help: ArgumentHelp("End the write after this time, from 1s to 30d, such as 30m.", valueName: "time"))
+    help: ArgumentHelp("Let the value expire after this time, from 1s to 30d, such as 30m.", valueName: "time"))
   var duration: String?
   @Option(
     parsing: .unconditional,
-    help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
+    help: ArgumentHelp("The value once --for expires; the previous value if unset.", valueName: "value"))
   var then: String?
-  @Flag(help: "Win over all earlier writes, also beyond a partition, if the clocks are right.") var force = false
+  @Flag(help: "Override all earlier writes, even across a partition, if the clocks are right.") var force = false
   @OptionGroup var write: WriteOptions
   @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
   var bit: String?

@@ -6,11 +6,13 @@ import UnumHTTP
 
 struct StatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Ask all members whether they hold the value, and for alarms.",
+    commandName: "status", abstract: "Check that all nodes have the value, and show alarms.",
     discussion: """
-      A cluster is healthy if all hold the value, every voter can vote, no member has an alarm, and no node that you \
-      name is cut off, not ready or not a member. Without a size, no member may be dead either. Otherwise the exit \
-      status is 1. Long lists of members are folded, except in JSON.
+      Exits with 1 unless the cluster is healthy: all nodes have the value, every voter can vote, and there is no \
+      alarm. Each node that you name must be a member, ready, and not cut off. If CLUSTER_SIZE is not set, any dead \
+      member makes the cluster unhealthy.
+
+      Long lists of members are shortened, except in JSON.
 
       \(ClientOptions.commonHelp)
       """)

@@ -10,17 +10,17 @@ import UnumText
 struct WriteOptions: ParsableArguments {
   @Option(
     name: .customLong("if"),
-    help: ArgumentHelp("Write only if the voters hold this stamp, from --etag.", valueName: "stamp"))
+    help: ArgumentHelp("Write only if this stamp, from --etag, is still current; needs voters.", valueName: "stamp"))
   var condition: String?
   @Option(
-    help: ArgumentHelp("Wait until this many members hold it: majority, all or a number.", valueName: "members"),
+    help: ArgumentHelp("Wait until this many nodes have the value: majority, all or a number.", valueName: "members"),
     completion: .list(["majority", "all"]))
   var wait: String?
   @Option(
     help: ArgumentHelp(
       "How long to wait for the voters and for --wait together, such as 500ms; 2s if unset.", valueName: "time"))
   var timeout: String?
-  @Flag(help: "Print the new stamp, <generation>.<value>, as --if takes it.") var etag = false
+  @Flag(help: "Print the new stamp, <generation>.<value>, for use with --if.") var etag = false
   @OptionGroup var options: ClientOptions
 
   static func value(_ word: String, example: String) throws(ConfigurationError) -> Int64 {

@@ -16,7 +16,7 @@ struct LockCommand: AsyncParsableCommand {
 
       The exit status is the command's, or 128 plus the number of a signal. It is 75 if the lock was not free in time, \
       76 if it was lost, 69 if the cluster cannot be asked or has no voters, 127 if the command cannot be started, and \
-      64 if an option is wrong.
+      64 for a usage error.
       """)
 
   /// Exit statuses: `EX_UNAVAILABLE`, `EX_TEMPFAIL` and `EX_PROTOCOL`, which few commands use, and the shells' 127.
@@ -45,7 +45,7 @@ struct LockCommand: AsyncParsableCommand {
     help: ArgumentHelp(
       "Keep the lock for this long after it was taken, even if the command ends sooner.", valueName: "time"))
   var atLeast: String?
-  @Flag(help: "Let daemons run on without the lock, if the command ends by itself.") var keepDaemons = false
+  @Flag(help: "Leave the command's daemons running, without the lock, if it exits by itself.") var keepDaemons = false
   @Flag(help: "Say nothing if another command holds the lock.") var quiet = false
   @OptionGroup var trust: TrustOptions
 

@@ -11,15 +11,17 @@ struct ServeCommand: AsyncParsableCommand {
     commandName: "serve",
     abstract: "Run one node of a cluster.",
     discussion: """
-      An option wins over its environment variable, which is shown in brackets; an empty variable counts as unset. \
-      Lists add up; other options may be given once. Without keys and tokens, anyone who reaches a node may write.
+      An option overrides its environment variable, shown in brackets. An empty variable counts as unset. Only options \
+      that take a list may be repeated. Without keys and tokens, anyone who reaches a node may write.
 
-      On SIGTERM or SIGINT the node finishes open requests and tells the others that it is leaving, in less than five \
-      seconds. A second signal ends it at once. A node takes new tokens, keys and certificates from their files \
-      within seconds. SIGHUP makes that sooner, but stops a node that runs in a terminal.
+      On SIGTERM or SIGINT, the node finishes open requests and leaves the cluster within five seconds, plus any \
+      --drain time. A second signal stops it at once.
 
-      The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the \
-      value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
+      Changed tokens, keys and certificates are reloaded within seconds. SIGHUP reloads them sooner, but stops a node \
+      that runs in a terminal.
+
+      The exit status is 0 after a graceful stop, 1 if the node cannot start, 64 for a usage error, 65 if the value on \
+      disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
   // Do not wrap these groups in an outer group. In a debug build, each level of nesting quadruples ArgumentParser's

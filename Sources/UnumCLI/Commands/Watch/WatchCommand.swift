@@ -9,13 +9,14 @@ struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Print the value and each new one, or act on them.",
     discussion: """
-      It follows all addresses at once, and warns on standard error while the value may be stale. If the cluster has \
-      lost a write, or has started over, the watch goes back to its value after five seconds.
+      Follows all addresses at once, and warns on standard error while the value may be stale. If the cluster loses a \
+      write or starts over, the watch goes back to the cluster's value after five seconds.
 
-      The command of --exec gets UNUM_VALUE, UNUM_GENERATION, and in UNUM_PREVIOUS the value of its last run that \
-      succeeded. One runs at a time, always with the newest value, and a run that fails is tried again. With --exec or \
-      --file, the value is not printed, and only a wrong option or a signal ends the watch: without a node, a valid \
-      token, its program or its file, it says so, keeps the last value and tries again.
+      The --exec command gets UNUM_VALUE, UNUM_GENERATION and UNUM_PREVIOUS (the value of its last successful run). \
+      Runs never overlap, and each gets the newest value. A failed run is retried.
+
+      With --exec or --file, the value is not printed, and only a usage error or a signal ends the watch. After any \
+      other error, it reports the cause, keeps the last value and retries.
 
       \(ClientOptions.commonHelp)
       """)
@@ -24,7 +25,7 @@ struct WatchCommand: AsyncParsableCommand {
   var addresses: [String] = []
   @Option(help: ArgumentHelp("Follow only this bit, from 0 to 63; the value is then 0 or 1.", valueName: "number"))
   var bit: String?
-  @Option(help: "The name under which nodes expect this watch (--expect-watch).", completion: .nothing)
+  @Option(help: "The name of this watch, for a node's --expect-watch.", completion: .nothing)
   var name: String?
   @OptionGroup var options: ClientOptions
   @Option(
@@ -36,7 +37,7 @@ struct WatchCommand: AsyncParsableCommand {
   @Option(
     parsing: .remaining,
     help: ArgumentHelp(
-      "Run the rest of the line at the start, and whenever the value changes.", valueName: "command"))
+      "Run this command at the start and on each change; must be the last option.", valueName: "command"))
   var exec: [String] = []
 
   /// How often the file is checked and zombies are reaped. That takes only a few system calls.
