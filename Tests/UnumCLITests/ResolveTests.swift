@@ -188,7 +188,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   ])
   func `an impossible port is named with the possible ones`(setting: String, text: String, port: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
-    #expect(error?.problem == "there is no port \(port)")
+    #expect(error?.problem == "invalid port \(port)")
     #expect(error?.remedy.contains("from 1 to 65535") == true)
   }
 

@@ -190,7 +190,7 @@ import UnumCore
 
   @Test(
     arguments: [
-      (["a", "b"], 0, "voters: 2 names"), (["a", "b", "a"], 0, "voters: a is named twice"),
+      (["a", "b"], 0, "voters: a cluster cannot have 2 voters"), (["a", "b", "a"], 0, "voters: a is named twice"),
       (["b", "", "c"], 0, "voters: name number 2 is blank"), (["3"], 0, "voters: 3 is a number"),
       (["b,c,d"], 0, "has a comma"), (["b c d"], 0, "a space"), (["b:7946"], 0, "a colon"),
       (["b\n"], 0, "voters: has control"),

@@ -52,7 +52,7 @@ package struct AgentConfiguration: Sendable {
     settings.size = given.size
     if let size = given.size, !(1...AgentConfiguration.maximumSize).contains(size) {
       throw .wrong(
-        .size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
+        .size, "invalid cluster size \(size)", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
     }
     if let path = given.dataDirectory, path.isEmpty || !UntrustedText.isVisible(path) {
       throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
@@ -60,8 +60,8 @@ package struct AgentConfiguration: Sendable {
     settings.voters = try AgentConfiguration.voterSet(given)
     if isVoter, given.dataDirectory == nil {
       throw .wrong(
-        .dataDirectory, "\(UntrustedText.name(name)) is a voter, and a voter must keep its votes on a disk",
-        "give it a directory of its own")
+        .dataDirectory, "\(UntrustedText.name(name)) is a voter, and must store its votes on disk",
+        "give it a data directory")
     }
   }
 
@@ -74,7 +74,7 @@ package struct AgentConfiguration: Sendable {
     throw StartError(
       .data,
       "\(path) holds the votes of \(UntrustedText.name(owner)), and this node is \(UntrustedText.name(name))",
-      remedy: "if it is that voter, give it that name; otherwise give it a directory of its own, or an empty one,",
+      remedy: "correct the node's name or its directory",
       with: [.name, .dataDirectory])
   }
 
@@ -113,7 +113,7 @@ package struct AgentConfiguration: Sendable {
       if names[..<index].contains(name) { return "\(escaped) is named twice" }
     }
     if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
-    if !VoterSet.sizes.contains(names.count) { return "\(names.count) names" }
+    if !VoterSet.sizes.contains(names.count) { return "a cluster cannot have \(names.count) voters" }
     return nil
   }
 
@@ -122,7 +122,7 @@ package struct AgentConfiguration: Sendable {
     let remedy = "give 1 to \(Wire.maximumNameLength) bytes of text in one line"
     guard !text.isBlank else { throw .wrong(setting, "is blank", remedy) }
     guard text.utf8.count <= Wire.maximumNameLength else {
-      throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
+      throw .wrong(setting, "is too long (\(text.utf8.count) bytes)", remedy)
     }
     guard UntrustedText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
     return text
@@ -148,16 +148,16 @@ package struct AgentConfiguration: Sendable {
     for host in list where !hosts.contains(host) {
       guard HostPort.isPlausible(host, defaultPort: defaultPort) else {
         if let port = HostPort.impossiblePort(host) {
-          throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535")
+          throw .wrong(setting, "invalid port \(port)", "give one from 1 to 65535")
         }
         throw .wrong(
-          setting, "'\(host)' is not a host that can be reached",
+          setting, "'\(host)' is not a valid peer address",
           "give host, host:port or [ipv6]:port, such as node1:\(defaultPort)")
       }
       hosts.append(host)
     }
     guard hosts.count <= maximumHosts else {
-      throw .wrong(setting, "\(hosts.count) hosts", "give at most \(maximumHosts), a few are enough")
+      throw .wrong(setting, "too many hosts (\(hosts.count))", "give at most \(maximumHosts)")
     }
     return hosts
   }

@@ -84,7 +84,7 @@ extension StartError {
 
   package static func otherFamily(advertised: Address, bound: Address) -> StartError {
     StartError(
-      .machine, "advertised address \(advertised) and bound address \(bound) are of different families",
+      .machine, "advertised address \(advertised) and bound address \(bound) mix IPv4 and IPv6",
       remedy: "choose another", with: [.advertise, .bind])
   }
 
@@ -93,14 +93,14 @@ extension StartError {
     let available = others.isEmpty ? "none" : others.joined(separator: ", ")
     return StartError(
       .machine,
-      "\(place) has no address of this machine that a node bound to \(bound) can advertise (the machine has "
-        + "\(available))", remedy: "choose another",
+      "\(place) has no address to advertise for the bound address \(bound) (the machine has \(available))",
+      remedy: "choose another",
       with: [.advertise, .bind])
   }
 
   package static func unknownName(_ name: String, reason: String) -> StartError {
     StartError(
-      .machine, "\(name) is neither an interface with an address nor a host name that can be advertised (\(reason))",
+      .machine, "cannot advertise \(name): no interface of that name has an address, and \(reason)",
       remedy: "choose another", with: [.advertise])
   }
 }
@@ -109,7 +109,7 @@ extension StartError {
   package static func directoryInUse(_ directory: String) -> StartError {
     StartError(
       .machine, "\(directory) is in use by another process",
-      remedy: "stop that process first: two nodes cannot share the directory given", with: [.dataDirectory])
+      remedy: "stop that process, or give each node its own directory", with: [.dataDirectory])
   }
 
   /// The error for a file of the data directory. It never advises switching to another directory, because the unusable
@@ -118,7 +118,7 @@ extension StartError {
     let problem = FilePath(path).explanation(of: error)
     return StartError(
       .machine, "\(path) cannot be used: \(problem.cause)",
-      remedy: "\(problem.remedy ?? "repair that"), and start the node again", with: [.dataDirectory])
+      remedy: "\(problem.remedy ?? "check the path and its disk"), and start the node again", with: [.dataDirectory])
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
@@ -126,15 +126,15 @@ extension StartError {
     // voter's file were moved away, the cluster would start over from its initial value.
     let remedy =
       if hasVoters {
-        "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
+        "if the other voters have a quorum, move the file away and start again; otherwise follow "
           + "\(Alarm.runbooks), and never restore a voter from a backup"
       } else {
-        "restore it from a backup, or move it away to start with what the other members hold"
+        "if another node has the value, move the file away and start again; otherwise restore it from a backup"
       }
     return switch damage {
     case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: remedy)
     case .length(let length):
-      StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: remedy)
+      StartError(.data, "\(path) is damaged: it has \(length) bytes instead of \(DiskFormat.size)", remedy: remedy)
     }
   }
 
@@ -143,17 +143,21 @@ extension StartError {
     let owner =
       if let stored { "the cluster with \(describe(identity: stored))" } else { "a cluster with other settings" }
     let files = ["value", "members"].map { shellQuoted("\(directory)/\($0)") }
-    // An identity has several lines only if its cluster has voters.
-    let hadVoters = (stored ?? given).contains("\n")
+    // An identity has several lines only if its cluster has voters. An unknown cluster may have had some.
+    let mayHaveVoters = given.contains("\n") || stored?.contains("\n") != false
     // Do not suggest discarding the files of voters. Their generations would start over, and locks use generations as
     // fencing tokens, which must never repeat.
-    let discardAdvice = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
+    let remedy =
+      if mayHaveVoters {
+        "start the node with its old cluster name, voters and initial stamp; to change those, follow \(Alarm.runbooks)"
+      } else {
+        "to keep the value, start the node with its old cluster name; to discard it, run rm -f "
+          + files.joined(separator: " ")
+      }
     return StartError(
       .data,
       "\(directory)/value belongs to \(owner), and this node has \(describe(identity: given))",
-      remedy:
-        "to keep the value, start the node with its old cluster name, voters and initial stamp; to change those, follow "
-        + Alarm.runbooks + discardAdvice)
+      remedy: remedy)
   }
 
   private static func shellQuoted(_ text: String) -> String {

@@ -80,7 +80,7 @@ struct OptionValue {
     let items = OptionValue.items(text.lowercased())
     guard items.contains("none") else { return false }
     guard items.allSatisfy({ $0 == "none" }) else {
-      throw error("none together with hosts", remedy: "give either hosts or the word none")
+      throw error("'none' cannot be used with hosts", remedy: "give either hosts or the word none")
     }
     return true
   }
@@ -90,7 +90,7 @@ struct OptionValue {
     let names = try hosts()
     for name in names where !UnumRoutes.Configuration.isValid(host: name) {
       throw error(
-        "'\(name)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
+        "'\(name)' is not a plain host name", remedy: "give the name without a scheme or port")
     }
     return names
   }
@@ -100,8 +100,8 @@ struct OptionValue {
     let origins = try hosts()
     for origin in origins where !UnumRoutes.Configuration.isValid(origin: origin) {
       throw error(
-        "'\(origin)' is not the origin of a site",
-        remedy: "name each site by its scheme, host and perhaps port, such as https://shop.example.com")
+        "'\(origin)' is not a valid origin",
+        remedy: "give scheme://host[:port], such as https://shop.example.com")
     }
     return origins
   }
@@ -148,13 +148,13 @@ struct OptionValue {
     -> Choice
   {
     guard let choice = Choice(rawValue: text.lowercased()) else {
-      throw error("unknown", remedy: "give one of \(type.allCases.map(\.rawValue).joined(separator: ", "))")
+      throw error("invalid value", remedy: "give one of \(type.allCases.map(\.rawValue).joined(separator: ", "))")
     }
     return choice
   }
 
   func isYes() throws(ConfigurationError) -> Bool {
-    guard let isOn = Bool(switchText: text) else { throw error("neither on nor off", remedy: "give yes or no") }
+    guard let isOn = Bool(switchText: text) else { throw error("invalid value", remedy: "give yes or no") }
     return isOn
   }
 
@@ -178,7 +178,7 @@ struct OptionValue {
   func count(in range: ClosedRange<Int> = 1...Int.max) throws(ConfigurationError) -> Int {
     guard let count = Int(countText: text, in: range) else {
       let end = range.upperBound == .max ? "up" : "to \(range.upperBound)"
-      throw error("not a possible number", remedy: "give a whole number from \(range.lowerBound) \(end)")
+      throw error("invalid number", remedy: "give a whole number from \(range.lowerBound) \(end)")
     }
     return count
   }

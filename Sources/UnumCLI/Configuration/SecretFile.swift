@@ -102,12 +102,12 @@ struct SecretFile: Equatable, Sendable {
     guard isPrivate || kind == .certificates else {
       throw ConfigurationError(
         given: given, problem: "every user of this machine may read or change it",
-        remedy: "take that away with chmod o= and make new \(kind.rawValue)")
+        remedy: "run chmod o= on it, and make new \(kind.rawValue)")
     }
     guard bytes.count < maximumSize else {
       throw ConfigurationError(
-        given: given, problem: "has \(maximumSize) bytes or more",
-        remedy: "leave out \(kind.rawValue) that nobody uses")
+        given: given, problem: "is too large (\(maximumSize) bytes or more)",
+        remedy: "remove unused \(kind.rawValue)")
     }
     return Content(file: self, text: String(decoding: bytes, as: UTF8.self))
   }

@@ -30,7 +30,7 @@ struct ClientOptions: ParsableArguments {
 
   func refuseJSON(withETag etag: Bool) throws(ConfigurationError) {
     guard etag, json else { return }
-    throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
+    throw ConfigurationError(given: "--etag", problem: "cannot be used with --json", remedy: "give only one of them")
   }
 
   /// The line to print: the value, or with `--json` the node's whole response.

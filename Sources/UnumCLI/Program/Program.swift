@@ -68,7 +68,7 @@ enum Program {
     let userCommand = ExternalCommand.after { LockCommand.beginsCommand($0) || WatchCommand.beginsCommand($0) }
     if userCommand == nil || ProcessStatus.isAvailable { return }
     Terminal.printError(
-      "/proc shows another PID namespace, so the command's processes cannot be followed; mount it anew")
+      "/proc shows another PID namespace, so the command's processes cannot be followed; remount /proc")
     throw ExitCode(failureStatus)
   }
 

@@ -16,7 +16,7 @@ enum UsageAdvice {
     guard let word = arguments.first(where: { $0 != "help" }) else { return }
     if word.hasPrefix("-") || commands.contains(word) { return }
     throw ConfigurationError(
-      given: word, problem: "no such command", remedy: "give --version, or one of \(commands.joined(separator: ", "))")
+      given: word, problem: "no such command", remedy: "use one of \(commands.joined(separator: ", ")), or --version")
   }
 
   /// The line to print: ArgumentParser's message or our advice for a common option, and where to find help.

@@ -56,9 +56,9 @@ public struct Write: Equatable, Sendable {
     try Self.validate(timeout: timeout)
     switch change {
     case .setTimed(_, let duration, _) where !Stamp.Timer.durations.contains(duration):
-      throw StoreError(.invalid, "Nothing was written: a timer runs for 1 s to 30 days, and \(duration) is not that.")
+      throw StoreError(.invalid, "Not written: the timer must be between 1s and 30d, not \(duration).")
     case .setBit(let bit, _) where !(0..<Int64.bitWidth).contains(bit):
-      throw StoreError(.invalid, "Nothing was written: bits are numbered from 0 to 63, and \(bit) is not.")
+      throw StoreError(.invalid, "Not written: the bit must be between 0 and 63, not \(bit).")
     case .set, .setTimed, .setBit, .add: break
     }
   }
@@ -67,7 +67,7 @@ public struct Write: Equatable, Sendable {
   package static func validate(timeout: Duration?) throws(StoreError) {
     guard let timeout else { return }
     guard timeout >= .zero, timeout <= maximumTimeout else {
-      throw StoreError(.invalid, "Nothing was done: a timeout is from 0 to an hour, and \(timeout) is not that.")
+      throw StoreError(.invalid, "Invalid timeout \(timeout): must be between 0 and 1h.")
     }
   }
 

@@ -143,7 +143,7 @@ def test_a_node_that_waits_for_others_is_alive_but_not_ready(start):
     assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("alive\n")
     done = unum("health --live", HTTP_ADDR=NOBODY)
     assert (done.returncode, done.stdout) == (1, f"not alive: nobody listens at {NOBODY}\n")
-    assert "--voter is given too" in unum("health --live --voter a").stderr
+    assert "cannot be used with --voter" in unum("health --live --voter a").stderr
 
 
 @pytest.mark.parametrize("command, status", [("health --http", 1), ("get", 2)])

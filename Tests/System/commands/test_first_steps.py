@@ -22,9 +22,9 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
 
 
 @pytest.mark.parametrize("line, advice", [
-    ("memebrs", "memebrs: no such command; give --version, or one of serve, local, "), ("help wacth", "wacth: no such command"),
+    ("memebrs", "memebrs: no such command; use one of serve, local, "), ("help wacth", "wacth: no such command"),
     ("set 5 --wiat majority", "Did you mean '--wait'? (see unum help set)"), ("add --timeuot=1s -5", "Did you mean '--timeout'?"),
-    ("set 5 -- --help", "--help stands where only"), ("set 5 --thn 3", "Did you mean '--then'?"), ("health --port 1", "an argument"),
+    ("set 5 -- --help", "Unexpected option '--help'"), ("set 5 --thn 3", "Did you mean '--then'?"), ("health --port 1", "an argument"),
     ("get --linearisable", "Did you mean '--linearizable'?"), ("get --token-f a", "Did you mean '--token-file'?"),
     ("get --seeds a", "Unknown option '--seeds'"), ("get --port 1", "an argument such as"), ("--data-dir x", "use --data <dir>"),
     ("--token a", "use --token-file"), ("set 5 --token a", "use --token-file"), ("--tls", "use --https"), ("get --tls", "https://"),

@@ -25,13 +25,15 @@ TWICE = "given more than once; give it only once"
     ("--name a --name b", f"--name: {TWICE}"), ("serve --size=3 --size 3", f"--size: {TWICE}"), ("--alone --alone", f"--alone: {TWICE}"),
     ("--log-level info --name a --log-level=debug", TWICE), ("local --nodes 2 --nodes=3", TWICE), ("get --json --json", TWICE),
     ("set -5 --wait all --wait 1", TWICE), ("watch --json --json", TWICE), ("health --http=:1 --http=:2", TWICE),
-    ("--join none --join a", "none together with hosts"), ("--notify=a,None", "none together with hosts"),
-    ("--join a --join ''", "names no host"), ("--allowed-host a:1 --allowed-host b", "is not a host name alone"),
+    ("--join none --join a", "'none' cannot be used with hosts"), ("--notify=a,None", "'none' cannot be used with hosts"),
+    ("--join a --join ''", "names no host"), ("--allowed-host a:1 --allowed-host b", "is not a plain host name"),
     ("trace --last 1h", "--last 1h: not a time from 1ms to 10m; "), ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
     ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"), ("watch --bit=-1", "not a bit"),
-    ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
-    ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "from 1ms to 2m"), ("set 1 --timeout 0", "--timeout 0: "),
-    ("get --timeout 1s", "add --linearizable"), ("health :1 --http :2", "given too"), ("--name a --voters a,b,c", "--data"),
+    ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag: cannot be used with --json"),
+    ("add 1 --etag --json", "--etag: cannot be used with --json"), ("add 1 --timeout 3m", "from 1ms to 2m"),
+    ("set 1 --timeout 0", "--timeout 0: "),
+    ("get --timeout 1s", "add --linearizable"), ("health :1 --http :2", "cannot be used with an address"),
+    ("--name a --voters a,b,c", "--data"),
     ("local --voters a,b,c", "give 1, 3 or 5"), ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", TWICE),
     ("local --nodes 2 --voters 3", "more voters than nodes"), ("--name a --voters a,b,a", "--voters")])
 def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
@@ -59,7 +61,7 @@ def test_the_value_of_every_option_is_read():
     ("--token-file", "chmod 644 secret", "every user of this machine may read or change it"),
     ("--token-file", "rm secret; mkfifo -m 600 secret", "is not a regular file"),
     ("--token-file", "echo write short > secret", "the token in line 1 has 5 characters"),
-    ("--key-file", '"$1" keygen > secret; chmod 644 secret', "may read or change it; take that away with chmod o= and make")])
+    ("--key-file", '"$1" keygen > secret; chmod 644 secret', "may read or change it; run chmod o= on it, and make")])
 def test_a_wrong_file_of_secrets_is_refused(tmp_path, option, change, words):
     write_secret(tmp_path / "secret", "write abcdefghijklmnopqrstuvwxyz\n")
     line = complaint(unum(f"{option} secret", tmp_path, shell(f'{change}; exec "$@"')), 64)

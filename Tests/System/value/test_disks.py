@@ -101,7 +101,7 @@ def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
     node = network.host("10.0.0.1/24").start("--data", data)
     until(node.is_ready)
     node.start(failing("pread64", "1+", "EIO", data / "value"), wait=False)
-    assert "Input/output error; repair that" in last_words(node)
+    assert "Input/output error; check the path and its disk" in last_words(node)
 
 
 @pytest.mark.parametrize("calls, error, words", [

@@ -25,7 +25,7 @@ extension ConfiguredAddress {
     case .network(let network, _): address = network.base
     case .literal(let literal):
       guard literal.isUnicastHost else {
-        throw .wrong(.advertise, "an unspecified, multicast or broadcast address reaches no node", remedy)
+        throw .wrong(.advertise, "cannot advertise a wildcard, multicast or broadcast address", remedy)
       }
       address = literal
     }

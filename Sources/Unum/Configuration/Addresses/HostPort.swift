@@ -143,7 +143,7 @@ extension Address {
       guard let port = HostPort.impossiblePort(text) else {
         throw .wrong(setting, "not an IP address and port", remedy)
       }
-      throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535, or 0 for any free one")
+      throw .wrong(setting, "invalid port \(port)", "give one from 1 to 65535, or 0 for any free one")
     }
     guard address.isUnspecified || address.isUnicastHost else {
       throw .wrong(setting, "a node cannot listen on a multicast or broadcast address", remedy)

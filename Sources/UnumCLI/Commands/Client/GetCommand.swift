@@ -22,12 +22,12 @@ struct GetCommand: AsyncParsableCommand {
     if let notation, etag || options.json {
       let otherFlag = etag ? "--etag" : "--json"
       throw ConfigurationError(
-        given: "--\(notation)", problem: "\(otherFlag) has a format of its own",
+        given: "--\(notation)", problem: "cannot be used with \(otherFlag)",
         remedy: "give only one of them")
     }
     if let timeout, !linearizable {
       throw ConfigurationError(
-        given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
+        given: "--timeout \(timeout)", problem: "applies only to a linearizable read", remedy: "add --linearizable")
     }
     let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.consensusTimeoutRange) }
     try await options.withClient(addresses) { client in

@@ -48,14 +48,15 @@ struct HealthCommand: AsyncParsableCommand {
     if let http {
       guard addresses.isEmpty else {
         throw ConfigurationError(
-          given: "--http \(http)", problem: "an address is given too", remedy: "give one or the other")
+          given: "--http \(http)", problem: "cannot be used with an address", remedy: "give only one of them")
       }
       let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
       targets = ["\(address)"]
     }
     if let voter {
       guard !live else {
-        throw ConfigurationError(given: "--live", problem: "--voter is given too", remedy: "give one or the other")
+        throw ConfigurationError(
+          given: "--live", problem: "cannot be used with --voter", remedy: "give only one of them")
       }
       try await checkSeat(of: voter, at: targets)
     } else {

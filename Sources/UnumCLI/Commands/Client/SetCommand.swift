@@ -50,7 +50,7 @@ struct SetOptions: ParsableArguments {
   /// The change that the options and the first word ask for.
   func change(_ word: String) throws(ConfigurationError) -> Write.Change {
     if let then, duration == nil {
-      throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
+      throw ConfigurationError(given: "--then \(then)", problem: "applies only to a timed write", remedy: "add --for")
     }
     if let bit { return try change(ofBit: bit, to: word) }
     let value = try WriteOptions.value(word, example: "unum set 5")
@@ -58,7 +58,7 @@ struct SetOptions: ParsableArguments {
     let time = try OptionValue(duration, of: "--for").time(in: Stamp.Timer.durations)
     guard let then else { return .setTimed(value, for: time, then: nil) }
     guard let next = Int64(valueText: then) else {
-      throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")
+      throw ConfigurationError(given: "--then \(then)", problem: "invalid value", remedy: "give a 64-bit integer")
     }
     return .setTimed(value, for: time, then: next)
   }
@@ -66,12 +66,12 @@ struct SetOptions: ParsableArguments {
   private func change(ofBit bit: String, to word: String) throws(ConfigurationError) -> Write.Change {
     if let duration {
       throw ConfigurationError(
-        given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
+        given: "--for \(duration)", problem: "cannot be used with --bit", remedy: "give only one of them")
     }
     let number = try BitNotation.number(ofBit: bit)
     guard word == "on" || word == "off" else {
       throw ConfigurationError(
-        given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")
+        given: word, problem: "invalid value for a bit", remedy: "give on or off first, as in unum set --bit 3 on")
     }
     return .setBit(number, to: word == "on")
   }

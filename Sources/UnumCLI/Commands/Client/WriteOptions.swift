@@ -26,7 +26,7 @@ struct WriteOptions: ParsableArguments {
   static func value(_ word: String, example: String) throws(ConfigurationError) -> Int64 {
     guard let value = Int64(valueText: word) else {
       throw ConfigurationError(
-        given: word, problem: "not a value", remedy: "give a 64-bit integer first, as in \(example)")
+        given: word, problem: "invalid value", remedy: "give a 64-bit integer first, as in \(example)")
     }
     return value
   }
@@ -61,7 +61,8 @@ struct WriteOptions: ParsableArguments {
   private func parsedGoal() throws(ConfigurationError) -> CopyGoal? {
     guard let wait else { return nil }
     guard let goal = CopyGoal(text: wait) else {
-      throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
+      throw ConfigurationError(
+        given: "--wait \(wait)", problem: "invalid number of nodes", remedy: "give majority, all or a number such as 3")
     }
     return goal
   }
@@ -105,6 +106,6 @@ extension ParsableArguments {
     let followsSeparator = words[..<index].contains("--")
     // Parsing an unknown option alone throws ArgumentParser's own error, with its spelling advice.
     if !followsSeparator { _ = try Self.parse([option]) }
-    throw ValidationError("\(option) stands where only the value and addresses belong")
+    throw ValidationError("Unexpected option '\(option)'; expected a value or an address")
   }
 }

@@ -56,7 +56,7 @@ struct LocalCommand: AsyncParsableCommand {
     let maximumFirstPort = Int(UInt16.max) - (nodes - 1)
     guard httpPort == 0 || (1...maximumFirstPort).contains(httpPort) else {
       throw ConfigurationError(
-        given: "--http-port \(httpPort)", problem: "there is no room for \(nodes - 1) more ports after it",
+        given: "--http-port \(httpPort)", problem: "too high for \(nodes) consecutive ports",
         remedy: "give 0 or 1 to \(maximumFirstPort)")
     }
   }
@@ -66,7 +66,7 @@ struct LocalCommand: AsyncParsableCommand {
     guard let voters else { return 0 }
     let given = OptionValue(voters, of: "--voters")
     guard let count = Int(countText: voters), UnumNode.Configuration.voterCounts.contains(count) else {
-      throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
+      throw given.error("invalid number of voters", remedy: "give 1, 3 or 5")
     }
     guard count <= nodes else {
       throw given.error("more voters than nodes", remedy: "give fewer, or --nodes \(count)")
