@@ -20,8 +20,7 @@ import UnumCore
         .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
           .event(.warning),
-          "Overwritten write: 3 of generation 2, accepted here, lost to 9 of generation 2, which was not written on "
-            + "top of it"
+          "Overwritten write: 3 of generation 2, accepted here, lost to the concurrent write 9 of generation 2"
         )
       ),
       (
@@ -42,13 +41,12 @@ import UnumCore
         .note(.clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5))),
         .init(
           .event(.error),
-          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. "
-            + "Until then a forced write may lose to an earlier one; more than a year off, nodes may refuse "
-            + "each other's writes. No restart is needed")
+          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of this node's, so writes may be lost. "
+            + "Correct the clocks of all nodes")
       ),
       (
         .memberChanged(name: "n2", two, from: nil, to: .alive, because: .joined),
-        .init(.info, "Member: n2 10.0.0.2:7946 is alive: it answered at its advertised address")
+        .init(.info, "Member: n2 10.0.0.2:7946 joined")
       ),
       (
         .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .probeFailed),
@@ -84,11 +82,11 @@ import UnumCore
       ),
       (
         .memberChanged(name: "n2", two, from: .alive, to: .left, because: .announced),
-        .init(.info, "Member: n2 10.0.0.2:7946 is left (was alive): it left gracefully")
+        .init(.info, "Member: n2 10.0.0.2:7946 left")
       ),
       (
         .memberForgotten(name: "n2", two),
-        .init(.info, "Member: n2 10.0.0.2:7946 is removed from the list: its tombstone has expired")
+        .init(.info, "Member: n2 10.0.0.2:7946 is gone, and no longer listed")
       ),
       (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),

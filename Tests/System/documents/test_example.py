@@ -45,4 +45,4 @@ def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     until(lambda: "Now it is 6\n" in example.output())
     example.terminate()
     assert example.wait(PATIENCE) == 0
-    until(lambda: " is left (was " in node.log())
+    until(lambda: re.search(r"Member: \S+ \S+ left\b", node.log()))

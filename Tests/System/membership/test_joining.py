@@ -160,4 +160,4 @@ def test_a_node_that_needs_no_network_does_not_wait_for_one(network, options):
 def test_a_node_that_cannot_send_a_datagram_to_itself_says_why_and_goes_on(spawn, network):
     node = spawn("--advertise 10.0.0.9:7946", ["unshare", "--net"])
     until(lambda: " Ready: " in node.output())
-    assert len(re.findall(r" error Cannot send a datagram to ourselves at .* \(Network is unreachable\): check ", node.output())) == 1
+    assert len(re.findall(r" error Cannot send a datagram to this node's .* \(Network is unreachable\): check ", node.output())) == 1

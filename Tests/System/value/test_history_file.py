@@ -77,7 +77,7 @@ def test_an_unusable_file_costs_one_warning_and_the_history(start, data, tmp_pat
     (tmp_path / "precious").write_text(text := (data / "history").read_text())
     run(damage, cwd=data)
     assert origins(node.start().writable()) == ["disk", "client"]
-    (warning,) = (line for line in node.log().splitlines() if f"after an error of {data}/history" in line)
+    (warning,) = (line for line in node.log().splitlines() if f"despite an error in {data}/history" in line)
     assert words in warning and not alarms.raised(node)
     assert origins(restart(node)) == ["disk", "client"] and "after an error" not in node.log()
     assert (tmp_path / "precious").read_text() == text

@@ -65,8 +65,8 @@ extension LogFormatter {
   package static func selfTestFailed(at address: Address, _ failure: Errno) -> LogLine {
     LogLine(
       .event(.error),
-      "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
-        + "interface. If nothing can be sent to others either, no member will hear of this node"
+      "Cannot send a datagram to this node's own address \(address) (\(failure)): check this machine's firewall and "
+        + "loopback interface"
     ).event("send_failed", ["address": address, "error": failure])
   }
 
@@ -83,7 +83,7 @@ extension LogFormatter {
         + "one")
     let forgot = LogLine(
       .notice,
-      "Data: as told, this node ignores the members of its last run (\(disk.forgottenMemberCount)), and has removed their list",
+      "Data: this node ignores the members of its last run (\(disk.forgottenMemberCount)), and has removed their list",
       about: [.forgetsMembers])
     var lines: [LogLine] = []
     if disk.wasTorn { lines.append(torn) }
@@ -94,7 +94,7 @@ extension LogFormatter {
 
   /// The line for a file of the data directory that was unusable at the start. Later errors are an alarm.
   static func fileError(at path: String, cause: String) -> LogLine {
-    LogLine(.event(.warning), "The node goes on after an error of \(path): \(cause)")
+    LogLine(.event(.warning), "Starting despite an error in \(path): \(cause)")
       .event("file_error", ["path": path])
   }
 

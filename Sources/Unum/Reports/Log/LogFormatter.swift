@@ -54,7 +54,7 @@ package struct LogFormatter: Sendable {
       LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
       LogLine(
-        .info, "Member: \(UntrustedText.name(name)) \(address) is removed from the list: its tombstone has expired")
+        .info, "Member: \(UntrustedText.name(name)) \(address) is gone, and no longer listed")
     case .ready(let connectivity): readyLine(connectivity)
     case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
@@ -126,8 +126,7 @@ package struct LogFormatter: Sendable {
     LogLine(
       .event(.warning),
       "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
-        + "\(member), which this node has never known. If so, both now hold the value with the greater generation; "
-        + "give each cluster its own name, and restart their nodes", about: [.cluster])
+        + "the unknown node \(member). Check the value, and give each cluster its own name", about: [.cluster])
   }
 
   private static func sizeLine(_ size: Int) -> LogLine {
@@ -140,8 +139,7 @@ package struct LogFormatter: Sendable {
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .event(.warning),
-      "Overwritten write: \(write.description), accepted here, lost to \(winner.description), which was not written on top "
-        + "of it")
+      "Overwritten write: \(write.description), accepted here, lost to the concurrent write \(winner.description)")
   }
 
   private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {
@@ -165,18 +163,20 @@ package struct LogFormatter: Sendable {
     return LogLine(
       .note(.error),
       "The clock of member \(UntrustedText.name(name)) \(address) is or was \(days) days "
-        + "ahead of ours: correct the clocks of all nodes. Until then a forced write may lose to an earlier one; "
-        + "more than a year off, nodes may refuse each other's writes. No restart is needed")
+        + "ahead of this node's, so writes may be lost. Correct the clocks of all nodes")
   }
 
   private static func changeLine(
     _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: StatusChangeReason
   ) -> LogLine {
+    let member = "Member: \(UntrustedText.name(name)) \(address)"
+    if reason == .joined { return LogLine(.info, "\(member) joined") }
+    if to == .left { return LogLine(.info, "\(member) left") }
     let previous = if let from { " (was \(from.rawValue))" } else { "" }
     let isFailure = to == .suspect || to == .dead
     let subject: LogLine.Subject = isFailure ? .notice : .info
     let cause = description(of: reason, newStatus: to)
-    return LogLine(subject, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(previous): \(cause)")
+    return LogLine(subject, "\(member) is \(to.rawValue)\(previous): \(cause)")
   }
 
   private static func pingCount(_ count: some BinaryInteger) -> String { count == 1 ? "1 ping" : "\(count) pings" }
@@ -184,7 +184,7 @@ package struct LogFormatter: Sendable {
   private static func description(of reason: StatusChangeReason, newStatus: MemberStatus) -> String {
     switch reason {
     case .localNode: "this node"
-    case .joined: "it answered at its advertised address"
+    case .joined: "it joined"
     // A new member that we reach directly has the reason `joined` instead.
     case .reported(let member) where newStatus == .alive: "reachable only indirectly, through \(member)"
     case .reported(let member): "reported by \(member)"
@@ -196,7 +196,7 @@ package struct LogFormatter: Sendable {
     case .connectionLost: "its connection ended, and its port refuses a new one"
     case .portRefused(let pings):
       "its port refuses connections, and it did not answer \(pingCount(pings))"
-    case .announced: "it left gracefully"
+    case .announced: "it left"
     }
   }
 }
@@ -215,7 +215,7 @@ extension LogFormatter {
   static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(
       .event(.warning),
-      "This node stops, and may have the only copy of \(write.description): no disk and no other "
+      "This node is stopping, and may have the only copy of \(write.description): no disk and no other "
         + "member was seen to hold that write. Write it again on a node that is connected"
     ).event("write_unreplicated", write)
   }
