@@ -127,11 +127,11 @@ struct WatcherTests {
     let stream = Fixture(routes: routes)
     try stream.get("/watch?name=site&heartbeats")
     #expect(stream.output().contains("id: 0.42"))
-    #expect(routes.watchers.missingAlarm != nil)
+    #expect(routes.watchers.missingAlarm(of: "n1") != nil)
     let heartbeat = Fixture(routes: routes)
     try heartbeat.get("/watch?alive=site")
     #expect(heartbeat.output().hasPrefix("HTTP/1.1 200"))
-    withExtendedLifetime(stream) { #expect(routes.watchers.missingAlarm == nil) }
+    withExtendedLifetime(stream) { #expect(routes.watchers.missingAlarm(of: "n1") == nil) }
   }
 
   @Test func `a stream hears of its other topics without a sweep`() throws {

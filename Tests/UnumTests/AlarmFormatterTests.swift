@@ -12,7 +12,7 @@ struct AlarmFormatterTests {
 
   /// The faults of a healthy node after this change.
   private func faults(
-    size: Int? = nil, source: AdvertisedAddress.Source = .bound, keys: KeyRing<ClusterKey>? = nil,
+    size: Int? = nil, keys: KeyRing<ClusterKey>? = nil,
     _ change: (inout HealthSnapshot) -> Void = { _ in }
   ) -> [Alarm] {
     var configuration = UnumNode.Configuration.test()
@@ -22,7 +22,7 @@ struct AlarmFormatterTests {
     health.state.connectivity = .first
     change(&health)
     let formatter = AlarmFormatter(
-      configuration: configuration, advertised: AdvertisedAddress(address: address, source: source),
+      name: "n3", configuration: configuration, advertised: AdvertisedAddress(address: address, source: .bound),
       seeds: ["a", "b:8080"], unresolved: [0: "unknown"])
     return formatter.faults(in: health, keys: keys)
   }
@@ -41,36 +41,44 @@ struct AlarmFormatterTests {
 
   @Test func `the disk and the voters say what is wrong with them`() {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
-    expect(faults { $0.state.diskFailure = "no room" }, .diskFailed, says: "the disk failed (no room)")
-    expect(faults { $0.consensus = consensus(.noMajority) }, .noQuorum, says: "no quorum (n2 is away)")
+    expect(
+      faults { $0.state.diskFailure = "no room" }, .diskFailed,
+      says: "n3 takes no writes, because its disk failed (no room)")
+    expect(
+      faults { $0.consensus = consensus(.noMajority) }, .noQuorum,
+      says: "no quorum (n2 is away). Start or reconnect n2.")
     expect(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, says: "Stop the writers")
     expect(faults { $0.consensus = consensus(.noSeat) }, .noSeat, says: "has a new disk")
   }
 
   @Test func `a cut-off node says what it lacks`() {
-    expect(faults { $0.state.connectivity = .alone }, .cutOff, says: "no other member is active")
+    expect(faults { $0.state.connectivity = .alone }, .cutOff, says: "n3 reaches no other node")
     expect(
       faults(size: 5) { ($0.state.connectivity, $0.activeCount) = (.alone, 2) }, .cutOff,
-      says: "2 of 5 members are active")
+      says: "n3 reaches only 1 other node")
     expect(
-      faults { ($0.state.connectivity, $0.consensus) = (.alone, consensus(nil)) }, .cutOff,
+      faults { ($0.state.connectivity, $0.consensus, $0.activeCount) = (.alone, consensus(nil), 2) }, .cutOff,
       says: "no majority of the voters")
   }
 
   @Test func `a node that waits for a majority or for silent seeds is cut off`() {
     expect(
-      faults { $0.state.waitReason = .withoutMajority(met: 1, needed: 2) }, .cutOff, says: "has met 1 of the 2 nodes")
+      faults { $0.state.waitReason = .withoutMajority(met: 1, needed: 2) }, .cutOff,
+      says: "not ready (a majority is 2 nodes)")
     #expect(faults { $0.state.waitReason = .starting }.isEmpty)
     let silent = faults { ($0.state.waitReason, $0.areSeedsSilent) = (.starting, true) }
     expect(silent, .cutOff, says: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
-  @Test func `a cut-off node names who is missing, and is not among its silent seeds`() {
+  @Test func `a cut-off node names who is missing, or else the seeds that it has not reached`() {
     let raised = faults {
       ($0.state.connectivity, $0.areSeedsSilent, $0.reachedSeeds) = (.alone, true, [0])
       ($0.missingMembers, $0.omittedMissingCount) = (["n1", "10.0.0.3:7946"], 2)
     }
-    expect(raised, .cutOff, says: "; missing: n1, 10.0.0.3:7946 and 2 more; no seed has answered (b:8080)")
+    expect(
+      raised, .cutOff, says: "n3 cannot reach n1, 10.0.0.3:7946 and 2 more, so its value may be out of date. Start")
+    let new = faults { ($0.state.connectivity, $0.areSeedsSilent, $0.reachedSeeds) = (.alone, true, [0]) }
+    expect(new, .cutOff, says: "no seed has answered (b:8080)")
   }
 
   @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
@@ -78,23 +86,21 @@ struct AlarmFormatterTests {
     let peer = IncompatiblePeer(.cluster, address)
     let incompatible = faults { ($0.state.connectivity, $0.areSeedsSilent, $0.incompatiblePeer) = (.alone, true, peer) }
     #expect(incompatible.first?.detail?.contains("no seed") == false)
+    #expect(incompatible.first?.remedy == "Fix the alarm seed_incompatible first")
   }
 
   @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {
     var member = HealthSnapshot.BlockedMember(name: "n2", address: address)
-    expect(faults { $0.blockedMember = member }, .gossipBlocked, says: "UDP does not: member n2")
+    expect(faults { $0.blockedMember = member }, .gossipBlocked, says: "n2 at 10.0.0.1:7946 over TCP but not UDP")
     member.unreadable = IncompatiblePeer(.otherKey, address)
     expect(faults { $0.blockedMember = member }, .gossipBlocked, says: "does not have. Give all nodes the same keys")
   }
 
-  @Test func `the advice about an address depends on the complaint, and on where the address came from`() {
+  @Test func `the advice about an address depends on the complaint`() {
     let unreachable = AddressComplaint(problem: .unreachable, reporter: address)
     let bound = faults { $0.state.addressComplaint = unreachable }
-    expect(bound, .addressUnreachable, says: "cannot reach this node at its advertised address 10.0.0.1:7946")
-    expect(bound, .addressUnreachable, says: "leads to the node; see the setting advertise")
-    expect(
-      faults(source: .configured) { $0.state.addressComplaint = unreachable }, .addressUnreachable, says: "--dport 7946"
-    )
+    expect(bound, .addressUnreachable, says: "cannot reach n3 at its advertised address 10.0.0.1:7946")
+    expect(bound, .addressUnreachable, says: "advertise to an address that leads to n3. If")
     let taken = faults { $0.state.addressComplaint = AddressComplaint(problem: .taken, reporter: address) }
     expect(taken, .addressUnreachable, says: "find another process")
   }
@@ -110,10 +116,16 @@ struct AlarmFormatterTests {
 
   @Test func `a node says whether it waits for an incompatible seed`() {
     let peer = IncompatiblePeer(.otherKey, address)
-    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. After a")
-    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "Otherwise change a key")
+    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "n3 ignores a seed")
     let held = faults { ($0.incompatiblePeer, $0.state.waitReason) = (peer, .blockedByPeer(peer)) }
-    expect(held, .seedIncompatible, says: "waits for a member")
+    expect(held, .seedIncompatible, says: "n3 cannot join")
+  }
+
+  @Test func `a wrong key is copied, but a first key takes three steps`() throws {
+    let peer = IncompatiblePeer(.otherKey, address)
+    let keys = KeyRing([try EncryptionFixtures.key(1)])
+    expect(faults(keys: keys) { $0.incompatiblePeer = peer }, .seedIncompatible, says: "Copy the current key file")
+    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "three steps")
   }
 
   @Test func `a node says until when it cannot force a write`() {

@@ -69,7 +69,7 @@ import UnumCore
   @Test func `another member sees an alarm begin and end`() async throws {
     let (one, two) = try await TestNode.pair()
     let fault = NIOLockedValueBox<Alarm?>(nil)
-    two.node.addAlarmSource { fault.withLockedValue { $0 } }
+    two.node.addAlarmSource { _ in fault.withLockedValue { $0 } }
     for alarms in [[Alarm(.watchFailing, "facts")], []] {
       fault.withLockedValue { $0 = alarms.first }
       try await eventually("the member shows \(alarms)") {

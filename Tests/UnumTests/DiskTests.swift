@@ -90,12 +90,12 @@ import UnumCore
     disk.storeMembers(members)
     // The disk works in order, so both attempts are over when this write is.
     await withCheckedContinuation { done in disk.store(stamp, lineage) { _ in done.resume() } }
-    #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
+    #expect(disk.takeFault(of: "n1", at: .sinceBoot)?.kind == .diskDegraded)
     try FileManager.default.removeItem(atPath: directory + "/members.new")
     // The fault must end even if the node has forgotten its members meanwhile.
     disk.storeMembers([])
     await close(disk)
-    #expect(disk.takeFault(at: .sinceBoot) == nil)
+    #expect(disk.takeFault(of: "n1", at: .sinceBoot) == nil)
     let second = try open()
     #expect(second.lastSeen == members)
     await close(second)
@@ -107,16 +107,16 @@ import UnumCore
     try FileManager.default.createDirectory(atPath: directory + "/probe", withIntermediateDirectories: false)
     let deadline = Instant.sinceBoot + .seconds(30)
     disk.probeIfDue(at: deadline)
-    try await eventually("the probe has failed") { disk.takeFault(at: .sinceBoot) != nil }
+    try await eventually("the probe has failed") { disk.takeFault(of: "n1", at: .sinceBoot) != nil }
     let errors = Collected<String?>()
     disk.store(stamp, lineage) { errors.add($0) }
     try await eventually("it is stored") { errors.all == [nil] }
-    #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
+    #expect(disk.takeFault(of: "n1", at: .sinceBoot)?.kind == .diskDegraded)
     #expect(disk.isDegraded(at: .sinceBoot))
     try FileManager.default.removeItem(atPath: directory + "/probe")
     try await eventually("the fault has ended") {
       disk.probeIfDue(at: deadline)
-      return disk.takeFault(at: .sinceBoot) == nil && !disk.isDegraded(at: .sinceBoot)
+      return disk.takeFault(of: "n1", at: .sinceBoot) == nil && !disk.isDegraded(at: .sinceBoot)
     }
     await close(disk)
   }

@@ -182,8 +182,8 @@ import UnumCore
       $0.keys = keys
       $0.tuning.joinTimeout = .seconds(1)
     }
-    try await eventually("it says why") { log.contains("see the setting cluster, the setting voters") }
-    #expect(!log.contains("setting keys"))
+    try await eventually("it says why") { log.contains("equal: the setting cluster, the setting voters") }
+    #expect(!log.contains("uses a key"))
     #expect(a.node.members.count == 1)
     try await stop(d, a)
   }

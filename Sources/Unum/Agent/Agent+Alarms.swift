@@ -4,8 +4,8 @@ import NIOCore
 import UnumCore
 
 /// Checks for a fault outside the node, and returns nil if there is none. The node's loop calls this function, so it
-/// must not block.
-package typealias AlarmSource = @Sendable () -> Alarm?
+/// must not block. It gets the node's escaped name, for the alarm's detail.
+package typealias AlarmSource = @Sendable (_ nodeName: String) -> Alarm?
 
 extension Agent {
   /// What the agent remembers between two checks for faults.
@@ -27,8 +27,9 @@ extension Agent {
   func checkAlarms() {
     alarmCheck.value.deadline = loop.now + Agent.alarmInterval
     guard let health = read({ $0.node?.health }), !health.state.isLeaving else { return }
+    let name = configuration.escapedName
     let formatter = AlarmFormatter(
-      configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
+      name: name, configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
       unresolved: workers?.resolver.unresolved ?? [:])
     // A node that is a majority by itself needs no seed, so silent seeds raise no alarm. We still warn once, because a
     // seed may be mistyped.
@@ -39,9 +40,9 @@ extension Agent {
       log.write(LogLine(.configuration, text, about: [.seeds]).event("seeds_silent"))
     }
     var faults = formatter.faults(in: health, keys: keys)
-    if let diskFault = disk?.takeFault(at: .sinceBoot) { faults.append(diskFault) }
+    if let diskFault = disk?.takeFault(of: name, at: .sinceBoot) { faults.append(diskFault) }
     if let sendingFault { faults.append(sendingFault) }
-    faults += alarmSources().compactMap { source in source() }
+    faults += alarmSources().compactMap { source in source(name) }
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     // A healthy node skips building the list.
     let raised = faults.isEmpty ? [] : alarmCheck.value.list.raised
@@ -57,7 +58,8 @@ extension Agent {
     for refusal in datagrams.refusals(within: .seconds(4)) {
       let isTargetNeeded = read { $0.node?.needsToReach(refusal.target) == true }
       if isTargetNeeded {
-        return Alarm(.sendRefused, "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error))")
+        let host = "\(configuration.escapedName)'s host"
+        return Alarm(.sendRefused, "\(host) refuses to send datagrams to \(refusal.target) (\(refusal.error))")
       }
     }
     return nil

@@ -11,6 +11,8 @@ package struct AgentConfiguration: Sendable {
   /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`).
   package let advertise: ConfiguredAddress?
   package let name: String
+  /// The name as messages show it.
+  let escapedName: String
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
   package private(set) var settings: Settings
   /// The configuration as given, for the settings that need no validation.
@@ -42,6 +44,7 @@ package struct AgentConfiguration: Sendable {
     }
     name = try AgentConfiguration.validatedName(
       given.name ?? AgentConfiguration.nodeName(from: Machine.hostName), .name)
+    escapedName = UntrustedText.name(name)
     settings = given.tuning
     settings.cluster = try AgentConfiguration.validatedName(given.cluster, .cluster)
     settings.seeds = try AgentConfiguration.validatedHosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)

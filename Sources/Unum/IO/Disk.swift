@@ -357,18 +357,18 @@ extension Disk {
   }
 
   /// The transient fault, if there is one. An error that began and ended between two calls is returned once.
-  func takeFault(at now: Instant) -> Alarm? {
+  func takeFault(of nodeName: String, at now: Instant) -> Alarm? {
     let detail = state.withLockedValue { state -> String? in
       let recent = state.recentError.take()
       guard state.failure == nil else { return nil }
       // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
       if state.isHanging(at: now) {
-        return "the disk of \(directory) has not answered for \(Disk.hangTimeout.formatted)"
+        return "\(directory): its disk has not answered for \(Disk.hangTimeout.formatted)"
       }
       return recent
     }
-    return detail.map { Alarm(.diskDegraded, $0) }
+    return detail.map { Alarm(.diskDegraded, "\(nodeName) cannot use \($0)") }
   }
 
   /// Writes the cluster's identity to the file `cluster`. The store has only a hash, and a later start with other
@@ -453,7 +453,7 @@ extension Disk {
 
   /// Records a transient error for the alarm. Nil records that the error is over.
   private func track(_ error: (any Error)?, of path: String) {
-    let text = error.map { "this node cannot use \(path): \(FilePath(path).explanation(of: $0))" }
+    let text = error.map { "\(path): \(FilePath(path).explanation(of: $0))" }
     state.withLockedValue { state in
       state.errors[path] = text
       if let text { state.recentError = text }

@@ -38,17 +38,17 @@ struct ExpectedWatches {
   }
 
   /// The alarm about the watches that are not connected, or that hang.
-  func alarm(at now: Instant) -> Alarm? {
+  func alarm(of nodeName: String, at now: Instant) -> Alarm? {
     let connected = Set(streams.values.map(\.name))
     let running = streams.values.filter { isRunning($0, at: now) }.map(\.name)
     let absent = names.subtracting(connected).sorted().map { UntrustedText.quoted($0) }
     let silent = connected.subtracting(running).sorted().map { UntrustedText.quoted($0) }
 
-    var facts: [String] = []
-    if !absent.isEmpty { facts.append("no watch named \(absent.joined(separator: " or ")) follows this node") }
-    facts += silent.map { "the watch \($0) is connected, but its heartbeats do not arrive" }
+    var facts = absent.map { "the watch \($0) is not connected to \(nodeName)" }
+    facts += silent.map { "the watch \($0) is connected to \(nodeName), but its heartbeats do not arrive" }
     guard !facts.isEmpty else { return nil }
-    return Alarm(.watchMissing, facts.joined(separator: "; "))
+    let remedy = absent.isEmpty ? "Check whether the watch is paused, or its output hangs" : nil
+    return Alarm(.watchMissing, facts.joined(separator: "; "), remedy: remedy)
   }
 
   private func isRunning(_ stream: Stream, at now: Instant) -> Bool {

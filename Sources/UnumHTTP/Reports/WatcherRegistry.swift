@@ -98,15 +98,17 @@ final class WatcherRegistry: Sendable {
   var count: Int { state.withLockedValue { $0.entries.count } }
 
   /// The alarm about failing watchers. It names only the oldest, so that its text stays short and seldom changes.
-  var failingAlarm: Alarm? {
+  func failingAlarm(of nodeName: String) -> Alarm? {
     let failing = state.withLockedValue { $0.failing }
     guard let oldest = failing.min(by: { $0.key < $1.key })?.value else { return nil }
     let others = failing.count > 1 ? " and \(failing.count - 1) more" : ""
-    return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value")
+    return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value from \(nodeName)")
   }
 
   /// The alarm about the expected watchers that are not running.
-  var missingAlarm: Alarm? { state.withLockedValue { $0.expected.alarm(at: .sinceBoot) } }
+  func missingAlarm(of nodeName: String) -> Alarm? {
+    state.withLockedValue { $0.expected.alarm(of: nodeName, at: .sinceBoot) }
+  }
 
   func heartbeatReceived(from name: String) {
     state.withLockedValue { $0.expected.heartbeatReceived(from: name, at: .sinceBoot) }

@@ -85,8 +85,8 @@ public final class UnumRoutes: Sendable {
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
-    node.addAlarmSource { [weak watchers] in watchers?.failingAlarm }
-    node.addAlarmSource { [weak watchers] in watchers?.missingAlarm }
+    node.addAlarmSource { [weak watchers] name in watchers?.failingAlarm(of: name) }
+    node.addAlarmSource { [weak watchers] name in watchers?.missingAlarm(of: name) }
     for host in configuration.allowedHosts where !Configuration.isValid(host: host) {
       node.logger.warning("allowedHosts: \(host) matches no request; give a host name without a port")
     }

@@ -94,17 +94,17 @@ extension ServerCertificate {
 
   /// The alarm if this certificate is invalid or expires soon. Automatic renewal usually comes when a third of the
   /// lifetime is left, so we never warn before the last quarter.
-  var alarm: Alarm? {
+  func alarm(of nodeName: String) -> Alarm? {
     guard isValid else {
       return Alarm(
-        .certificateExpiring, "the certificate \(validity), so clients refuse HTTPS",
-        remedy: "Replace the certificate, or correct this machine's clock")
+        .certificateExpiring, "\(nodeName)'s certificate \(validity), so clients refuse HTTPS",
+        remedy: "Replace the certificate, unless that host's clock is wrong")
     }
     let lifetime = validUntil - validFrom
     let noticeSeconds = min(lifetime / 4, Self.maximumNoticeSeconds)
     let secondsLeft = validUntil - Self.now
     guard secondsLeft < noticeSeconds else { return nil }
-    return Alarm(.certificateExpiring, "the certificate expires at \(expiryText)")
+    return Alarm(.certificateExpiring, "\(nodeName)'s certificate expires at \(expiryText)")
   }
 
   var expiryGauge: Metric {

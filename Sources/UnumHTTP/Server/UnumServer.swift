@@ -101,7 +101,7 @@ public final class UnumServer: Service {
       return metrics
     }
     routes = UnumRoutes(node: node, configuration: routesConfiguration)
-    node.addAlarmSource { [certificate] in certificate.withLockedValue { $0 }?.alarm }
+    node.addAlarmSource { [certificate] name in certificate.withLockedValue { $0 }?.alarm(of: name) }
   }
 
   /// The address at which the server listens, with the real port; nil until the node has started.

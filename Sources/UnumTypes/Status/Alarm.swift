@@ -43,7 +43,7 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// The name of ``kind``. An alarm from a later release, whose kind the reporting node does not know, gets a numbered
   /// name such as `alarm_17`.
   public var name: String
-  /// What exactly is wrong, as a clause without a full stop. It is nil for an alarm of another member.
+  /// What exactly is wrong, as a clause that names the node and has no full stop. Nil for another member's alarm.
   public var detail: String?
   /// What to do, as a sentence without its last full stop.
   public var remedy: String
@@ -62,14 +62,14 @@ public struct Alarm: Codable, Equatable, Sendable {
   package init(name: String) {
     self.name = name
     let kind = Kind.allCases.first { $0.name == name }
-    remedy = kind?.remedy ?? "Ask that member, which runs a later release, for its status"
+    remedy = kind?.remedy ?? "Run unum status on that host, which has a later release"
   }
 
   /// The page that remedies refer to for a recovery. The steps of a recovery do not fit in a remedy, and skipping any
   /// is unsafe. The Debian package installs the page here. In the repository it is `deploy/docs/Runbooks.md`.
   package static let runbooks = "/usr/share/doc/unum/deploy/docs/Runbooks.md"
 
-  /// The name and the detail, as in `Alarm cut_off: 2 of 5 members are active`.
+  /// The name and the detail, as in `Alarm cut_off: n1 cannot reach n2, so it is not ready`.
   package var headline: String {
     guard let detail else { return "Alarm \(name)" }
     return "Alarm \(name): \(detail)"
@@ -77,10 +77,12 @@ public struct Alarm: Codable, Equatable, Sendable {
 }
 
 extension Alarm.Kind {
-  /// The opening of each remedy that tells the operator how to connect two nodes. That advice is wrong after a
-  /// recovery, when the nodes of the old cluster must stay apart from the new ones.
-  package static let afterRecovery =
-    "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
+  /// The end of each remedy that connects two nodes. After a recovery, the old cluster's nodes must stay apart.
+  package static let unlessReplaced =
+    "If one belongs to a cluster that you have replaced, stop it instead (\(Alarm.runbooks))"
+
+  /// The last resort of voters, as an instruction in lower case.
+  package static let recoverQuorum = "follow \"Recover from a lost quorum\" in \(Alarm.runbooks)"
 
   /// The level in the log.
   package enum Level { case warning, error, critical }
@@ -98,69 +100,48 @@ extension Alarm.Kind {
   package var specification: (name: String, delay: Duration, level: Level, remedy: String) {
     switch self {
     case .diskFailed:
-      (
-        "disk_failed", .zero, .critical,
-        "Repair the disk. After an error, restart the node too; a disk that only hangs is used again when it answers"
-      )
+      ("disk_failed", .zero, .critical, "Repair the disk. If the alarm stays, restart the node")
     case .noQuorum:
       (
         "no_quorum", Self.transientFaultDelay, .error,
-        "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks. If a majority "
-          + "is gone for good, follow \(Alarm.runbooks)"
+        "Bring back a majority of the voters. If it is gone for good, \(Self.recoverQuorum)"
       )
     case .noSeat:
       (
         "no_seat", Self.transientFaultDelay, .warning,
-        "Start a majority of the other voters, and stop any second node with this voter's name"
+        "Start the other voters. If they are running, read the log of the voter without a seat"
       )
     case .addressUnreachable:
       (
         "address_unreachable", .zero, .error,
-        "Let UDP through to the advertised address, or advertise one that leads to the node"
+        "Correct the node's advertised address. If it is right, let UDP through to it"
       )
     case .sendRefused:
-      (
-        "send_refused", Self.transientFaultDelay, .warning,
-        "Check the machine's firewall and routes, and the address that the node binds"
-      )
+      ("send_refused", Self.transientFaultDelay, .warning, "Check that host's outgoing firewall and routes")
     case .cutOff:
       (
         "cut_off", Self.transientFaultDelay, .warning,
-        "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
+        "Start the missing nodes. If they are running, let UDP through to them"
       )
     case .seedIncompatible:
-      (
-        "seed_incompatible", .zero, .error,
-        "\(Self.afterRecovery) give both nodes the same cluster name, voters and keys, or remove that seed"
-      )
+      ("seed_incompatible", .zero, .error, "Run unum status on that host to see how the node and its seed differ")
     case .cannotForce:
-      (
-        "cannot_force", .zero, .warning,
-        "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names. If that is "
-          + "too far off, follow \(Alarm.runbooks)"
-      )
+      ("cannot_force", .zero, .warning, "Correct the clocks of all nodes")
     case .watchFailing:
-      (
-        "watch_failing", .zero, .warning,
-        "Fix the command or the file of that watch. Its node's own status names it, and its log says why"
-      )
+      ("watch_failing", .zero, .warning, "Read the watch's log, which says why it fails")
     case .secretsRefused:
       ("secrets_refused", .zero, .warning, "Fix the file; the node's log says what is wrong with it")
     case .certificateExpiring:
-      ("certificate_expiring", .zero, .warning, "Renew the certificate's files, which the node takes without a restart")
+      ("certificate_expiring", .zero, .warning, "Renew the certificate. The node needs no restart")
     case .keyChangeUnfinished:
       (
         "key_change_unfinished", .zero, .warning,
-        "When all members use the new key, leave only that key in each key file, and require encryption"
+        "When all members use the new key, remove all other lines from each key file"
       )
     case .diskDegraded:
       ("disk_degraded", .zero, .error, "Repair the disk or the data directory before a write needs it")
     case .watchMissing:
-      (
-        "watch_missing", Self.transientFaultDelay, .warning,
-        "Start the watch that the node's own status names. If it runs, check its name, its log for a refused token, "
-          + "and whether it is paused or its output hangs"
-      )
+      ("watch_missing", Self.transientFaultDelay, .warning, "Start the watch, or read its log")
     case .duplicateVoter:
       (
         "duplicate_voter", Self.transientFaultDelay, .error,
@@ -174,7 +155,7 @@ extension Alarm.Kind {
     case .gossipBlocked:
       (
         "gossip_blocked", Self.transientFaultDelay, .warning,
-        "Let UDP pass between the nodes, in both directions, and give all nodes the same keys"
+        "Run unum status on that host to see whether a firewall or a key blocks UDP"
       )
     }
   }

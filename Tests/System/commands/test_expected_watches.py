@@ -37,7 +37,8 @@ def test_each_name_needs_a_stream_of_its_own(start, spawn):
     first.close()
     assert node.ask("GET /watch?alive=b", "Sec-Fetch-Site: cross-site").status == 403
     assert node.ask("GET /watch?name=b", "Sec-Fetch-Site: cross-site").status == 403
-    assert alarms.await_raised(node, "watch_missing") == 'no watch named "b" or "c&d" follows this node'
+    facts = alarms.await_raised(node, "watch_missing")
+    assert facts == f'the watch "b" is not connected to {node.name}; the watch "c&d" is not connected to {node.name}'
     for name in "b", "c&d":
         spawn(["watch", node.url, "--name", name])
     alarms.await_ended(node, "watch_missing")
@@ -59,7 +60,7 @@ def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spa
     alarms.await_healthy(node)
     watch.pause()
     facts = alarms.await_raised(node, "watch_missing", within=75)
-    assert facts == 'the watch "paused" is connected, but its heartbeats do not arrive'
+    assert facts == f'the watch "paused" is connected to {node.name}, but its heartbeats do not arrive'
     watch.resume()
     alarms.await_healthy(node)
 

@@ -147,7 +147,7 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
         hears("STATUS=Value 5, generation 1; 2 of 2 members active")
         other.kill()
         hears("STATUS=Value 5, generation 1; 1 of 1 members active; dead: n2. "
-              "Alarm cut_off: no other member is active, so the value may be out of date; missing: n2")
+              f"Alarm cut_off: {node.name} cannot reach n2, so its value may be out of date")
         node.process.terminate()
         hears("STOPPING=1 STATUS= EXTEND_TIMEOUT_USEC=11000000")
         hears("WATCHDOG=1")

@@ -74,7 +74,7 @@ def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_pat
     line, file = f"health --http 127.0.0.1:{node.port}", str(write_secret(tmp_path / "token", tokens))
     until(lambda: "key_change_unfinished" in node.log() and unum(line).returncode == status)
     for done in unum(f"{line} --token-file {file}"), unum(line, UNUM_TOKEN_FILE=file):
-        assert done.returncode == status and "\nAlarm key_change_unfinished: this node accepts" in done.stdout
+        assert done.returncode == status and f"\nAlarm key_change_unfinished: {node.name} accepts" in done.stdout
     for done in unum(line), unum(line, UNUM_TOKEN_FILE="/missing"), unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"):
         assert (done.returncode, done.stdout.count("\n"), done.stderr) == (status, 1, "")
 
@@ -86,7 +86,7 @@ def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
     other.kill()
     until(lambda: len(node.alive()) == 1)
     text = node.ask("GET /status").text
-    assert "NOT healthy" in text and "the value may be out of date" in text
+    assert "NOT healthy" in text and "value may be out of date" in text
 
 
 def test_without_a_size_neither_side_of_a_partition_is_healthy(network):

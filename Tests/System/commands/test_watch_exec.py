@@ -169,7 +169,7 @@ def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
     assert node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site").status == 403
     for query in "", "?failing=a%0A%1B%22" + "x" * 900, "?failing=b":
         node.watch(query)
-    detail = r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + '…" at 127.0.0.1 and 1 more cannot apply the value'
+    detail = r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + f'…" at 127.0.0.1 and 1 more cannot apply the value from {node.name}'
     until(lambda: [alarm["detail"] for alarm in node.ask("GET /status?format=json").json["alarms"]] == [detail])
     node.disconnect()
     until(lambda: "watch_failing" not in alarms.raised(node))

@@ -6,7 +6,7 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.commands import run
-from unum_harness.project import PROGRAM
+from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
 
@@ -201,6 +201,6 @@ def test_the_cure_that_the_log_names_for_a_stale_port_mapping_works(network):
     node.kill()
     node = start_behind_mapping(new, "10.1.0.4")
     assert "10.0.0.254:7946" in alarms.await_raised(node, "address_unreachable")
-    gateway.run(until(lambda: re.search(r"run (conntrack .*) there", node.log()))[1])
+    gateway.run(re.search("`(conntrack .*?)`", (ROOT / "deploy/docs/Troubleshooting.md").read_text())[1])
     until(lambda: re.search(rf"(?m)^{new.name} .* alive ", seed.ask("GET /members").text) and node.is_ready())
     alarms.await_ended(node, "address_unreachable", seen_by=seed)

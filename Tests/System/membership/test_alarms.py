@@ -16,7 +16,7 @@ from unum_harness.waiting import until
 def test_two_of_five_are_cut_off_together_and_stay_ready(network):
     one, two, *others = network.cluster(5, "--size", 5)
     network.partition([one, two], others)
-    assert "2 of 5" in alarms.await_raised(one, "cut_off", seen_by=two, within=40)
+    assert f"{one.name} cannot reach " in alarms.await_raised(one, "cut_off", seen_by=two, within=40)
     assert one.is_ready() and unum("health", before=one.host.enter).returncode == 0
     assert [node.ask("GET /get").fields["unum-state"] for node in (one, others[0])] == ["alone", "ready"]
     assert not any(map(alarms.raised, others))
@@ -39,7 +39,7 @@ def test_a_cut_off_node_warns_if_it_stops_with_the_only_copy_of_its_write(start,
 def test_nodes_that_wait_for_a_majority_are_cut_off(start):
     one = start("--size", 5)
     two = start("--size", 5, "--join", one.address)
-    assert "has met 2 of the 3 nodes" in alarms.await_raised(one, "cut_off", seen_by=two)
+    assert "only 1 other node, so it is not ready (a majority is 3 nodes)" in alarms.await_raised(one, "cut_off", seen_by=two)
     start("--size", 5, "--join", one.address)
     alarms.await_ended(one, "cut_off", seen_by=two)
 
@@ -70,7 +70,7 @@ def test_a_firewall_that_refuses_datagrams_to_one_member_shows_at_another(networ
     alarms.await_healthy(two)
 
 
-@pytest.mark.parametrize("variable, words", [("CLUSTER_NAME", "another name"), ("KEY_FILE", "a key that this node does not have")])
+@pytest.mark.parametrize("variable, words", [("CLUSTER_NAME", "another name"), ("KEY_FILE", "uses a key that")])
 def test_a_seed_that_returns_with_another_name_or_key_shows_at_ready_nodes_too(network, tmp_path, variable, words):
     right, wrong = (write_secret(tmp_path / name, run([PROGRAM, "keygen"])) for name in ("right", "wrong"))
     one, two, seed = network.cluster(3, "--size", 3, KEY_FILE=right)

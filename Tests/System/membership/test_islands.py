@@ -48,7 +48,8 @@ def test_writes_cross_a_firewall_that_blocks_udp_and_an_alarm_says_so(network):
     until(lambda: len(one.alive()) == 2 and len(blocked.alive()) == 1)
     assert one.ask("POST /set/7").status == 200
     until(lambda: blocked.value() == "7")
-    assert f"TCP answers, UDP does not: member {blocked.name}" in alarms.await_raised(one, "gossip_blocked", seen_by=two)
+    facts = alarms.await_raised(one, "gossip_blocked", seen_by=two)
+    assert f"reaches {blocked.name} at " in facts and "over TCP but not UDP" in facts
     network.heal()
     alarms.await_ended(one, "gossip_blocked", seen_by=two)
 
@@ -79,7 +80,7 @@ def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_
     nodes = network.cluster(3, "--size", 3, disks=True)
     assert nodes[0].ask("POST /set/5?wait=3").status == 200
     nodes[2].start(KEY_FILE=write_secret(network.directory / "keys", run([PROGRAM, "keygen"])))
-    until(lambda: "three steps" in nodes[2].log() and "'accept'" in nodes[2].log())
+    until(lambda: "three steps in Security.md" in nodes[2].log())
     assert "does not encrypt" in nodes[2].ask("GET /readyz").text and nodes[2].ask("POST /set/9").status == 503
 
 

@@ -24,7 +24,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
     await_refusal(lost, f"member {one.address} cannot reach this node")
     assert "127.0.3.9:9" in alarms.await_raised(lost, "address_unreachable")
-    assert re.search("Alarm address_unreachable: .*; see --advertise", lost.log())
+    assert re.search("Alarm address_unreachable: .* Set --advertise", lost.log())
     assert lost.metrics()["unum_advertised_address_failures_total"] >= 2
     assert one.statuses() == {"n1": "alive"} and one.is_ready()
 
@@ -47,8 +47,9 @@ def test_a_node_with_another_cluster_name_waits_even_if_its_seed_responds_from_a
     node = start("--join", address, "--cluster", "mistyped")
     await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
     assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
-    assert "this node waits" in alarms.await_raised(node, "seed_incompatible")
-    assert f"error Alarm seed_incompatible: seed {address} " in node.log() and len(seed.statuses()) == 1
+    assert "cannot join" in alarms.await_raised(node, "seed_incompatible")
+    assert f"error Alarm seed_incompatible: {node.name} cannot join, because the node at {address} " in node.log()
+    assert len(seed.statuses()) == 1
 
 
 def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_the_value(start):

@@ -146,7 +146,7 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
 def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(secure, start, tmp_path, days, words, renewal):
     node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).writable()
     other = start("--join", node.address)
-    assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(f"the certificate {words} 20")
+    assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(f"{node.name}'s certificate {words} 20")
     renewed = Certificate("localhost", issuer=AUTHORITY, days=renewal)
     tls_options(tmp_path, renewed.chain, renewed.key_text())
     alarms.await_healthy(other)

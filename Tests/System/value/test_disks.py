@@ -266,7 +266,7 @@ def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, ch
 def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
     node = node_with_backup(start)
     run("cp backup/value data/value", cwd=node.directory)
-    until(lambda: "Alarm disk_failed: the disk failed (the file 'value' no longer holds" in node.log())
+    until(lambda: f"disk_failed: {node.name} takes no writes, because its disk failed (the file 'value' no longer holds" in node.log())
     node.ask("GET /notify/9/9")
     assert node.stop() == 0
     run("cmp backup/value data/value", cwd=node.directory)

@@ -29,8 +29,8 @@ def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start)
     zero = start("--initial", "0", tokens=f"write {'l' * 24}")
     forgetful = start("--join", zero.address)
     alarm = "initial_values_differ"
-    assert re.search("n2 .* started with 42, and this node with 0", alarms.await_raised(zero, alarm, seen_by=forgetful))
-    assert re.search("n1 .* started with 0, and this node with 42", alarms.await_raised(forgetful, alarm, seen_by=zero))
+    assert re.search("n2 .* started with 42, and n1 with 0", alarms.await_raised(zero, alarm, seen_by=forgetful))
+    assert re.search("n1 .* started with 0, and n2 with 42", alarms.await_raised(forgetful, alarm, seen_by=zero))
     assert zero.ask("POST /notify/43/0", ALICE).status == 200
     # A reader's session from the other node must not lock it out either.
     assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]

@@ -1,11 +1,14 @@
-// Turns faults in a node's health snapshot and key ring into alarms, each with the most specific remedy available.
+// Turns faults in a node's health snapshot and key ring into alarms, each with the one remedy that applies.
+// Rare causes are left to the guide's Troubleshooting.md.
 
 import UnumCore
 import UnumText
 
 struct AlarmFormatter {
+  /// The node's name, escaped.
+  let name: String
   let configuration: NodeConfiguration
-  /// The node's address, if it is known. The advice about a wrong address depends on its source.
+  /// The node's address, if it is known. The alarm about a wrong address says where it came from.
   let advertised: AdvertisedAddress?
   /// The configured seeds, without duplicates.
   var seeds: [String] = []
@@ -14,7 +17,7 @@ struct AlarmFormatter {
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
     let disk = health.state.diskFailure.map {
-      Alarm(.diskFailed, "the disk failed (\($0)), so this node takes no writes; reads and gossip continue")
+      Alarm(.diskFailed, "\(name) takes no writes, because its disk failed (\($0))")
     }
     // A wrong address also cuts the node off and blocks its gossip. The remedies of those alarms would mislead.
     let isReachable = health.state.addressComplaint == nil
@@ -23,7 +26,7 @@ struct AlarmFormatter {
       consensusFault(health),
       health.state.addressComplaint.map(addressFault),
       isReachable ? cutOffFault(health) : nil,
-      incompatibleSeed(health),
+      incompatibleSeed(health, hasKeys: keys != nil),
       cannotForce(health),
       keys.flatMap(unfinishedKeyChange),
       duplicateVoter(health),
@@ -32,105 +35,108 @@ struct AlarmFormatter {
     ].compactMap(\.self)
   }
 
-  private func alarm(_ kind: Alarm.Kind, _ detail: String, remedy: String? = nil, about settings: [ConfigurationKey])
-    -> Alarm
-  {
-    Alarm(kind, detail, remedy: configuration.message(remedy ?? kind.remedy, about: settings))
-  }
+  private func setting(_ key: ConfigurationKey) -> String { configuration.nameOfSetting(key) }
 
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
-    let detail = "writes and linearizable reads fail, because \(problem.description(listing: status.voters))"
-    guard problem == .noSeat else { return alarm(.noQuorum, detail, remedy: problem.remedy, about: problem.settings) }
+    let detail = "writes to \(name) fail, because \(problem.description(listing: status.voters))"
+    return Alarm(problem == .noSeat ? .noSeat : .noQuorum, detail, remedy: remedy(for: problem, in: status))
+  }
+
+  private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
+    switch problem {
+    case .noMajority: quorumRemedy(status.voters)
+    case .notBootstrapped: "Start all voters. If they are running, check their \(setting(.name)) and \(setting(.seeds))"
+    case .noSeat: seatRemedy(status)
+    case .disksLost: "Stop the writers, and \(Alarm.Kind.recoverQuorum)"
+    case .timeout: "Check the voters' disks, and UDP between them"
+    case .belowKnown: "Start all voters. If the alarm stays, \(Alarm.Kind.recoverQuorum)"
+    }
+  }
+
+  private func quorumRemedy(_ voters: [VoterStatus]) -> String {
+    let absent = voters.filter { $0.state == .away || $0.state == .cutOff }.map(\.name)
+    guard !absent.isEmpty else { return Alarm.Kind.noQuorum.remedy }
+    let names = UntrustedText.list(absent)
+    return "Start or reconnect \(names). If a majority is gone for good, \(Alarm.Kind.recoverQuorum)"
+  }
+
+  private func seatRemedy(_ status: ConsensusStatus) -> String {
     let hasCopiedDisk = status.voters.contains { $0.state == .diskCopied }
-    let remedy = hasCopiedDisk ? "Restart the voter that has the copy on an empty directory" : problem.remedy
-    return alarm(.noSeat, detail, remedy: remedy, about: problem.settings)
+    if hasCopiedDisk { return "Restart the voter that has the copy on an empty directory" }
+    guard let duplicate = status.duplicated.first else { return "Start or reconnect the other voters" }
+    return "Run only one node with the name \(UntrustedText.name(duplicate))"
   }
 
   private func addressFault(_ complaint: AddressComplaint) -> Alarm {
     let address = advertised.map { " \($0.address) (\($0.source.description))" } ?? ""
+    let remedy = "Set \(setting(.advertise)) to an address that leads to \(name)"
     if complaint.problem == .taken {
-      return alarm(
-        .addressUnreachable, "members find another process at this node's advertised address\(address)",
-        remedy: "Advertise an address that leads here", about: [.advertise])
+      let detail = "members find another process at \(name)'s advertised address\(address)"
+      return Alarm(.addressUnreachable, detail, remedy: remedy)
     }
-    var remedy = Alarm.Kind.addressUnreachable.remedy
-    // A configured address may be a gateway's port mapping, whose connection tracking may still lead to our previous
-    // process. The members' retries keep that stale entry alive, so the operator must delete it.
-    if let advertised, advertised.source == .configured {
-      remedy +=
-        ". If a port mapping does, its gateway may still track connections to the previous process: run "
-        + "conntrack -D -p udp --dport \(advertised.address.port) there"
-    }
-    return alarm(
-      .addressUnreachable, "members cannot reach this node at its advertised address\(address)", remedy: remedy,
-      about: [.advertise])
+    return Alarm(
+      .addressUnreachable, "members cannot reach \(name) at its advertised address\(address)",
+      remedy: "\(remedy). If this one does, let UDP through to it")
   }
 
   private func duplicateVoter(_ health: HealthSnapshot) -> Alarm? {
-    guard let name = health.consensus?.duplicated.first else { return nil }
+    guard let voter = health.consensus?.duplicated.first else { return nil }
     let members = health.duplicateVoters.map(\.description).joined(separator: " and ")
-    let detail =
-      "the members \(members) have the same voter's name, \(UntrustedText.name(name)); if one has a copy of the "
-      + "other's disk, both sides of a partition may take writes"
-    return alarm(.duplicateVoter, detail, about: [.name])
+    return Alarm(.duplicateVoter, "\(name) sees the same voter's name, \(UntrustedText.name(voter)), at \(members)")
   }
 
   private func differingInitialValues(_ health: HealthSnapshot) -> Alarm? {
     guard let other = health.otherInitialValue, health.latest.generation == 0 else { return nil }
     let detail =
-      "member \(UntrustedText.name(other.name)) \(other.address) started with \(other.value), and this node with "
+      "\(UntrustedText.name(other.name)) at \(other.address) started with \(other.value), and \(name) with "
       + "\(health.latest.value); each keeps its own until somebody writes"
-    return alarm(.initialValuesDiffer, detail, about: [.initialValue])
+    let remedy = "Write a value, and give all nodes the same value for \(setting(.initialValue))"
+    return Alarm(.initialValuesDiffer, detail, remedy: remedy)
   }
 
   private func gossipBlocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
     if let peer = member.unreadable {
-      return alarm(
-        .gossipBlocked, peer.description(as: "member"), remedy: "Give all nodes the same keys", about: peer.settings)
+      return Alarm(.gossipBlocked, peer.description(as: "member", of: name), remedy: "Give all nodes the same keys")
     }
     let detail =
-      "TCP answers, UDP does not: member \(UntrustedText.name(member.name)) \(member.address) is listed as dead, but "
-      + "takes notifies, so writes need seconds to get there"
-    return Alarm(.gossipBlocked, detail)
+      "\(name) reaches \(UntrustedText.name(member.name)) at \(member.address) over TCP but not UDP, so writes need "
+      + "seconds to get there"
+    return Alarm(.gossipBlocked, detail, remedy: "Let UDP pass between them, in both directions")
   }
 
   private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
-    guard var fault = stillWaitingToJoin(health) ?? inMinority(health) else { return nil }
-    if let missing = missingMembers(in: health) { fault.detail?.append("; missing: \(missing)") }
-    if health.areSeedsSilent, health.incompatiblePeer == nil { fault.detail?.append("; \(silentSeeds(in: health))") }
-    return fault
-  }
-
-  /// Who is missing, as in `n1, 10.0.0.3:7946 and 2 more`; nil if the node knows of nobody.
-  private func missingMembers(in health: HealthSnapshot) -> String? {
-    guard !health.missingMembers.isEmpty else { return nil }
-    let list = UntrustedText.list(health.missingMembers)
-    guard health.omittedMissingCount > 0 else { return list }
-    return "\(list) and \(health.omittedMissingCount) more"
-  }
-
-  private func stillWaitingToJoin(_ health: HealthSnapshot) -> Alarm? {
-    if health.state.unreadyReason == .starting, health.areSeedsSilent {
-      return alarm(.cutOff, "this node still waits for the cluster's value", about: [.seeds])
+    guard let consequence = cutOffConsequence(health) else { return nil }
+    let detail = "\(name) \(reach(health)), so \(consequence)"
+    if health.incompatiblePeer != nil {
+      return Alarm(.cutOff, detail, remedy: "Fix the alarm \(Alarm.Kind.seedIncompatible.name) first")
     }
-    guard case .withoutMajority = health.state.unreadyReason else { return nil }
-    return alarm(
-      .cutOff, "this node is not ready: \(health.state.description), and others may hold a later value",
-      remedy: "Start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on disk "
-        + "it goes on after a minute)", about: [.seeds, .size, .startsAlone])
+    // A node that knows who is missing has been a member before, so its seeds are not the likely cause.
+    guard health.missingMembers.isEmpty else { return Alarm(.cutOff, detail) }
+    let remedy = "Start the other nodes. If they are running, check \(setting(.seeds)) and the firewall for UDP"
+    guard health.areSeedsSilent else { return Alarm(.cutOff, detail, remedy: remedy) }
+    return Alarm(.cutOff, "\(detail); \(silentSeeds(in: health))", remedy: remedy)
   }
 
-  private func inMinority(_ health: HealthSnapshot) -> Alarm? {
-    guard health.state.isCutOff else { return nil }
-    let risk = "so the value may be out of date"
-    if health.consensus != nil {
-      return Alarm(.cutOff, "no majority of the voters is active, \(risk)", remedy: Alarm.Kind.noQuorum.remedy)
+  /// What it means for this node that it is cut off; nil if it is not.
+  private func cutOffConsequence(_ health: HealthSnapshot) -> String? {
+    if health.state.unreadyReason == .starting, health.areSeedsSilent { return "it is not ready" }
+    if case .withoutMajority(_, let needed) = health.state.unreadyReason {
+      return "it is not ready (a majority is \(needed) nodes)"
     }
-    let members =
-      if let size = configuration.size { "only \(health.activeCount) of \(size) members" } else { "no other member" }
-    let verb = health.activeCount == 1 ? "is" : "are"
-    return alarm(.cutOff, "\(members) \(verb) active, \(risk)", about: [.size])
+    return health.state.isCutOff ? "its value may be out of date" : nil
+  }
+
+  /// Who is missing, as in `cannot reach n1, 10.0.0.3:7946 and 2 more`, or else how many nodes are not.
+  private func reach(_ health: HealthSnapshot) -> String {
+    if !health.missingMembers.isEmpty {
+      let more = health.omittedMissingCount > 0 ? " and \(health.omittedMissingCount) more" : ""
+      return "cannot reach \(UntrustedText.list(health.missingMembers))\(more)"
+    }
+    if health.activeCount == 1 { return "reaches no other node" }
+    if health.consensus != nil { return "reaches no majority of the voters" }
+    let others = health.activeCount - 1
+    return others == 1 ? "reaches only 1 other node" : "reaches only \(others) other nodes"
   }
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
@@ -155,27 +161,41 @@ struct AlarmFormatter {
     return text
   }
 
-  private func incompatibleSeed(_ health: HealthSnapshot) -> Alarm? {
+  private func incompatibleSeed(_ health: HealthSnapshot, hasKeys: Bool) -> Alarm? {
     guard let peer = health.incompatiblePeer else { return nil }
-    guard case .blockedByPeer = health.state.unreadyReason else {
-      let detail = "\(peer.description); this node goes on without it"
-      return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings)
+    var outcome = "\(name) ignores a seed"
+    if case .blockedByPeer = health.state.unreadyReason { outcome = "\(name) cannot join" }
+    let detail = "\(outcome), because \(peer.description(as: "the node at", of: name))"
+    return Alarm(.seedIncompatible, detail, remedy: remedy(for: peer, hasKeys: hasKeys))
+  }
+
+  private func remedy(for peer: IncompatiblePeer, hasKeys: Bool) -> String {
+    let unlessReplaced = Alarm.Kind.unlessReplaced
+    switch peer.reason {
+    case .otherKey where hasKeys:
+      return "Copy the current key file to the host that lacks it. \(unlessReplaced)"
+    case .otherKey, .noKey:
+      // A single step would partition a running cluster.
+      return "Give both nodes the key; a cluster's first key takes the three steps in Security.md. \(unlessReplaced)"
+    case .cluster:
+      let settings = peer.settings.map(setting).joined(separator: ", ")
+      return "If both nodes are meant to be one cluster, make these equal: \(settings). \(unlessReplaced)"
+    case .version: return "Upgrade the older node, one release at a time"
+    case .peerIsItselfBlocked: return "Read that member's log, which names the seed"
     }
-    let detail =
-      "\(peer.description); this node waits for a member that knows the value, unless it is told to start alone"
-    return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings + [.startsAlone])
   }
 
   private func cannotForce(_ health: HealthSnapshot) -> Alarm? {
     guard let reason = health.cannotForceReason else { return nil }
     if reason == .beforeRelease {
-      return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")
+      return Alarm(.cannotForce, "\(name) cannot force a write until its clock is set", remedy: "Set the clock")
     }
     // A forced write's generation is its time in milliseconds. Round down, or each write would change the alarm's text.
     let seconds = health.latest.lastGeneration / 1000
     let until = Timestamp.text(microseconds: seconds * 1_000_000)
     return Alarm(
-      .cannotForce, "a write cannot be forced until \(until), because the generation is ahead of this node's clock")
+      .cannotForce, "\(name) cannot force a write until \(until), because the generation is ahead of its clock",
+      remedy: "Correct the clocks of all nodes. If that time is too far off, follow \(Alarm.runbooks)")
   }
 
   private func unfinishedKeyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
@@ -183,6 +203,6 @@ struct AlarmFormatter {
     guard ring.keys.count > 1 || acceptsPlain else { return nil }
     var accepted = ring.keys.map { "key \($0.id)" }
     if acceptsPlain { accepted.append("plain datagrams") }
-    return alarm(.keyChangeUnfinished, "this node accepts \(accepted.joined(separator: " and "))", about: [.keys])
+    return Alarm(.keyChangeUnfinished, "\(name) accepts \(accepted.joined(separator: " and "))")
   }
 }

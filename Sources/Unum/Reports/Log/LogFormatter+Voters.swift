@@ -47,21 +47,6 @@ extension ConsensusProblem {
     if details.isEmpty { return description }
     return "\(description) (\(details.joined(separator: ", ")))"
   }
-
-  var settings: [ConfigurationKey] { self == .notBootstrapped ? [.name, .voters, .seeds] : [] }
-
-  var remedy: String {
-    switch self {
-    case .noMajority: Alarm.Kind.noQuorum.remedy
-    case .notBootstrapped: "Start a node with each voter's name, and check the seeds"
-    case .noSeat: Alarm.Kind.noSeat.remedy
-    case .disksLost: "Stop the writers, and recover from the lost quorum as \(Alarm.runbooks) says"
-    case .timeout: "Check the voters' disks, and UDP between them"
-    case .belowKnown:
-      "A disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
-        + "away. If that does not help: \(ConsensusProblem.disksLost.remedy)"
-    }
-  }
 }
 
 extension LogFormatter {

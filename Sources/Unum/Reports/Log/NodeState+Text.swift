@@ -18,8 +18,7 @@ extension NodeState {
     switch unreadyReason {
     case .unreachable: [.advertise]
     case .blockedByPeer(let peer): peer.settings
-    case .withoutMajority: [.size]
-    case nil, .starting, .notStoring, .withoutSeat, .leaving: []
+    case nil, .starting, .withoutMajority, .notStoring, .withoutSeat, .leaving: []
     }
   }
 }
@@ -45,16 +44,16 @@ extension UnreadyReason {
 
 extension IncompatiblePeer {
   /// The incompatibility as a sentence, without a full stop.
-  package var description: String { description(as: "seed") }
+  package var description: String { description(as: "seed", of: "this node") }
 
-  func description(as role: String) -> String {
+  func description(as role: String, of localName: String) -> String {
     switch reason {
     case .version(let version):
-      "\(role) \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
+      "\(role) \(node) speaks version \(version) of the protocol, and \(localName) version \(Wire.version)"
     case .cluster:
       "\(role) \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
-    case .otherKey: "\(role) \(node) encrypts its datagrams with a key that this node does not have"
-    case .noKey: "\(role) \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
+    case .otherKey: "\(role) \(node) uses a key that \(localName) does not have"
+    case .noKey: "\(role) \(node) does not encrypt its datagrams, but \(localName) requires that"
     case .peerIsItselfBlocked:
       "member \(node) does not know the value either, and is incompatible with one of its seeds"
     }
@@ -66,24 +65,6 @@ extension IncompatiblePeer {
     case .cluster: [.cluster, .voters, .initialValue]
     case .otherKey, .noKey: [.keys]
     case .version, .peerIsItselfBlocked: []
-    }
-  }
-
-  /// What the operator should do; nil for the alarm's default remedy. Keys change in three steps, because a single step
-  /// would partition a running cluster.
-  var remedy: String? {
-    switch reason {
-    case .noKey:
-      Alarm.Kind.afterRecovery
-        + " give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
-        + "file, 2. change it to 'prefer', 3. remove it"
-    case .otherKey:
-      Alarm.Kind.afterRecovery
-        + " change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
-        + "make it the first, 3. remove the old one"
-    case .version: "Run releases that speak the same version on both nodes, or remove that seed"
-    case .peerIsItselfBlocked: "Read that member's log, which names the seed"
-    case .cluster: nil
     }
   }
 }

@@ -26,11 +26,11 @@ struct NodeSecrets {
   static func alarmSource(for reloaders: [FileReloader]) -> AlarmSource {
     // Capturing the reloaders themselves would make a cycle: they retain the node, which retains this closure.
     let states = reloaders.map { (name: $0.name, isRefused: $0.isRefused) }
-    return {
+    return { nodeName in
       let refused = states.filter { state in state.isRefused.withLockedValue { $0 } }
       guard !refused.isEmpty else { return nil }
       let names = refused.map(\.name).joined(separator: " and ")
-      return Alarm(.secretsRefused, "the node cannot use the new \(names), and keeps the old")
+      return Alarm(.secretsRefused, "\(nodeName) cannot use the new \(names), and keeps the old")
     }
   }
 
