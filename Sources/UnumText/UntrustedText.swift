@@ -50,6 +50,17 @@ package enum UntrustedText {
   /// Escapes names, and joins them with commas.
   package static func list(_ names: [String]) -> String { names.map(name).joined(separator: ", ") }
 
+  /// How many names a list shows before "and 3 more": about as many host names as fit in a line.
+  private static let maximumListedNames = 5
+
+  /// The first few names, and how many more there are.
+  package static func abbreviatedList(_ names: [String]) -> String {
+    let shown = list(Array(names.prefix(maximumListedNames)))
+    let omittedCount = names.count - maximumListedNames
+    guard omittedCount > 0 else { return shown }
+    return "\(shown) and \(omittedCount) more"
+  }
+
   /// Escapes a name and puts it in quotes, with any quotes inside it escaped.
   package static func quoted(_ name: String) -> String {
     var result = "\""

@@ -40,30 +40,26 @@ import UnumText
 
   private func text(of sample: Sample) -> String { MembersText.text(sample.report()) }
 
-  @Test func `the table of members is aligned and ends with what is known of their copies`() {
+  @Test func `the table of members is aligned and ends with the value, without a count`() {
     var sample = Sample()
     sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
-    sample.overwrittenWrites = 1
-    sample.unknownWrites = 2
     sample.members[1].version = nil
     let lines = Array(text(of: sample).split(separator: "\n", omittingEmptySubsequences: false).dropFirst(2))
     #expect(
       lines[..<3] == [
-        "NAME         ADDRESS          HTTP  STATUS  VERSION  INCARNATION       GENERATION  VALUE  RTT       COPY",
-        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    1795219200000000  3           -5     1.204 ms  this node",
-        "longer-name  10.0.0.200:7946  8080  alive   unknown  1795219200000000  3           -5     1.204 ms  current",
+        "NAME         ADDRESS          HTTP  STATUS  VERSION  GENERATION  VALUE  RTT       COPY",
+        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    3           -5     1.204 ms  this node",
+        "longer-name  10.0.0.200:7946  8080  alive   unknown  3           -5     1.204 ms  current",
       ])
-    #expect(lines[4].hasPrefix("Value 42, generation 0: 2 of 2 hold it."))
-    #expect(lines[5...] == ["Of 7 writes to this node, 1 was overwritten, and 2 more may have been.", ""])
+    #expect(lines[4...] == ["Value 42, generation 0.", ""])
   }
 
-  @Test(
-    arguments: [
-      ([.alive, .dead, .left, .replaced], "2 of 2 hold it; dead: m3."),
-      ([.dead, .dead], "1 of 1 hold it; dead: m2, m3."),
-    ] as [([MemberStatus], String)])
-  func `the summary names the dead, but not those that left or moved`(statuses: [MemberStatus], summary: String) {
-    #expect(text(of: sample(statuses)).hasSuffix(": \(summary)\n"))
+  @Test func `the last line names a key only if all active members use it`() {
+    var sample = sample([.alive, .dead])
+    sample.members[0].encryptionKey = KeyID(1)
+    #expect(!text(of: sample).contains("Keys:"))
+    sample.members[1].encryptionKey = KeyID(1)
+    #expect(text(of: sample).hasSuffix("\nKeys: 2 active members use \(KeyID(1)).\n"))
   }
 
   @Test func `an unheard or dead member is shown without its old value`() {

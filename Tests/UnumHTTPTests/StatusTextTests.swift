@@ -3,6 +3,7 @@
 import Testing
 import Unum
 import UnumCore
+import UnumText
 
 @testable import UnumHTTP
 
@@ -17,15 +18,15 @@ struct StatusTextTests {
       own: own,
       voters: [VoterStatus(name: "n1", state: voter)], proposer: "n1")
     status.notes = note.map { [$0] } ?? []
-    status.judge(sizeSetting: "--size")
+    status.judge(sizeSetting: "--size", list: UntrustedText.abbreviatedList)
     return StatusText.text(status).split(separator: "\n").map(String.init)
   }
 
-  @Test mutating func `a healthy cluster takes six lines, with all that it may have`() {
+  @Test mutating func `a healthy cluster takes five lines, with all that it may have`() {
     for index in members.indices { members[index].encryptionKey = KeyID(1) }
     let expected = [
-      "Cluster demo is healthy.", "Value 5, generation 7: 9 of 9 hold it.", "Timer: 30s left, then 0.",
-      "The voters are n1; all can vote; n1 proposes.", "Note: Too small.", "Keys: 9 active members use \(KeyID(1)).",
+      "Cluster demo is healthy.", "Value 5, generation 7: on 9 of 9 nodes.", "Timer: 30s left, then 0.",
+      "The voters are n1; all can vote; n1 proposes.", "Note: Too small.",
     ]
     #expect(lines(note: "Too small") == expected)
   }
@@ -37,13 +38,24 @@ struct StatusTextTests {
     members[8].status = .dead
     let expected = [
       "Cluster demo is NOT healthy.",
-      "An unheard member has not answered this node. If it stays so, only other members reach it: let UDP pass between "
-        + "the two, in both directions.",
-      "Alarm cut_off on n1, n2, n3, n4, n5 and 2 more; n1 says: few.", "  Start them.",
-      "Value 5, generation 7: 6 of 20 hold it; behind: n2; unheard: n8; dead: n9; 11 missing from the size.",
+      "The value has not reached n2.", "n8 did not answer n1. If that lasts, let UDP pass between them.",
+      "Alarm cut_off: few. Start them.", "Alarm cut_off also on n2, n3, n4, n5, n6 and 1 more.",
+      "Value 5, generation 7: on 6 of 20 nodes.",
       "Timer: 30s left, then 0.", "The voters are n1; none can vote; the disk of n1 hangs; n1 proposes.",
     ]
     #expect(lines(size: 20, own: [Alarm(.cutOff, "few", remedy: "Start them")], voter: .diskHung) == expected)
+  }
+
+  @Test mutating func `an alarm of other members names them, and has the general remedy`() {
+    for index in 1...2 { members[index].alarms = ["disk_failed"] }
+    #expect(lines()[1] == "Alarm disk_failed on n2, n3. \(Alarm.Kind.diskFailed.remedy).")
+  }
+
+  @Test mutating func `the count names the dead beyond the size, but not those that left or moved`() {
+    members[1].status = .dead
+    members[2].status = .left
+    members[3].status = .replaced
+    #expect(lines(size: 6)[1] == "Value 5, generation 7: on 6 of 6 nodes; down or unreachable: n2.")
   }
 
   @Test mutating func `a dead member with another key is named, and one that left is not`() {
@@ -59,7 +71,7 @@ struct StatusTextTests {
     members[1].name = hostile
     members[1].alarms = [hostile]
     let shown = lines(own: [Alarm(.cutOff, hostile, remedy: hostile)], note: hostile)
-    #expect(shown.count == 9)
+    #expect(shown.count == 7)
     #expect(!shown.joined().contains("\u{1B}"))
   }
 }

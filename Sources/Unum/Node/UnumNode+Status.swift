@@ -1,6 +1,7 @@
 // Makes a `ClusterStatus` from the protocol's snapshot, the node's alarms and its configuration.
 
 public import UnumCore
+import UnumText
 
 extension UnumNode {
   /// Asks all members whether they hold the value, and which alarms they have, as `/status` does.
@@ -16,7 +17,7 @@ extension UnumNode {
       throw .notRead(refusalReason)
     }
     var status = status(from: snapshot, hasValue: hasValue)
-    status.judge(sizeSetting: configuration.nameOfSetting(.size))
+    status.judge(sizeSetting: configuration.nameOfSetting(.size), list: UntrustedText.abbreviatedList)
     return status
   }
 
@@ -34,7 +35,7 @@ extension UnumNode {
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
       voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer,
       remembered: snapshot.rememberedAddresses)
-    for problem in problems(in: snapshot, besides: status.alarms) { status.add(problem: problem) }
+    for problem in problems(in: snapshot, besidesAlarmsOf: status) { status.add(problem: problem) }
     status.notes = notes(in: snapshot)
     status.node.origin = agent?.currentHistory.origin(of: snapshot.stamp)
     status.node.sets = snapshot.sets
@@ -44,35 +45,42 @@ extension UnumNode {
     return status
   }
 
-  /// Why the node is not ready, and its faults that have not lasted long enough to be alarms.
-  private func problems(in snapshot: StatusSnapshot, besides alarms: [Alarm]) -> [String] {
-    // Only this node's own alarms have a detail.
-    let localAlarmKinds = alarms.filter { $0.detail != nil }.map(\.kind)
+  /// Why the node is not ready, cannot write or is cut off, unless one of its alarms already says so.
+  private func problems(in snapshot: StatusSnapshot, besidesAlarmsOf status: ClusterStatus) -> [String] {
     var problems: [String] = []
     // Use the protocol's state, which leaves out a drain: a draining node still serves its clients.
     let state = snapshot.state
-    if state.unreadyReason != nil {
+    if let reason = state.unreadyReason, !Self.hasAlarm(explaining: reason, in: status) {
       problems.append(configuration.message("Not ready: \(state.description)", about: state.settings))
     }
-    if let problem = snapshot.consensus?.problem, !localAlarmKinds.contains(.noQuorum),
-      !localAlarmKinds.contains(.noSeat)
-    {
+    if let problem = snapshot.consensus?.problem, !status.hasOwnAlarm(.noQuorum), !status.hasOwnAlarm(.noSeat) {
       problems.append("Writes fail: \(problem.description)")
     }
-    if state.isCutOff, state.addressComplaint == nil, !localAlarmKinds.contains(.cutOff) {
-      problems.append("Cut off: too few members are active, so the value may be out of date")
+    if state.isCutOff, state.addressComplaint == nil, !status.hasOwnAlarm(.cutOff) {
+      let name = UntrustedText.list(status.members.filter(\.isSelf).map(\.name))
+      problems.append("\(name) is cut off, so its value may be out of date")
     }
     return problems
+  }
+
+  private static func hasAlarm(explaining reason: UnreadyReason, in status: ClusterStatus) -> Bool {
+    switch reason {
+    case .starting, .withoutMajority: status.hasOwnAlarm(.cutOff)
+    case .blockedByPeer: status.hasOwnAlarm(.seedIncompatible)
+    case .unreachable: status.hasOwnAlarm(.addressUnreachable)
+    case .withoutSeat: status.hasOwnAlarm(.noSeat)
+    case .notStoring: status.hasOwnAlarm(.diskFailed)
+    case .leaving: false
+    }
   }
 
   private func notes(in snapshot: StatusSnapshot) -> [String] {
     var notes: [String] = []
     let active = snapshot.members.count(where: \.isActive)
     if let size = configuration.size, active > size {
-      let note =
-        "\(active) members are active, which is more than the size. If that lasts, raise it on all nodes, or both sides "
-        + "of a partition may confirm a majority"
-      notes.append(configuration.message(note, about: [.size]))
+      notes.append(
+        "\(active) members are active, which is more than the size. If that lasts, raise "
+          + "\(configuration.nameOfSetting(.size)) on all nodes, or both sides of a partition may confirm a majority")
     }
     if snapshot.clocksAhead > 0 {
       notes.append("A member's clock is or was days ahead of this node's; the log names the member")

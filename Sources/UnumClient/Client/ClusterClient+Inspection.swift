@@ -66,7 +66,7 @@ extension ClusterClient {
     let state = try await probe(node)
     guard state == .ready else {
       let fault = state == .alone ? "cut off" : "not ready"
-      return "The node at \(node.name) is \(fault); ask it alone for its status"
+      return "The node at \(node.name) is \(fault). To see why, run unum status with only that address"
     }
     // We may reach the node through a port mapping or a proxy, so ask it which address it has as a member.
     let ownView: ClusterStatus = try await ask(node, ClientRequest("members")).decoded()

@@ -14,7 +14,7 @@ extension JSON {
     func encode(to encoder: any Encoder) throws {
       try status.encode(to: encoder)
       var fields = encoder.container(keyedBy: CodingKeys.self)
-      try fields.encode(StatusText.summary(status.count), forKey: .summary)
+      try fields.encode(StatusText.summary(status), forKey: .summary)
       try fields.encodeIfPresent(StatusText.voters(status), forKey: .votersSummary)
     }
   }

@@ -25,14 +25,15 @@ enum MembersText {
     if let size = status.size { title += ", of size \(size)" }
     let troubles = StatusText.lines(status.problems + StatusText.alarms(status))
     let table = table(of: listedMembers, in: status) + omissionLine(for: omittedMembers)
-    let facts = StatusText.lines(StatusText.facts(status) + [overwrittenWritesSentence(status.node)])
+    let valueAndKey = [StatusText.value(status), StatusText.commonKey(status.members)]
+    let facts = StatusText.lines(valueAndKey + StatusText.facts(status))
     return [title, troubles, table, facts].joined(separator: "\n")
   }
 
   private static func table(of members: [Member], in status: ClusterStatus) -> String {
     let showsKeys = status.members.contains { $0.encryptionKey != nil }
     let showsRoles = !status.voters.isEmpty
-    var header = ["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]
+    var header = ["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "GENERATION", "VALUE", "RTT", "COPY"]
     if showsKeys { header.append("KEY") }
     if showsRoles { header.append("ROLE") }
     let rows = members.map { member in
@@ -65,21 +66,10 @@ enum MembersText {
       httpPort,
       member.status.rawValue,
       member.version ?? "unknown",
-      "\(member.incarnation)",
       member.stamp?.generation.description,
       member.stamp?.value.description,
       member.roundTrip.map { "\($0.inMilliseconds) ms" },
       copy,
     ]
-  }
-
-  private static func overwrittenWritesSentence(_ node: ClusterStatus.NodeDetails) -> String? {
-    let overwritten = node.overwrittenWrites
-    guard overwritten > 0 || node.unknownWrites > 0 else { return nil }
-    let noun = node.sets == 1 ? "write" : "writes"
-    let verb = overwritten == 1 ? "was" : "were"
-    var sentence = "Of \(node.sets) \(noun) to this node, \(overwritten) \(verb) overwritten"
-    if node.unknownWrites > 0 { sentence += ", and \(node.unknownWrites) more may have been" }
-    return sentence
   }
 }

@@ -7,15 +7,13 @@ package import Unum
 import UnumText
 
 package enum StatusText {
-  /// How many names a list shows before "and 3 more": about as many host names as fit in a line.
-  private static let maximumListedNames = 5
-
   /// The whole report, without a last newline. Trouble comes first.
   package static func text(_ status: ClusterStatus) -> String {
     let health = status.isHealthy ? "healthy" : "NOT healthy"
     let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(health)"
     let head: [String?] = [verdict] + status.problems + alarms(status)
-    let report = lines(head + facts(status) + [keys(status.members)])
+    let tail: [String?] = [valueAndCount(status)] + facts(status) + [differingKeys(status.members)]
+    let report = lines(head + tail)
     return String(report.dropLast())
   }
 
@@ -25,14 +23,14 @@ package enum StatusText {
   }
 
   static func alarms(_ status: ClusterStatus) -> [String] {
-    status.alarms.flatMap { [headline(of: $0, in: status), "  \($0.remedy)"] }
+    status.alarms.flatMap { sentences(of: $0, in: status) }
   }
 
   static func facts(_ status: ClusterStatus) -> [String?] {
-    [value(status), timer(status.stamp, status.timeLeft), voters(status)] + status.notes.map { "Note: \($0)" }
+    [timer(status.stamp, status.timeLeft), voters(status)] + status.notes.map { "Note: \($0)" }
   }
 
-  /// The status as JSON. Its `summary` says who holds the value, as in "4 of 7 hold it".
+  /// The status as JSON. Its `summary` says who holds the value, as in "on 4 of 7 nodes".
   package static func json(_ status: ClusterStatus) -> String { JSON.text(JSON.Status(status: status)) }
 
   /// A line that is safe in a terminal. A harmless line stays as it is, so that the names in it are not escaped twice.
@@ -40,41 +38,36 @@ package enum StatusText {
     UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
   }
 
-  /// An alarm's name, the members that have the alarm, and its detail if the reporting node is one of them.
-  private static func headline(of alarm: Alarm, in status: ClusterStatus) -> String {
-    let members = status.members(with: alarm)
-    let head = "Alarm \(alarm.name) on \(abbreviatedList(members.map(\.name)))"
-    guard let detail = alarm.detail, let localMember = members.first(where: \.isSelf) else { return head }
-    if members.count == 1 { return "\(head): \(detail)" }
-    return "\(head); \(UntrustedText.name(localMember.name)) says: \(detail)"
+  /// An alarm, who has it, and its remedy. Only the reporting node's own alarm has a detail, which names that node.
+  private static func sentences(of alarm: Alarm, in status: ClusterStatus) -> [String] {
+    let others = status.members(with: alarm).filter { !$0.isSelf }
+    guard alarm.detail != nil else { return ["Alarm \(alarm.name) on \(names(of: others)). \(alarm.remedy)"] }
+    let own = "\(alarm.headline). \(alarm.remedy)"
+    if others.isEmpty { return [own] }
+    return [own, "Alarm \(alarm.name) also on \(names(of: others))"]
   }
 
-  /// Who holds the value, as in `4 of 7 hold it; behind: n2; dead: n5; 1 missing from the size`.
-  static func summary(_ count: ValueCount?) -> String {
-    guard let count else { return "This node does not know the value yet" }
-    var clauses = ["\(count.holding) of \(count.all) hold it"]
-    func addClause(_ label: String, _ names: [String]) {
-      if !names.isEmpty { clauses.append("\(label): \(abbreviatedList(names))") }
-    }
-    addClause("behind", count.behind)
-    addClause("unheard", count.unheard)
-    // `gone` includes both the dead members and those that have left.
-    let someHaveLeft = count.gone.count > count.dead.count
-    if !someHaveLeft {
-      addClause("dead", count.dead)
-    } else if count.dead.isEmpty {
-      addClause("left", count.gone)
-    } else {
-      addClause("left or dead, the latest first", count.gone)
-    }
-    if count.missing > 0 { clauses.append("\(count.missing) missing from the size") }
-    addClause("last seen at", count.remembered ?? [])
-    return clauses.joined(separator: "; ")
+  /// How many nodes hold the value, as in `on 4 of 7 nodes`. The status's problems and alarms say who does not.
+  static func summary(_ status: ClusterStatus) -> String {
+    guard let count = status.count else { return value(status) }
+    let copies = "on \(count.holding) of \(count.all) nodes"
+    // Dead members beyond the size are no problem, so only this line names them.
+    let hasFullSize = status.size != nil && count.gone.isEmpty
+    guard hasFullSize, !count.dead.isEmpty else { return copies }
+    return "\(copies); down or unreachable: \(UntrustedText.abbreviatedList(count.dead))"
   }
 
+  /// The reporting node's value. A view that has not asked the members shows no count, which would be too low.
   static func value(_ status: ClusterStatus) -> String {
-    guard let stamp = status.stamp else { return summary(status.count) }
-    return "Value \(stamp.value), generation \(stamp.generation): " + summary(status.count)
+    guard let stamp = status.stamp else {
+      return "\(names(of: status.members.filter(\.isSelf))) does not know the value yet"
+    }
+    return "Value \(stamp.value), generation \(stamp.generation)"
+  }
+
+  private static func valueAndCount(_ status: ClusterStatus) -> String {
+    guard status.count != nil else { return value(status) }
+    return "\(value(status)): \(summary(status))"
   }
 
   /// The time that is left, and the value that follows; nil without a timer.
@@ -100,33 +93,30 @@ package enum StatusText {
     return clauses.joined(separator: "; ")
   }
 
-  /// Who encrypts with which key; nil if nobody encrypts. Dead members are included, because they may come back with
-  /// an old key.
-  private static func keys(_ listed: [Member]) -> String? {
+  /// The key with which all active members encrypt; nil unless they are known to share one.
+  static func commonKey(_ listed: [Member]) -> String? {
+    let keys = listed.filter(\.isActive).map(\.encryptionKey)
+    guard let key = keys.compactMap(\.self).first, keys.allSatisfy({ $0 == key }) else { return nil }
+    let membersUse = keys.count == 1 ? "member uses" : "members use"
+    return "Keys: \(keys.count) active \(membersUse) \(key)"
+  }
+
+  /// Who encrypts with which key; nil if all use the same, or none. Dead members are included, because they may come
+  /// back with an old key.
+  private static func differingKeys(_ listed: [Member]) -> String? {
     let members = listed.filter { $0.isActive || $0.status == .dead }
-    guard let key = members.compactMap(\.encryptionKey).first else { return nil }
-    if members.allSatisfy({ $0.encryptionKey == key }) {
-      let count = members.count(where: \.isActive)
-      let membersUse = count == 1 ? "member uses" : "members use"
-      return "Keys: \(count) active \(membersUse) \(key)"
-    }
+    let firstKey = members.first?.encryptionKey
+    if members.allSatisfy({ $0.encryptionKey == firstKey }) { return nil }
     let activeMembers = members.filter(\.isActive)
     let deadMembers = members.filter { !$0.isActive }
     let activeByKey = Dictionary(grouping: activeMembers) { $0.encryptionKey?.description ?? "none" }
     let deadByKey = Dictionary(grouping: deadMembers) { $0.encryptionKey?.description ?? "unknown" }
-    func names(of group: [Member]) -> String { abbreviatedList(group.map(\.name)) }
     var clauses = activeByKey.map { key, group in "\(key) on \(names(of: group))" }
     clauses += deadByKey.map { key, group in "\(key) on the dead \(names(of: group))" }
     return "Keys: " + clauses.sorted().joined(separator: "; ")
   }
 
-  /// The first few names, and how many more there are.
-  package static func abbreviatedList(_ names: [String]) -> String {
-    let list = UntrustedText.list(Array(names.prefix(maximumListedNames)))
-    let omittedCount = names.count - maximumListedNames
-    guard omittedCount > 0 else { return list }
-    return "\(list) and \(omittedCount) more"
-  }
+  private static func names(of members: [Member]) -> String { UntrustedText.abbreviatedList(members.map(\.name)) }
 }
 
 extension VoterState {

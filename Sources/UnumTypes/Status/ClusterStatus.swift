@@ -94,25 +94,53 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   }
 
   /// Decides whether the cluster is healthy. The members must just have been asked for their status.
-  /// - Parameter sizeSetting: what messages call the setting for the cluster's size.
-  package mutating func judge(sizeSetting: String) {
-    if size == nil, let count, !count.dead.isEmpty {
-      problems.append(
-        "Without a size, nobody can tell a dead member from one that is cut off and serves another value. State the "
-          + "size on all nodes; see \(sizeSetting)")
-    }
-    // Report missing members only if no alarm or other problem has been found.
-    let activeCount = members.count(where: \.isActive)
-    if let size, activeCount < size, !hasFaults {
-      problems.append("Members are missing. Start them, or lower the size on all nodes; see \(sizeSetting)")
-    }
-    if let count, !count.unheard.isEmpty {
-      problems.append(
-        "An unheard member has not answered this node. If it stays so, only other members reach it: let UDP pass "
-          + "between the two, in both directions")
+  /// - Parameters:
+  ///   - sizeSetting: what messages call the setting for the cluster's size.
+  ///   - list: escapes and joins names, which come from the network.
+  package mutating func judge(sizeSetting: String, list: ([String]) -> String) {
+    if let count {
+      if !hasIsolationAlarm { problems += missingNodes(in: count, sizeSetting: sizeSetting, list: list) }
+      problems += unconfirmedCopies(in: count, list: list)
     }
     let canAllVotersVote = voters.allSatisfy { $0.state == .voting }
     verdict = isValueEverywhere && canAllVotersVote && !hasFaults
+  }
+
+  /// Whether an alarm of the asked node already says that it is out of touch with the others.
+  package var hasIsolationAlarm: Bool { hasOwnAlarm(.cutOff) || hasOwnAlarm(.addressUnreachable) }
+
+  /// Whether the asked node itself has this alarm.
+  package func hasOwnAlarm(_ kind: Alarm.Kind) -> Bool { alarms.contains { $0.kind == kind && $0.detail != nil } }
+
+  /// Says who is missing. Without a size, every dead member is, because it may be cut off and serve another value.
+  private func missingNodes(in count: ValueCount, sizeSetting: String, list: ([String]) -> String) -> [String] {
+    let activeCount = members.count(where: \.isActive)
+    let remembered = count.remembered ?? []
+    let names = size == nil ? count.dead : count.gone + remembered
+    let unnamedCount = max(count.all - activeCount - names.count, 0)
+    var subjects: [String] = []
+    if !names.isEmpty { subjects.append(list(names)) }
+    if unnamedCount > 0 { subjects.append("\(unnamedCount) of the \(count.all) nodes") }
+    guard !subjects.isEmpty else { return [] }
+
+    let isSingle = names.count + unnamedCount == 1
+    let (verb, pronoun) = isSingle ? ("is", "it") : ("are", "them")
+    let fact = "\(subjects.joined(separator: ", and another ")) \(verb) down or unreachable"
+    // An alarm may know the cause, and so have a better remedy.
+    guard alarms.isEmpty else { return [fact] }
+    guard size == nil else { return ["\(fact). Start \(pronoun), or check the network"] }
+    return ["\(fact). Start \(pronoun). If gone for good, set \(sizeSetting) to \(activeCount) on all nodes"]
+  }
+
+  /// Says which active members are not known to hold the value.
+  private func unconfirmedCopies(in count: ValueCount, list: ([String]) -> String) -> [String] {
+    var sentences: [String] = []
+    if !count.behind.isEmpty { sentences.append("The value has not reached \(list(count.behind))") }
+    if !count.unheard.isEmpty {
+      let askedNode = list(members.filter(\.isSelf).map(\.name))
+      sentences.append("\(list(count.unheard)) did not answer \(askedNode). If that lasts, let UDP pass between them")
+    }
+    return sentences
   }
 
   private var hasFaults: Bool { !alarms.isEmpty || !problems.isEmpty }

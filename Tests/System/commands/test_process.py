@@ -146,7 +146,8 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
         other = start("--join", node.address)
         hears("STATUS=Value 5, generation 1; 2 of 2 members active")
         other.kill()
-        hears("STATUS=Value 5, generation 1; 1 of 1 members active; dead: n2. "
+        until(lambda: b"1 of 1 members active; down or unreachable: n2" in manager.recv(4096))
+        hears("STATUS=Value 5, generation 1; 1 of 1 members active. "
               f"Alarm cut_off: {node.name} cannot reach n2, so its value may be out of date")
         node.process.terminate()
         hears("STOPPING=1 STATUS= EXTEND_TIMEOUT_USEC=11000000")

@@ -22,7 +22,7 @@ def three(start):
 def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count(start):
     first = start("--size", "2", "--alone").writable()
     done = unum(["status", first.url])
-    assert done.returncode == 1 and "1 of 2 hold it; 1 missing from the size." in done.stdout
+    assert done.returncode == 1 and ": on 1 of 2 nodes." in done.stdout
     start("--size", "2", "--join", first.address)
     until(lambda: unum(["status", first.url]).returncode == 0)
     text = unum(["status", first.url]).stdout
@@ -30,12 +30,14 @@ def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count
     assert first.ask("POST /set/7?for=1h").status == 200
     ours, its = json.loads(unum(["status", "--json", first.url]).stdout), first.ask("GET /status", JSON).json
     assert ours.keys() == its.keys() and ours["stamp"] == its["stamp"] and ours["left_ms"] > 0
-    assert ours["summary"] == "2 of 2 hold it"
+    assert ours["summary"] == "on 2 of 2 nodes"
 
 
-def test_a_node_that_is_not_ready_says_why_and_shows_no_value(start):
-    done = unum(["status", start("--size", "3").url])
+def test_a_node_that_is_not_ready_says_why_once_and_shows_no_value(start):
+    node = start("--size", "3")
+    done = unum(["status", node.url])
     assert done.returncode == 1 and "NOT healthy.\nNot ready: " in done.stdout and "Value" not in done.stdout
+    until(lambda: "NOT healthy.\nAlarm cut_off: " in node.ask("GET /status").text)
 
 
 def test_a_node_that_hangs_costs_only_a_probe(start):
@@ -48,18 +50,19 @@ def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
     node = three[0]
     assert outcome(unum(f"set 6 --wait all {node.url}")) == (0, "6", "")
     three[2].kill()
-    until(lambda: len(node.alive()) == 2 and "dead: n3" in node.ask("GET /members").text)
+    until(lambda: len(node.alive()) == 2 and node.statuses()["n3"] == "dead")
     done = unum(f"set 7 --wait all {node.url}")
     assert (done.returncode, done.stdout) == (0, "7\n") and "dead members may lack the write: n3;" in done.stderr
     status = node.ask("GET /status", JSON).json
-    assert status["healthy"] and status["summary"] == "2 of 2 hold it; dead: n3"
+    assert status["healthy"] and status["summary"] == "on 2 of 2 nodes; down or unreachable: n3"
     assert [member["value"] for member in status["members"]] == [7, 7, None]
 
 
 def test_a_waiting_status_outlasts_a_half_close_and_gets_its_response_in_a_stop(three):
     node = three[0]
     three[2].process.pause()
-    assert ": n3." in node.connect().send("GET /status").finish().response().text
+    text = node.connect().send("GET /status").finish().response().text
+    assert "n3 did not answer n1." in text or "unreachable: n3." in text
     three[1].process.pause()
     assert node.ask("POST /set/6").status == 200
     connection = node.connect().send("GET /livez").send("GET /status")
@@ -86,7 +89,7 @@ def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
     other.kill()
     until(lambda: len(node.alive()) == 1)
     text = node.ask("GET /status").text
-    assert "NOT healthy" in text and "value may be out of date" in text
+    assert "NOT healthy" in text and "n1 is cut off, so its value may be out of date" in text
 
 
 def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
@@ -96,7 +99,7 @@ def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
     for node in nodes[0], nodes[2]:
         until(lambda: list(node.statuses().values()).count("dead") == 2)
         text = node.ask("GET /status").text
-        assert "NOT healthy" in text and "State the size on all nodes; see --size" in text
+        assert "NOT healthy" in text and "If gone for good, set --size (CLUSTER_SIZE) to 2" in text
         assert "healthy" not in node.ask("GET /members").text
 
 
@@ -110,9 +113,9 @@ def test_while_members_are_missing_it_names_those_that_left_too_and_the_latest_f
     three[1].kill()
     until(lambda: node.statuses()["n2"] == "dead")
     three[2].stop()
-    until(lambda: node.ask("GET /status", JSON).json["summary"] == "1 of 2 hold it; left or dead, the latest first: n3, n2")
+    until(lambda: "n3, n2 are down or unreachable" in node.ask("GET /status").text)
     start("--size", "2", "--join", node.address)
-    until(lambda: node.ask("GET /status", JSON).json["summary"] == "2 of 2 hold it; dead: n2")
+    until(lambda: node.ask("GET /status", JSON).json["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
 
 
 @pytest.mark.parametrize("options, words", [(["--alone"], "cut off"), ([], "not ready")])
@@ -121,7 +124,7 @@ def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, o
     for order in (good, stray), (stray, good):
         done = unum(["status", *(node.url for node in order)])
         assert done.returncode == 1
-        assert f"NOT healthy.\nThe node at {stray.url} is {words};" in done.stdout
+        assert f"NOT healthy.\nThe node at {stray.url} is {words}." in done.stdout
 
 
 def test_it_fails_beside_a_ready_node_that_is_no_member(start):
@@ -135,7 +138,7 @@ def test_it_fails_beside_a_ready_node_that_is_no_member(start):
 def test_it_names_every_stray_node(start):
     good, strays = start().writable(), [start("--size", "3") for _ in range(2)]
     text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout
-    assert all(f"The node at {stray.url} is not ready;" in text for stray in strays)
+    assert all(f"The node at {stray.url} is not ready." in text for stray in strays)
 
 
 def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(start):
@@ -143,7 +146,7 @@ def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(st
     others = [start("--size", "3", "--join", first.address, name="w") for _ in range(2)]
     until(lambda: first.ask("GET /status", JSON).json["healthy"])
     others[1].stop()
-    words = "2 of 3 hold it; left: w", "Start them, or lower the size"
+    words = "on 2 of 3 nodes", "\nw is down or unreachable. Start it"
     until(lambda: all(word in first.ask("GET /status").text for word in words))
 
 
@@ -156,7 +159,7 @@ def test_after_a_power_cut_it_names_the_address_of_the_node_that_did_not_return(
     first.kill()
     other.kill()
     first.start()
-    until(lambda: f"1 missing from the size; last seen at: {address}." in unum(["status", first.url]).stdout)
+    until(lambda: address in unum(["status", first.url]).stdout)
 
 
 def test_it_warns_of_a_named_node_that_does_not_respond(start):

@@ -198,7 +198,7 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
         write_secret(tmp_path / "keys/keys", "\n".join(keys))
         compose("kill --signal HUP", files)
         until(lambda: compose("logs --no-color").count(" encrypts all datagrams") == 3 * step)
-    until(lambda: re.search("(?m)^Keys: 3 active members use ", compose("exec -T node2 unum status || true")))
+    until(lambda: re.search("(?m)^Keys: 3 active members use ", compose("exec -T node2 unum members || true")))
     share(NODES[:3], 19)
     os.kill(node["State"]["Pid"], signal.SIGKILL)
     until(lambda: inspect(node["Id"])["RestartCount"] == 1)

@@ -107,7 +107,7 @@ def test_voters_keep_their_counter_while_each_volume_is_replaced(namespace):
 def key_of_all(namespace):
     """The one key that is left in the file, which all members must use."""
     (key,) = (namespace.directory / "deploy/kubernetes/encrypted/keys").read_text().split()
-    until(lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum status || true"))
+    until(lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum members || true"))
     return key
 
 

@@ -96,7 +96,7 @@ def await_healthy(hosts):
 def await_alarm(hosts, name):
     """Waits until each host has the alarm itself, with a remedy that leads to the page."""
     for host in hosts:
-        until(lambda: re.search(rf"Alarm {name}\b[^\n]*: .*\n.*Runbooks.md", host.output("unum status --cluster $cluster")), 40, pause=0.5)
+        until(lambda: re.search(rf"Alarm {name}: .*Runbooks.md", host.output("unum status --cluster $cluster")), 40, pause=0.5)
 
 
 def found_cluster(hosts, name="shop2", prepare=PREPARE, **choices):
@@ -264,7 +264,7 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
         until(lambda: token_check.fits(host.output(token_check.line)), pause=0.5)
 
     old, new = hosts[0].run("grep -v '^#' /etc/$unit/keys"), hosts[0].run("unum keygen")
-    old_name = re.search(r"Keys: .* (\w{16})", hosts[0].run(key_check.line))[1]
+    old_name = until(lambda: re.search(r"Keys: .* (\w{16})", hosts[0].run("unum members --cluster $cluster")))[1]
     thief = network.host("10.0.0.9/24").start("--cluster", "shop", "--join", "10.0.0.1", keys=old)
     until(lambda: thief.write("5?wait=4"))
     replace_keys(hosts, old, new)

@@ -72,17 +72,17 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     pages, addresses = local
     victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
     first, last = browse(pages[0]), browse(pages[4])
-    until(lambda: "6 of 6 hold it" in last["copies"].text and first["new"].is_displayed())
+    until(lambda: "on 6 of 6 nodes" in last["copies"].text and first["new"].is_displayed())
     # By keyboard alone: the first stop is the field.
     first.switch_to.active_element.send_keys(Keys.TAB)
     first.switch_to.active_element.send_keys("-12", Keys.ENTER)
     until(lambda: first["number"].text == last["number"].text == "-12")
-    until(lambda: re.search(r"on 6 of 6 after [\d.]+ ms\.$", first["receipt"].text))
+    until(lambda: re.search(r"on 6 of 6 nodes after [\d.]+ ms\.$", first["receipt"].text))
     until(lambda: last.colours() == ["green"] * 6)
 
     victim.kill()
     until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
-    until(lambda: "5 of 5 hold it; dead: victim" in last["copies"].text)
+    until(lambda: "on 5 of 5 nodes; down or unreachable: victim" in last["copies"].text)
     until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
     first["new"].send_keys("99999999999999999999", Keys.ENTER)
     until(lambda: "invalid value" in first["receipt"].text)
@@ -164,12 +164,12 @@ def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first
     see(page, "Live", tmp_path / "healthy.png")
     others[0].kill()
     until(lambda: page.colours() == ["green", "red", "green", "green"])
-    see(page, "Not healthy: " + ("3 of 4 hold it; dead: Node9" if size else "Without a size"), tmp_path / "dead.png")
+    see(page, "Not healthy. Node9 is down or unreachable. Start it" + (", or" if size else ". If gone"), tmp_path / "dead.png")
     assert rows(page)[0] == ["Node9", "dead", "–", "–"]
     others[1].kill()
     if not size:
         others[2].kill()
-    until(lambda: "Alarm cut_off on" in page["alarms"].text and "This node: " in page["alarms"].text)
+    until(lambda: "Alarm cut_off on" in page["alarms"].text and "Node9" in page["alarms"].text)
     see(page, "Not healthy", tmp_path / "cut-off.png")
     assert "Alarm cut_off" in node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]
 
@@ -247,7 +247,7 @@ def test_a_write_that_gets_no_connection_is_given_up_and_never_sent(start, brows
     # With the page's own stream, these take all six connections.
     page.execute_script("window.streams = await Promise.all([1, 2, 3, 4, 5].map(n => fetch(`/watch?after=0.${n}`)))")
     page["new"].send_keys("1", Keys.ENTER)
-    until(lambda: "the outcome is unknown" in page["receipt"].text)
+    until(lambda: "may or may not be written" in page["receipt"].text)
     # One free connection serves the queue in order.
     page.execute_script("await streams[0].body.cancel(); await fetch('/get')")
     assert node.stamp() == "1.42"
@@ -270,8 +270,9 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
 
 def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start, browse, tmp_path):
     page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
-    see(page, "Not healthy: Not ready", tmp_path / "unready.png")
-    until(lambda: page["copies"].text == "This node does not know the value yet." and page.title == "unum: ? · Unum")
+    see(page, "Not healthy", tmp_path / "unready.png")
+    until(lambda: "Alarm cut_off" in page["alarms"].text and page["link"].text == "Not healthy: see the alarms")
+    until(lambda: page["copies"].text == "n1 does not know the value yet." and page.title == "unum: ? · Unum")
     first, *others = loopback.voters("abc")
     page.get(first.writable().url)
     see(page, "Live", tmp_path / "voters.png")
@@ -300,7 +301,7 @@ def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_pat
 
     until(lambda: "a proposes" in page["voters"].text)
     page["new"].send_keys("3")
-    press("add", "45 was known")
+    press("add", "Written: 45 ")
     until(lambda: page["number"].text == "45")
     page["new"].send_keys("7")
     assert node.ask("POST /set/9").status == 200
@@ -308,14 +309,14 @@ def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_pat
     page["swap"].click()
     until(lambda: page["receipt"].get_attribute("class") == "bad")
     press("read", "The voters hold 9, in generation 2.")
-    press("swap", "7 was known")
+    press("swap", "Written: 7 ")
 
 
 def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
     phone = browse(
         local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
         setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]})
-    until(lambda: "5 of 5 hold it" in phone["copies"].text)
+    until(lambda: "on 5 of 5 nodes" in phone["copies"].text)
     assert phone.execute_script("return document.documentElement.scrollWidth") <= 390
     assert phone.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
 

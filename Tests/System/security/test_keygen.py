@@ -58,7 +58,7 @@ def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets):
     allowed = [[node.ask(line, field).status == 200 for line in ("GET /get", "POST /set/6", "GET /history")] for field in fields]
     assert allowed == [[False] * 3, [True, False, False], [True, True, False], [True] * 3]
     start("--secrets-dir", secrets, "--join", node.address)
-    until(lambda: "2 active members use" in unum(["status", node.url, "--secrets-dir", secrets]).stdout)
+    until(lambda: "2 active members use" in unum(["members", node.url, "--secrets-dir", secrets]).stdout)
 
 
 def test_an_option_for_one_file_wins_and_a_variable_does_not_win_over_the_option(start, secrets, tmp_path):

@@ -141,7 +141,7 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
         "0 42 n1 the initial value -", "1 3 n2 written by 127.0.0.2 as root -",
         "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4", "2 4 n2 written by 127.0.0.3 -"]
     assert unum(["history", three.url]).returncode == 1
-    assert "Of 1 write to this node, 1 was overwritten." in one.ask("GET /members").text
+    assert one.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
     opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
     # Once, and not for each of the three members. A slow run checks it again.
     assert opened.count(variables["UNUM_TOKEN_FILE"]) in (1, 2)
@@ -284,7 +284,7 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
     table = unum(["members", node.url]).stdout
-    assert "\nNot shown: 1 dead, 19 left. " in table and "\nother0" not in table and "dead: other0" in table
+    assert "\nNot shown: 1 dead, 19 left. " in table and "\nother0" not in table
     assert re.search(r"\nvoter .* (proposer|voter)\n", table)
     assert unum(["members", "--all", node.url]).stdout.count("\nother") == 20
 

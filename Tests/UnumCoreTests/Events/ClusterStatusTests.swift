@@ -24,7 +24,7 @@ struct ClusterStatusTests {
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: own,
       voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
     if !isReady { status.add(problem: "Not ready") }
-    status.judge(sizeSetting: "--size")
+    status.judge(sizeSetting: "--size") { $0.joined(separator: ", ") }
     return status
   }
 
@@ -44,6 +44,16 @@ struct ClusterStatusTests {
   @Test func `dead members beyond the size do not make a cluster unhealthy`() {
     #expect(status(member(1, .alive, .current), member(2, .dead), size: 2).isHealthy)
     #expect(!status(member(1, .alive, .current), member(2, .dead), size: 3).isHealthy)
+  }
+
+  @Test func `missing nodes are named once, with the remedy that applies`() {
+    let dead = member(1, .dead)
+    #expect(status(dead, size: 2).problems == ["n1 is down or unreachable. Start it, or check the network"])
+    #expect(
+      status(dead).problems == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
+    #expect(status(size: 3).problems == ["2 of the 3 nodes are down or unreachable. Start them, or check the network"])
+    #expect(status(dead, size: 2, own: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
+    #expect(status(dead, size: 2, own: [Alarm(.cutOff, "facts")]).problems.isEmpty)
   }
 
   @Test func `each fault by itself makes a cluster unhealthy`() {

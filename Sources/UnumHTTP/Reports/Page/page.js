@@ -6,7 +6,6 @@ const byId = id => document.getElementById(id);
 /** An application may have mounted the routes under a prefix. */
 const base = location.pathname.replace(/\/+$/, "").replace(/^\/+/, "/");
 for (const link of document.querySelectorAll("footer a")) link.setAttribute("href", base + link.getAttribute("href"));
-const numbers = new Intl.NumberFormat("en");
 
 function milliseconds(time) {
   if (time == null) return "–";
@@ -44,7 +43,7 @@ function askForToken(refusedToken, status, { reason, detail }) {
   // The user may have entered another one since the request.
   if (refusedToken !== sessionStorage.getItem("token")) return;
   byId("access").hidden = false;
-  if (refusedToken) byId("refusal").textContent = `The token was refused. ${detail ?? ""}`;
+  if (refusedToken) byId("refusal").textContent = detail ?? `${location.host} refused the token.`;
   else if (reason === "tls_needed") byId("refusal").textContent ||= detail;
   // A token that is unknown here, or needs TLS, must not cross the network again with each retry.
   if (reason === "token_needed" || reason === "tls_needed") sessionStorage.removeItem("token");
@@ -200,7 +199,7 @@ async function write(event) {
     showWriteResult(response, await response.json());
   } catch {
     const advice = isSwap ? "It is safe to press the same button again." : "If you write again, both may take effect.";
-    showReceipt(`The node did not answer, so the outcome is unknown. ${advice}`, "bad");
+    showReceipt(`The value may or may not be written: ${location.host} did not answer. ${advice}`, "bad");
   }
   refresh();
 }
@@ -212,12 +211,12 @@ async function readLinearizable() {
     if (response.ok) showReceipt(`The voters hold ${result.text}, in generation ${result.generation}.`);
     else showReceipt(result.detail, "bad");
   } catch {
-    showReceipt("The node did not answer.", "bad");
+    showReceipt(`${location.host} did not answer.`, "bad");
   }
 }
 
 function copiesText(receipt) {
-  return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after ${milliseconds(receipt.waited_ms)}.`;
+  return `Written: ${receipt.text} was on ${receipt.copies} of ${receipt.wanted} nodes after ${milliseconds(receipt.waited_ms)}.`;
 }
 
 // The members
@@ -356,10 +355,6 @@ function show(response) {
   const maximum = trips.at(-1);
   byId("trips").textContent = trips.length ? `${milliseconds(median)}, ${milliseconds(maximum)}` : "–";
   byId("health").textContent = response.node.local_health;
-  const { sets, overwritten_writes: overwritten, unknown_writes: unknown } = response.node;
-  let range = numbers.format(overwritten);
-  if (unknown) range += ` to ${numbers.format(overwritten + unknown)}`;
-  byId("writes").textContent = `${numbers.format(sets)}; ${range}`;
 }
 
 // The status
@@ -385,7 +380,7 @@ function alarmItem(alarm) {
   const more = names.length > maximumNames ? ` and ${names.length - maximumNames} more` : "";
   const element = document.createElement("li");
   element.append(textElement("b", `Alarm ${alarm.name} on ${names.slice(0, maximumNames).join(", ")}${more}`));
-  if (alarm.detail) element.append(textElement("p", `This node: ${alarm.detail}.`));
+  if (alarm.detail) element.append(textElement("p", `${alarm.detail}.`));
   element.append(textElement("p", `${alarm.remedy}.`));
   return element;
 }
@@ -398,11 +393,9 @@ function showAlarms() {
 }
 
 /** What the page says in place of "Live"; null if all is well. */
-function trouble({ healthy, problems, count, summary, alarms }) {
+function trouble({ healthy, problems, alarms }) {
   if (healthy) return null;
-  const causes = [...problems];
-  if (count && count.holding < count.all) causes.unshift(summary);
-  if (causes.length) return `Not healthy: ${causes.join(". ")}`;
+  if (problems.length) return `Not healthy. ${problems.join(". ")}.`;
   if (alarms.length) return "Not healthy: see the alarms";
   return "Not healthy: a voter cannot vote";
 }
