@@ -32,6 +32,21 @@ extension [HistoryEntry] {
 }
 
 struct HistoryTests {
+  @Test func `a notify without a name shows its sender, but only in the history`() {
+    var history = History()
+    let stamp = Stamp(generation: 20, value: 11)
+    history.add(stamp, from: .notifier("", via: (Address(ipv4: 0x0A00_0001, port: 1), nil)), at: 0)
+    #expect(HistoryEntry.table(history.list).contains(" sent by 10.0.0.1 "))
+    #expect(history.origin(of: stamp) == "sent to /notify")
+  }
+
+  @Test(arguments: [HistoryEntry.WriteStatus.overwritten, .unknown, .replaced])
+  func `the table shows only outcomes in which a write may be lost`(outcome: HistoryEntry.WriteStatus) {
+    var entry = HistoryEntry(.initial, from: .application, isForced: false, at: 0, on: "a", repeated: nil)
+    entry.outcome = outcome
+    #expect(HistoryEntry.table([entry]).contains(outcome.rawValue) == (outcome != .replaced))
+  }
+
   @Test func `an entry's times are dates, and are text for any encoder`() throws {
     let entry = HistoryEntry(
       .initial, from: .disk, isForced: false, at: 1_500_000, on: "a",

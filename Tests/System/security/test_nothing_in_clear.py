@@ -158,5 +158,5 @@ def test_no_command_gives_the_token_to_another_service_at_the_port_of_a_member(n
     with service, meanwhile(service.handle_request):
         results = {command: unum(command, before=hosts[0].enter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS)))
                    for command in ("history", "health --voter h2", "status", "members")}
-    assert results["history"].returncode == 1 and "the list lacks what h2 knows" in results["history"].stderr
+    assert results["history"].returncode == 1 and "the history is incomplete: cannot ask h2" in results["history"].stderr
     assert seen and all("cluster=unum" in request and TOKEN not in request for request in seen)

@@ -149,13 +149,13 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
     done = unum(["history", "--json"], **variables)
-    assert done.returncode == 1 and "the list lacks what n2 knows: This node refused the token" in done.stderr
-    assert "if n2 has another address, add that" in done.stderr.splitlines()[-1]
+    assert done.returncode == 1 and done.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
+    assert done.stderr.count("incomplete") == 1
     assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
 
     # Whoever names an https address does not want the token to go anywhere else in clear.
     done = unum(["history", three.url, "https://127.0.0.1:9"], **variables)
-    assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
+    assert done.returncode == 1 and "written by" not in done.stdout and "no safe address is known for n1, n2." in done.stderr
 
 
 def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(start):
@@ -296,4 +296,4 @@ def test_a_member_without_http_for_other_machines_is_only_a_warning(network):
     until(lambda: node.statuses().get("embedded") == "alive")
     done = unum("history", before=one.enter)
     assert done.returncode == 0
-    assert done.stderr == "unum: warning: the list lacks what embedded knows, because it serves no HTTP to other machines\n"
+    assert done.stderr == "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"

@@ -150,6 +150,7 @@ package struct History: Sendable {
     guard stamp == newest else { return nil }
     return switch newestSource {
     case .client, .application: "written here"
+    case .notifier("", _): "sent to /notify"
     case .notifier(let name, _): "brought by \(UntrustedText.name(name))"
     case .timer: "the end of a timed write"
     case .disk, .initial, .clock: nil

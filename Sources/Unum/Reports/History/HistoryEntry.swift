@@ -344,7 +344,8 @@ public struct HistoryEntry: Codable, Sendable {
     }
     if let overwrittenBy {
       parts.append("overwritten by \(overwrittenBy.text)")
-    } else if let outcome {
+    } else if let outcome, outcome != .replaced {
+      // A replaced write was not lost: it only came before a forced one.
       parts.append(outcome.rawValue)
     }
     if parts.isEmpty { return "-" }
@@ -357,6 +358,7 @@ public struct HistoryEntry: Codable, Sendable {
     return switch origin {
     case .client: "written by \(from ?? "a client")"
     case .application: "written by the application"
+    case .notifier where self.from == "": "sent by \(via.map(UntrustedText.name) ?? "a client")"
     case .notifier: "brought by \(from ?? "somebody")\(viaClause)"
     case .disk: "read from the disk"
     case .initial: "the initial value"

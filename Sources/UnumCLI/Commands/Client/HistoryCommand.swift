@@ -31,11 +31,7 @@ struct HistoryCommand: AsyncParsableCommand {
       let members = try await client.members()
       var responses = try await askNamedNodes(of: client)
       let missing = await askMembers(members.filter(\.isActive), like: client, into: &responses)
-      var hasFailed = false
-      for target in missing {
-        let isFailure = reportMissing(target.member, errors: responses.errors(of: target.clients))
-        if isFailure { hasFailed = true }
-      }
+      let hasFailed = report(missing, responses, hasToken: client.hasToken)
       warnAboutInactive(among: members, responses)
       let entries = HistoryEntry.merged(responses.histories.values.flatMap(\.entries))
       if json {
@@ -78,29 +74,49 @@ struct HistoryCommand: AsyncParsableCommand {
     return missing
   }
 
-  /// Says why an active member's history is missing. `errors` is empty if the member was never asked, because we knew
-  /// no safe way to reach it.
-  /// - Returns: whether the command should fail: false for a member without HTTP, such as a node in an application.
-  private func reportMissing(_ member: Member, errors: [any Error]) -> Bool {
-    let name = UntrustedText.name(member.name)
-    let heading = "the list lacks what \(name) knows"
-    // This is also true of a member that was never asked.
-    let foundNoServer = errors.allSatisfy { error in
-      guard let error = error as? StoreError else { return false }
-      return error.failures.first?.cause == .nobodyListens
+  /// Why an active member's history is missing.
+  private enum Gap: Hashable {
+    case noHTTP, noSafeAddress, tokenNeeded, tokenRefused
+    case failed(String)
+
+    /// `errors` is empty if the member was never asked, because we knew no safe way to reach it.
+    init(of member: Member, errors: [any Error], hasToken: Bool) {
+      let failures = errors.compactMap { ($0 as? StoreError)?.failures.first }
+      let foundNoServer = failures.count { $0.cause == .nobodyListens } == errors.count
+      let isDenied = failures.contains { $0.isAccessDenied && $0.refusal?.reason != "tls_needed" }
+      if member.httpPort == nil, foundNoServer {
+        self = .noHTTP
+      } else if isDenied {
+        self = hasToken ? .tokenRefused : .tokenNeeded
+      } else if let error = errors.first {
+        self = .failed(failures.first?.description ?? "\(error)")
+      } else {
+        self = .noSafeAddress
+      }
     }
-    let advertisesHTTP = member.httpPort != nil
-    if !advertisesHTTP, foundNoServer {
-      Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
-      return false
+
+    func message(about names: String) -> String {
+      let outcome = "the history is incomplete"
+      return switch self {
+      case .noHTTP: "warning: \(outcome): no HTTP port is open to other machines on \(names)"
+      case .noSafeAddress: "\(outcome): no safe address is known for \(names). Add one to the command"
+      case .tokenNeeded: "\(outcome): an admin token is needed for \(names). Add --token-file"
+      case .tokenRefused: "\(outcome): \(names) refused the token"
+      case .failed(let cause): "\(outcome): cannot ask \(names) (\(cause)). If it has another address, add that"
+      }
     }
-    for error in errors { Terminal.printError("\(heading): \(error)") }
-    if errors.isEmpty {
-      Terminal.printError("\(heading): add its address to the command")
-    } else {
-      Terminal.printError("if \(name) has another address, add that to the command")
+  }
+
+  /// Says whose histories are missing, in one line for each cause.
+  /// - Returns: whether the command should fail: not for members without HTTP, such as nodes in applications.
+  private func report(_ missing: [Target], _ responses: Responses, hasToken: Bool) -> Bool {
+    let targetsByGap = Dictionary(grouping: missing) { target in
+      Gap(of: target.member, errors: responses.errors(of: target.clients), hasToken: hasToken)
     }
-    return true
+    let messages = targetsByGap.map { gap, targets in gap.message(about: UntrustedText.list(targets.map(\.member.name)))
+    }
+    for message in messages.sorted() { Terminal.printError(message) }
+    return targetsByGap.keys.contains { $0 != .noHTTP }
   }
 
   /// Names the members that we could not ask. A member that has restarted under the same name is left out, because
@@ -109,7 +125,8 @@ struct HistoryCommand: AsyncParsableCommand {
     let asked = members.filter { $0.isActive || responses.hasHistory(of: $0) }
     let absent = Set(members.map(\.name)).subtracting(asked.map(\.name)).sorted()
     guard !absent.isEmpty else { return }
-    Terminal.printError("warning: the list lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
+    Terminal.printError(
+      "warning: the history lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
   }
 
   /// Histories by their node's gossip address, and errors by the address that was asked.

@@ -494,7 +494,10 @@ function showLine(line) {
 const origins = {
   client: entry => `written by ${entry.from ?? "a client"}`,
   application: () => "written by the application",
-  notifier: entry => entry.via ? `brought by ${entry.from} via ${entry.via}` : `brought by ${entry.from}`,
+  notifier({ from, via }) {
+    if (!from) return `sent by ${via ?? "a client"}`;
+    return via ? `brought by ${from} via ${via}` : `brought by ${from}`;
+  },
   disk: () => "read from the disk",
   initial: () => "the initial value",
   clock: () => "taken when the clock was set back",
@@ -530,13 +533,14 @@ function originText(entry) {
 }
 
 function outcomeCell(entry) {
-  const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome;
+  const loss = entry.outcome === "replaced" ? null : entry.outcome;
+  const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : loss;
   const repeats = entry.repeated_until;
-  if (!repeats) return cell(outcome, entry.outcome ?? "none");
+  if (!repeats) return cell(outcome, loss ?? "none");
   const times = repeats.count === 1 ? "once" : `${repeats.count} times`;
   let text = `repeated ${times} until ${new Date(repeats.time).toLocaleString()}`;
   if (outcome) text += `, ${outcome}`;
-  return cell(text, entry.outcome);
+  return cell(text, loss);
 }
 
 function historyNote(response) {
