@@ -118,7 +118,3 @@ package enum StatusText {
 
   private static func names(of members: [Member]) -> String { UntrustedText.abbreviatedList(members.map(\.name)) }
 }
-
-extension VoterState {
-  package var description: String { rawValue.replacing("_", with: " ") }
-}

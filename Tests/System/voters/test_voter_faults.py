@@ -104,7 +104,7 @@ def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_ta
     # The other nodes may not have noticed yet that this is another process.
     assert unum(f"health --voter {name} {cluster['d'].url}").returncode == 1
     until(lambda: all(node.unable_voters() == {"a": "away", name: "no_seat"} for node in (empty, cluster[proposer], cluster["d"])))
-    assert outcome(unum(f"health --voter {name} {cluster['d'].url}"))[:2] == (1, f"not voting: {name} reports its own state as no seat")
+    assert outcome(unum(f"health --voter {name} {cluster['d'].url}"))[:2] == (1, f"not voting: {name} has no seat")
 
     # It has been asking for the seat for seconds by the time that it says so. It serves the value all the same.
     alarms.await_raised(empty, "no_quorum")
@@ -140,7 +140,7 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
     assert outcome(unum(f"health --voter d {cluster['d'].url}"))[:2] == (1, "not voting: d is not among the voters, which are a, b, c")
     assert outcome(unum(f"health --voter b {node.url}"))[:2] == (1, "not voting: the cluster has no voters (VOTERS)")
     cluster.kill("bc")
-    until(lambda: outcome(unum(f"health --voter b {cluster['d'].url}"))[:2] == (1, "not voting: b is away"))
+    until(lambda: outcome(unum(f"health --voter b {cluster['d'].url}"))[:2] == (1, "not voting: b is down or unreachable"))
     # Its own disk says that it has the seat, but no majority can confirm that.
     status, line, _ = outcome(unum(f"health --voter a {cluster['d'].url}"))
     assert status == 1 and "no quorum" in line

@@ -6,7 +6,6 @@
 
 import Unum
 import UnumClient
-import UnumHTTP
 import UnumText
 
 struct VoterHealthCheck {
@@ -41,7 +40,7 @@ struct VoterHealthCheck {
     let status = try await client.localStatus()
     try requireUniqueVoter(in: status)
     guard let member = status.members.first(where: { $0.isActive && $0.name == name }) else {
-      throw NotVotingError(reason: "\(shownName) is away")
+      throw NotVotingError(reason: "\(shownName) is down or unreachable")
     }
     // The user may have meant the token only for loopback, so we send it to another machine only over TLS.
     let wouldExposeToken = client.hasToken && status.node.httpsPort == nil
@@ -74,19 +73,16 @@ struct VoterHealthCheck {
   private func requireVoting(at voter: ClusterClient) async throws {
     let status = try await voter.localStatus()
     guard isFromVoter(status) else {
-      throw NotVotingError(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
+      throw NotVotingError(reason: "the node at \(voter.addresses.joined()) is not \(shownName)")
     }
-    let state = try requireUniqueVoter(in: status)
-    guard state == .voting else {
-      throw NotVotingError(reason: "\(shownName) reports its own state as \(state.description)")
-    }
+    if let reason = try requireUniqueVoter(in: status).reasonForNotVoting { throw NotVotingError(reason: reason) }
   }
 
   private func isFromVoter(_ status: ClusterStatus) -> Bool { status.members.contains { $0.isSelf && $0.name == name } }
 
-  /// Throws unless exactly one voter has the name. Returns that voter's state.
+  /// Throws unless exactly one voter has the name. Returns that voter.
   @discardableResult
-  private func requireUniqueVoter(in status: ClusterStatus) throws -> VoterState {
+  private func requireUniqueVoter(in status: ClusterStatus) throws -> VoterStatus {
     guard !status.voters.isEmpty else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
     guard let voter = status.voters.first(where: { $0.name == name }) else {
       throw NotVotingError(
@@ -96,6 +92,6 @@ struct VoterHealthCheck {
     guard membersWithName <= 1 else {
       throw NotVotingError(reason: "several live members are named \(shownName); stop all but one")
     }
-    return voter.state
+    return voter
   }
 }
