@@ -13,8 +13,8 @@ import UnumClient
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 
   @Test(arguments: [
-    (cut, "ended before the answer was complete"), (.notANode(502), "status 502, but not from a Unum node"),
-    (.notANode(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
+    (cut, "ended before the answer was complete"), (.notANode(502), "status 502 from a proxy or another server"),
+    (.notANode(200), "status 200 from a proxy"), (.value(42, state: "unready"), "not ready"),
     (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
     (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
   ])
@@ -24,7 +24,7 @@ import UnumClient
     #expect(try await client(bad.address, good.address).read().value == 5)
     let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody, bad.address).read() }
     let text = try #require(error).description
-    #expect(text.contains("nobody listens at \(FakeNode.nobody); \(bad.address): ") && text.contains(words), "\(text)")
+    #expect(text.contains("nobody listens at \(FakeNode.nobody). \(bad.address)") && text.contains(words), "\(text)")
     #expect(bad.requests.count == 2)
     #expect(good.requests.count == 1)
   }

@@ -175,7 +175,9 @@ import UnumCore
     try await running
     #expect(node.readiness == .leaving)
     #expect(log.all.last == "info Stopped")
-    await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
+    await #expect(throws: StoreError(.notReady, #"Not written: "n 1" is stopping. Use another node."#)) {
+      try await node.set(6)
+    }
     await #expect(throws: UnumNode.StoppedError.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
     try await Loopback.expectFree(address)
@@ -189,9 +191,18 @@ import UnumCore
     for await state in one.node.readinessUpdates where state != .starting {
       #expect(state == .unready)
       #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
-      let reason = UnreadyReason.withoutMajority(met: 1, needed: 2)
-      await #expect(throws: StoreError.notReady(reason)) { try await one.node.set(1) }
-      await #expect(throws: StoreError.notRead(reason)) { try await one.node.read() }
+      let timed = Write.Change.setTimed(1, for: .seconds(60), then: nil)
+      let advice: [(Write, [String])] = [
+        (Write(.set(1)), ["force"]), (Write(timed), ["force", "then"]), (Write(timed, isForced: true), ["then"]),
+        (Write(.setBit(1, to: true)), []),
+      ]
+      for (write, options) in advice {
+        let error = await #expect(throws: StoreError.self) { try await one.node.write(write) }
+        #expect(error?.code == .notReady)
+        #expect(error?.explanation?.missingOptions == options)
+      }
+      let message = "Not read: \(one.node.name) has just started, and reaches no other node. Start the other nodes."
+      await #expect(throws: StoreError(.notReady, message)) { try await one.node.read() }
       break
     }
     let waiting = Task { try await one.node.waitUntilReady() }

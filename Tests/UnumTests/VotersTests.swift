@@ -125,7 +125,10 @@ import UnumCore
     try await stop(b, c)
     let reason = "the voters have no quorum (b is away, c is away)"
     try await eventually("it names both") { log.contains(reason) }
-    await #expect(throws: StoreError.notDone(.noMajority, because: reason)) { try await a.node.add(1) }
+    let message =
+      "Not written: a reaches no quorum of the voters (b is away, c is away). Bring the missing voters back. "
+      + "If you cannot, follow \"Recover from a lost quorum\" in \(Alarm.runbooks)."
+    await #expect(throws: StoreError(.noMajority, message)) { try await a.node.add(1) }
     try await stop(a)
   }
 

@@ -77,7 +77,7 @@ final class Agent: Sendable {
   // MARK: Client requests; each completion is called exactly once, on any thread
 
   func write(_ write: Write, by writer: History.Source?, completion: @escaping WriteCompletion) {
-    let client = AgentState.Client(request: .write, writer: writer, isForced: write.isForced, completion: completion)
+    let client = AgentState.Client(request: .write, writer: writer, write: write, completion: completion)
     request(for: client) { id in .writeRequested(write.change, id, isForced: write.isForced) }
   }
 
@@ -135,8 +135,9 @@ extension Agent {
   /// The time left on the timer of the node's stamp.
   var timeLeft: Duration? { read { $0.node?.timeLeft(at: .system) } }
 
-  /// The voters' status; nil without voters, and before `begin`.
-  var consensus: ConsensusStatus? { core.withLockedValue { $0.node?.consensusStatus } }
+  var failureFormatter: FailureFormatter {
+    FailureFormatter(name: configuration.name, health: read { $0.node?.health })
+  }
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp.
   func timeLeft(of stamp: Stamp) -> Duration? {
@@ -286,7 +287,7 @@ extension Agent {
 
   /// Records a request's result in the log and the history, and calls the client's completion.
   private func complete(_ client: AgentState.Client, with coreResult: RequestResult) {
-    let result = coreResult.result(of: client.request, voters: consensus)
+    let result = coreResult.result(for: client, formatter: failureFormatter)
     if case .done(let stamp, let forceError?) = coreResult {
       log.writeLimited(LogFormatter.notForced(stamp, forceError))
     }
@@ -304,7 +305,7 @@ extension Agent {
   /// Adds an accepted write to the history and the log. Does nothing for other requests, which have no writer.
   private func recordWrite(_ written: WriteResult, by client: AgentState.Client) {
     guard let writer = client.writer else { return }
-    let isForced = client.isForced && !written.shortfalls.contains(.notForced)
+    let isForced = client.write?.isForced == true && !written.shortfalls.contains(.notForced)
     let isRepetition = history.withLockedValue {
       $0.add(written.stamp, from: writer, isForced: isForced, at: Now.timeOfDay)
     }

@@ -42,7 +42,8 @@ struct AgentState {
     let request: Request
     /// The writer, if the request is a write. The log and the history then show an accepted stamp as written here.
     var writer: History.Source?
-    var isForced = false
+    /// The write, in a cluster without voters.
+    var write: Write?
     let completion: WriteCompletion
   }
 

@@ -4,35 +4,35 @@ import UnumCore
 import UnumText
 
 extension RequestResult {
-  /// Converts the core's result to the client's. `voters` is read only for error messages.
+  /// Converts the core's result to the client's. `formatter` is made only for an error or a warning.
   func result(
-    of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?
+    for client: AgentState.Client, formatter: @autoclosure () -> FailureFormatter
   ) -> Result<WriteResult, StoreError> {
-    switch (self, request) {
+    let outcome: Explanation.Outcome = client.request == .read ? .notRead : .notWritten
+    return switch (self, client.request) {
     case (.copied(let receipt), _): receipt.result
     case (.overloaded, .copies(let stamp)):
-      .failure(.copiesUnknown(of: stamp, because: "too many clients wait for copies to say more"))
+      .failure(.copiesUnknown(of: stamp, because: "\(formatter().name) is too busy to count its copies"))
     // Any other result of a wait for copies comes from the stop.
-    case (_, .copies(let stamp)): .failure(.copiesUnknown(of: stamp, because: "this node has stopped"))
+    case (_, .copies(let stamp)):
+      .failure(.copiesUnknown(of: stamp, because: "\(formatter().name) stopped before it had counted the copies"))
     case (.done(let stamp, nil), _): .success(WriteResult(stamp: stamp))
-    case (.done(let stamp, let forceError?), _):
+    case (.done(let stamp, let error?), _):
       .success(
-        WriteResult(stamp: stamp, receipt: nil, shortfalls: [.notForced], warning: forceError.warning(about: stamp)))
+        WriteResult(stamp: stamp, receipt: nil, shortfalls: [.notForced], warning: formatter().notForcedWarning(error)))
     case (.conditionFailed(let stamp), _): .failure(.conditionFailed(current: stamp))
     case (.overflow(let stamp), _): .failure(.overflow(current: stamp))
     case (.timerRunning(let stamp), _): .failure(.timerRunning(current: stamp))
-    case (.notApplied(let problem), _): .failure(.notDone(problem.code, because: problem.description(given: voters())))
-    case (.unknown(let problem), _): .failure(.undecided(because: problem.description(given: voters())))
+    case (.notApplied(let problem), _): .failure(formatter().notApplied(problem, outcome))
+    case (.unknown(let problem), _): .failure(.undecided(because: formatter().cause(of: problem)))
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
-    case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
-    case (.overloaded, _): .failure(.overloaded)
-    case (.notReady(let reason), .read): .failure(.notRead(reason))
-    case (.notReady(let reason), _): .failure(.notReady(reason))
+    case (.aboveCeiling(let ceiling), _): .failure(formatter().aboveCeiling(ceiling))
+    case (.overloaded, _): .failure(formatter().overloaded(outcome))
+    case (.notReady(let reason), _): .failure(formatter().notReady(reason, outcome, write: client.write))
     // `notStored` usually means a failed disk. But a stopping agent gives it to all waiting clients, even readers.
-    case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
-    case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
-    case (.notStored(let reason), .write):
-      .failure(.unknown("This write was not confirmed by the disk (\(reason)), and may still appear after a restart"))
+    case (.notStored, .read): .failure(formatter().notReady(.leaving, outcome))
+    case (.notStored, .agreedWrite): .failure(.undecided(because: "\(formatter().name) has stopped"))
+    case (.notStored(let reason), .write): .failure(formatter().notStored(reason))
     }
   }
 }
@@ -58,126 +58,67 @@ extension Receipt {
     var error: StoreError
     switch outcome {
     case .copied: return .success(WriteResult(stamp: stamp, receipt: self))
-    case .tooFewCopies:
-      let missing = behind.isEmpty ? ", and this node lists no other" : "; missing: \(UntrustedText.list(behind))"
-      error = StoreError(
-        .tooFewCopies,
-        "The value is written here, as generation \(stamp.generation), but after \(waited.formatted) only "
-          + "\(copies) of the \(needed) members that you want are known to hold it\(missing)"
-          + ". Nothing is undone: the others get it as soon as they can."
-      )
+    case .tooFewCopies: error = StoreError(.tooFewCopies, Explanation(.written, missingCopiesDescription))
     case .overwritten:
-      error = StoreError(
-        .overwritten,
-        "The value \(stamp.value) was written here, as generation \(stamp.generation), but a concurrent write "
-          + "has replaced it. Read the value, and write again if you still want yours.")
-    case .unknown:
-      error = .unknown(
-        "The value \(stamp.value) was written here, as generation \(stamp.generation), but this node "
-          + "cannot tell whether the present value was written on top of it")
+      let cause = "the value was \(stamp.value), but a concurrent write has replaced it"
+      let remedy = "Check with unum get, and write again if you still want yours"
+      error = StoreError(.overwritten, Explanation(.overwritten, cause, remedy: remedy))
+    case .unknown: error = .copiesUnknown(of: stamp, because: "a concurrent write may have replaced it")
     }
     error.receipt = self
     return .failure(error)
   }
+
+  private var missingCopiesDescription: String {
+    let count = "\(copies) of the \(needed) required nodes confirmed the value \(stamp.value) in \(waited.formatted)"
+    if behind.isEmpty { return "\(count). No other node is known" }
+    return "\(count). \(UntrustedText.list(behind)) did not, and will get it as soon as possible"
+  }
 }
 
 extension StoreError {
-  static let overloaded = StoreError(
-    .overloaded, "Too many writes already wait for this node's disk, or for the cluster's value; try again in a second."
-  )
-
   static let noSize = StoreError(
-    .noSize,
-    "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or "
-      + "for all."
-  )
+    .noSize, "Not written: waiting for a majority needs the cluster's size, which is not set.")
 
   package static let noVoters = StoreError(
-    .noVoters,
-    "Nothing was done: adding, conditional writes and linearizable reads need voters. Start the cluster with some.")
+    .noVoters, "Nothing was done: adding, conditions and linearizable reads need voters, and this cluster has none.")
 
-  static let abandoned = StoreError.undecided(because: "the request was cancelled")
-
-  static func notReady(_ reason: UnreadyReason) -> StoreError {
-    var remedy = "Write to another node."
-    if case .withoutMajority = reason {
-      remedy += " Without voters, you can force a whole value; if timed, with 'then'."
-    }
-    return StoreError(
-      .notReady, "Nothing was written, because this node is not ready: \(reason.description). \(remedy)")
-  }
-
-  static func notRead(_ reason: UnreadyReason) -> StoreError {
-    .notDone(.notReady, because: "this node is not ready: \(reason.description)")
-  }
-
-  static func aboveCeiling(_ ceiling: UInt64) -> StoreError {
-    var error = StoreError(
-      .aboveCeiling,
-      "The generation would be above \(ceiling), the highest that this node may take now; the limit rises by a million "
-        + "each second, so try again.")
-    error.ceiling = ceiling
-    return error
-  }
+  static let abandoned = StoreError(
+    .unknown, "Outcome unknown: the request was cancelled. The write may have taken effect, or may still do so.")
 
   static func invalidTimeout(_ timeout: Duration) -> StoreError {
-    StoreError(
-      .invalid,
-      "Nothing was done: with voters, a timeout is above 0 and at most \(Settings.maximumConsensusTimeout.formatted), "
-        + "and \(timeout) is not.")
+    let maximum = Settings.maximumConsensusTimeout.formatted
+    return StoreError(.invalid, "Invalid timeout \(timeout): with voters, it must be above 0 and at most \(maximum).")
   }
 
   static func conditionFailed(current: Stamp) -> StoreError {
-    StoreError(
-      .conditionFailed,
-      "Nothing was written, because the condition does not hold: the value is \(current.description). Try again with "
-        + "\(current.text) if you still want to write.", current: current)
+    let cause = "the condition does not hold, because the value is \(current.description)"
+    let remedy = "Try again with \(current.text) if you still want to write"
+    return StoreError(.conditionFailed, Explanation(.notWritten, cause, remedy: remedy), current: current)
   }
 
   static func overflow(current: Stamp) -> StoreError {
-    StoreError(
-      .overflow, "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.description).",
-      current: current)
+    let cause = "the sum does not fit into 64 bits, because the value is \(current.description)"
+    return StoreError(.overflow, Explanation(.notWritten, cause), current: current)
   }
 
   static func timerRunning(current: Stamp) -> StoreError {
-    StoreError(
-      .timerRunning,
-      "Nothing was written, because only a whole value can be written while a timer runs: the value is "
-        + "\(current.description). Wait for its end, or write a whole value, which cancels the timer.", current: current
-    )
+    let cause = "a timer is running on the value \(current.description)"
+    let remedy = "Wait for its end, or set the whole value, which cancels the timer"
+    return StoreError(.timerRunning, Explanation(.notWritten, cause, remedy: remedy), current: current)
   }
 
   static func notAgreed(current: Stamp) -> StoreError {
-    StoreError(
-      .notAgreed,
-      "Nothing was merged, because this cluster takes only values that its voters have agreed on; this node holds "
-        + "\(current.description). Write the value instead.", current: current)
-  }
-
-  static func notDone(_ code: Code, because reason: String) -> StoreError {
-    StoreError(code, "Nothing was done, because \(reason). Sending it again is safe, to any node.")
+    let cause = "a notify cannot change a cluster with voters, so the value stays \(current.description)"
+    return StoreError(.notAgreed, Explanation(.notWritten, cause, remedy: "Set the value instead"), current: current)
   }
 
   fileprivate static func copiesUnknown(of stamp: Stamp, because reason: String) -> StoreError {
-    .unknown("The value is written here, as generation \(stamp.generation), but \(reason)")
+    let cause = "the value \(stamp.value) was written, but \(reason)"
+    return StoreError(.unknown, Explanation(.unknown, cause, remedy: "Check with unum get"))
   }
 
-  fileprivate static func undecided(because reason: String) -> StoreError {
-    .unknown("This write may have taken effect, or may still do so, once at most: \(reason)")
-  }
-
-  fileprivate static func unknown(_ facts: String) -> StoreError {
-    StoreError(
-      .unknown,
-      "\(facts). Sending it again is safe only if it has a condition, and keeps the same one; otherwise both may take "
-        + "effect."
-    )
-  }
-}
-
-extension ConsensusProblem {
-  fileprivate func description(given status: ConsensusStatus?) -> String {
-    description(listing: status?.voters ?? [], proposer: status?.proposer)
+  fileprivate static func undecided(because cause: String) -> StoreError {
+    StoreError(.unknown, Explanation.unknownOutcome(cause, hasVoters: true))
   }
 }

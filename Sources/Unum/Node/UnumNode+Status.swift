@@ -14,7 +14,7 @@ extension UnumNode {
     let hasValue = current != nil
     guard let snapshot = await agent?.pollMembers() else {
       if Task.isCancelled { throw .cancelled }
-      throw .notRead(refusalReason)
+      throw notReadyError(.notRead)
     }
     var status = status(from: snapshot, hasValue: hasValue)
     status.judge(sizeSetting: configuration.nameOfSetting(.size), list: UntrustedText.abbreviatedList)

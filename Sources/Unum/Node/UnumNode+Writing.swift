@@ -9,7 +9,7 @@ extension UnumNode: ValueStore {
   public func read() async throws(StoreError) -> Stamp {
     if readiness == .starting { await waitBriefly(until: { readiness != .starting }) }
     guard !Task.isCancelled else { throw .cancelled }
-    guard state.valueState != .unready else { throw .notRead(refusalReason) }
+    guard state.valueState != .unready else { throw notReadyError(.notRead) }
     return heldStamp
   }
 
@@ -52,7 +52,7 @@ extension UnumNode {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
-    guard let agent = agentIfWritable else { return completion(.failure(.notReady(refusalReason))) }
+    guard let agent = agentIfWritable else { return completion(.failure(notReadyError(.notWritten))) }
     agent.write(write, by: writer, completion: completion)
   }
 
@@ -98,7 +98,7 @@ extension UnumNode {
     _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion
   ) {
-    guard let agent else { return completion(.failure(.notReady(refusalReason))) }
+    guard let agent else { return completion(.failure(notReadyError(.notWritten))) }
     agent.notify(stamp, lineage, by: notifier, via: client, completion: completion)
   }
 
@@ -111,8 +111,8 @@ extension UnumNode {
       return completion(.failure(.invalidTimeout(timeout)))
     }
     guard let agent = agentIfWritable else {
-      if operation.change == .read { return completion(.failure(.notRead(refusalReason))) }
-      return completion(.failure(.notReady(refusalReason)))
+      if operation.change == .read { return completion(.failure(notReadyError(.notRead))) }
+      return completion(.failure(notReadyError(.notWritten)))
     }
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
@@ -121,8 +121,17 @@ extension UnumNode {
   /// would refuse it too, but would report its outcome as unknown.
   private var agentIfWritable: Agent? { state.diskFailure == nil ? agent : nil }
 
-  /// The reason to give for a refused request. A node that shows none was still starting when the request came.
-  var refusalReason: UnreadyReason { state.unreadyReason ?? .starting }
+  /// The error for a refused request. A node that shows no reason was still starting when the request came.
+  package func notReadyError(_ outcome: Explanation.Outcome) -> StoreError {
+    let formatter = agent?.failureFormatter ?? FailureFormatter(name: name, health: nil)
+    return formatter.notReady(state.unreadyReason ?? .starting, outcome)
+  }
+
+  /// The node's name, even before it has begun.
+  package var name: String {
+    if let agent { return agent.configuration.name }
+    return configuration.name ?? AgentConfiguration.nodeName(from: Machine.hostName)
+  }
 }
 
 extension UnumNode {

@@ -77,9 +77,9 @@ struct LocalNode {
 
   /// Says which file or variables describe this node, for an error.
   var origin: String {
-    if let path { return "the node was chosen by \(path)" }
+    if let path { return "The node was chosen by \(path)" }
     let variables = Self.clientSettings.compactMap { options.given($0)?.description }
-    return "the node was chosen by \(variables.joined(separator: ", ")) in the environment"
+    return "The node was chosen by \(variables.joined(separator: ", ")) in the environment"
   }
 
   private var explicitCluster: String? { options.given(.clusterName)?.trimmedText }

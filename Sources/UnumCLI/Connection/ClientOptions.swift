@@ -67,7 +67,7 @@ extension ClusterClient {
       await error.report(asJSON: json, trust: trust, setup: setup)
       throw error.exitCode
     } catch let error as NodeError {
-      Terminal.printError(error.description.noting(origin: setup.origin))
+      Terminal.printError(error.description.adding(sentence: setup.origin))
       throw ExitCode.noResponse
     }
   }
@@ -104,9 +104,9 @@ extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool, trust: TrustOptions, setup: ClientSetup) async {
     if json, let refusal { return Terminal.printLine(refusal.body) }
-    let message = await advice(trust: trust, hasToken: setup.client.hasToken)
+    let message = await messageWithRemedy(trust: trust, hasToken: setup.client.hasToken)
     let origin = failures.contains(where: \.mayBeWrongNode) ? setup.origin : nil
-    Terminal.printError(message.noting(origin: origin))
+    Terminal.printError(message.adding(sentence: origin))
   }
 
   /// Whether any node has responded, if only to refuse or to say that it is not ready.
@@ -122,15 +122,16 @@ extension StoreError {
     }
   }
 
-  private func advice(trust: TrustOptions, hasToken: Bool) async -> String {
+  /// The message in the command line's terms.
+  private func messageWithRemedy(trust: TrustOptions, hasToken: Bool) async -> String {
+    var remedy: String?
     if code == .refused, refusal?.status == 401 {
-      let advice = await trust.adviceOnToken(hasToken: hasToken)
-      let nodes = failures.map(\.address).joined(separator: ", ")
-      return "\(advice); refused by \(nodes)"
+      remedy = await trust.adviceOnToken(hasToken: hasToken)
+    } else if exitCode == .noResponse, failures.allSatisfy({ $0.hint == nil }) {
+      remedy = failures.remedy ?? "Check that the node runs, or give another node's address"
     }
-    guard exitCode == .noResponse else { return description }
-    let remedy = failures.remedy ?? "name others, or set UNUM_ADDR"
-    return "\(self); \(remedy)"
+    let message = explanation?.text { "--\($0)" } ?? description
+    return message.adding(sentence: remedy)
   }
 }
 
@@ -138,26 +139,24 @@ extension TrustOptions {
   private static let adviceWorker = BlockingWorker()
   /// How long a message waits for the local nodes' files. They take a millisecond, unless their file system hangs.
   private static let adviceTimeout: Duration = .seconds(1)
-  private static let generalAdviceOnToken =
-    "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+  private static let generalAdviceOnToken = "Name a file with one in --token-file"
 
-  /// The message for a 401 response, which means that the token is missing or unknown.
+  /// The remedy for a 401 response, which means that the token is missing or unknown.
   func adviceOnToken(hasToken: Bool) async -> String {
-    if hasToken { return "the node does not know this token; use one from the node's own file of tokens" }
+    if hasToken { return "Use one from the node's own token file" }
     let advice = await Self.adviceWorker.run(within: Self.adviceTimeout) { adviceFromLocalFiles() }
     return advice ?? Self.generalAdviceOnToken
   }
 
   private func adviceFromLocalFiles() -> String {
     if let file = localNode?.tokens, file.isAccessDenied {
-      return
-        "the node wants a token, and \(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
+      return "\(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
     }
     if cluster == nil {
       let nodesWithTokens = LocalNode.all.filter { $0.tokens != nil }
       if !nodesWithTokens.isEmpty {
-        let choice = nodesWithTokens.map(\.cluster).joined(separator: " or ")
-        return "the node wants a token; give --token-file, or for a local node give --cluster \(choice) and no address"
+        let choice = nodesWithTokens.map { "--cluster \($0.cluster)" }.joined(separator: " or ")
+        return "For a cluster on this host, add \(choice), and no address. For another, add --token-file"
       }
     }
     return Self.generalAdviceOnToken
@@ -168,9 +167,9 @@ extension [NodeError] {
   /// The remedy for a failed DNS lookup or a rejected certificate; nil for other failures.
   var remedy: String? {
     let remedies: KeyValuePairs = [
-      "cannot look up": "check the name, and this machine's name servers",
-      "not trusted": "name its authority's certificate with --ca-file",
-      "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
+      "cannot look up": "Check the name, and this machine's name servers",
+      "not trusted": "Name its authority's certificate with --ca-file",
+      "for another name": "Use a host name from its subjectAltName",
     ]
     for (cause, remedy) in remedies {
       if contains(where: { $0.description.contains(cause) }) { return remedy }

@@ -34,7 +34,7 @@ struct ClientSetup: Sendable {
   private static func origin(of given: [String], node: LocalNode?) -> String? {
     if let node { return node.origin }
     guard given.isEmpty else { return nil }
-    return ClusterClient.addressesInEnvironment.isEmpty ? "the address is the default" : "the address is from UNUM_ADDR"
+    return ClusterClient.addressesInEnvironment.isEmpty ? "The address is the default" : "The address is from UNUM_ADDR"
   }
 
   private static func localNode(trust: TrustOptions, learntCluster: String?) -> LocalNode? {
@@ -54,7 +54,7 @@ struct ClientSetup: Sendable {
       let source = given.isEmpty ? "UNUM_ADDR" : "address"
       throw ConfigurationError(given: source, problem: error.description, remedy: "give host, host:port or a URL")
     } catch let error as OpenFileLimit.TooLowError {
-      Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
+      Terminal.printError("No node was asked: \(error)")
       throw ExitCode.noResponse
     }
   }
@@ -75,9 +75,10 @@ struct ClientSetup: Sendable {
 }
 
 extension String {
-  /// This message, followed by a `ClientSetup.origin` if there is one.
-  func noting(origin: String?) -> String {
-    guard let origin else { return self }
-    return "\(self) (\(origin))"
+  /// This message, followed by another sentence if there is one. The sentence comes without its full stop.
+  func adding(sentence: String?) -> String {
+    guard let sentence else { return self }
+    let separator = hasSuffix(".") ? " " : ". "
+    return "\(self)\(separator)\(sentence)."
   }
 }

@@ -33,9 +33,9 @@ struct TrustOptions: ParsableArguments {
     guard cluster == nil, ClusterClient.explicitAddresses(addresses).isEmpty else { return }
     let names = Set(LocalNode.all.map(\.cluster)).sorted()
     guard names.count > 1 else { return }
+    let choice = names.map { "--cluster \($0)" }.joined(separator: " or ")
     throw ConfigurationError(
-      given: LocalNode.directory, problem: "this machine has the clusters \(names.joined(separator: ", "))",
-      remedy: "say which one to write to with --cluster")
+      given: LocalNode.directory, problem: "this host has \(names.count) clusters", remedy: "add \(choice)")
   }
 
   private var givenDirectory: OptionValue? {

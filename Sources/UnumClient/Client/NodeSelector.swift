@@ -124,7 +124,7 @@ final class NodeSelector: Sendable {
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    throw StoreError(afterAll: failures)
+    throw StoreError(afterAll: failures, isWrite: isWrite)
   }
 
   private static func errorIfRequestIsWrong(_ failure: NodeError) -> StoreError? {
@@ -160,7 +160,7 @@ final class NodeSelector: Sendable {
     let wasAlreadyWarned = hasWarned.withLockedValue { exchange(&$0, with: true) }
     if wasAlreadyWarned { return }
     let risks = "its value may be stale, and a write there may be undone"
-    logger?.warning("\(address) is cut off from the majority, and no better node answers; \(risks)")
+    logger?.warning("\(address) is cut off from the majority, so \(risks)")
   }
 
   /// Warns once of each node that has denied access to a call, which then went to another node.
@@ -168,8 +168,7 @@ final class NodeSelector: Sendable {
     denyingNames.withLockedValue { _ = $0.remove(node.name) }
     for failure in failures where failure.isAccessDenied && failure.address != node.name {
       let isNew = denyingNames.withLockedValue { $0.insert(failure.address).inserted }
-      guard isNew, let refusal = failure.refusal else { continue }
-      logger?.warning("used \(node.name), because \(failure.address) refused: \(refusal.detail)")
+      if isNew { logger?.warning("used \(node.name), because \(failure.description)") }
     }
   }
 

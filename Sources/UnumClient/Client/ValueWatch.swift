@@ -78,8 +78,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
     /// One line for people.
     public var description: String {
       switch self {
-      case .noResponse(let failures): "no node answers (\(failures.formatted)); still trying"
-      case .refused(let failures): "the nodes refuse this watch (\(failures.formatted)); still trying"
+      case .noResponse(let failures): "no node answers, still trying: \(failures.formatted)"
+      case .refused(let failures): "the nodes refuse this watch, still trying: \(failures.formatted)"
       case .behind(let stamp):
         "every connected node is behind, with \(stamp.description) at most; the cluster may have started over"
       case .cutOff:

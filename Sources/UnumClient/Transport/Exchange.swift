@@ -49,6 +49,8 @@ struct NodeHeaders: Equatable, Sendable {
   var tag: Stamp?
   /// Whether the node's disk fails or hangs. Only `/readyz` says so.
   var hasDegradedDisk = false
+  /// Whether the node asks for a token, and got none (RFC 6750, section 3.1).
+  var lacksToken = false
 }
 
 extension NodeHeaders {
@@ -58,6 +60,7 @@ extension NodeHeaders {
     cluster = fields.first(name: "Unum-Cluster").flatMap(Self.percentDecoded)
     tag = fields.first(name: "ETag").flatMap(Stamp.init(text:))
     hasDegradedDisk = fields.first(name: "Unum-Disk") == "degraded"
+    lacksToken = fields.first(name: "WWW-Authenticate")?.contains("error=") == false
   }
 
   private static func percentDecoded(_ text: String) -> String? {

@@ -14,10 +14,8 @@ extension StoreError {
 
   static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
 
-  static func unavailable(_ failures: [NodeError]) -> StoreError {
-    let hasAnyResponded = failures.contains(where: \.isFromNode)
-    let summary = hasAnyResponded ? "no node can do that now" : "no node answered"
-    return StoreError(.unavailable, "\(summary) (\(failures.formatted))", causes: failures)
+  static func unavailable(_ failures: [NodeError], isWrite: Bool = false) -> StoreError {
+    StoreError(.unavailable, failures.explanation(isWrite: isWrite), causes: failures)
   }
 
   /// A node's own error, with its code and its message.
@@ -31,10 +29,10 @@ extension StoreError {
   }
 
   /// The error that ends a write; nil if the write certainly was not taken, and the next node may get it.
-  init?(endingWrite failure: NodeError) {
+  init?(endingWrite failure: NodeError, needsVoters: Bool) {
     guard failure.wasSent else { return nil }
     guard let refusal = failure.refusal else {
-      self = .unknownOutcome(of: failure, receipt: nil)
+      self = .unknownOutcome(of: failure, receipt: nil, needsVoters: needsVoters)
       return
     }
     if refusal.isRetryableElsewhere || failure.isAccessDenied { return nil }
@@ -49,29 +47,29 @@ extension StoreError {
         // Believe "not written" only from a 4xx status with a reason. A 5xx error may have occurred after the write.
         refusal.isFinal && refusal.reason != nil
       }
-    if !isOutcomeCertain { self = .unknownOutcome(of: failure, receipt: receipt) }
+    if !isOutcomeCertain { self = .unknownOutcome(of: failure, receipt: receipt, needsVoters: needsVoters) }
     if !reportedShortfalls.isEmpty { shortfalls = reportedShortfalls }
   }
 
-  private static func unknownOutcome(of failure: NodeError, receipt: Receipt?) -> StoreError {
-    var message = "the outcome of the write is unknown (\(failure))"
-    // A node's own `unknown` message already says when a retry is safe.
-    let hasAdvice = failure.refusal?.code == .unknown
-    if !hasAdvice { message += "; sending it again is safe only if it has a condition, and keeps the same one" }
-    return StoreError(.unknown, message, receipt: receipt, causes: [failure])
+  private static func unknownOutcome(of failure: NodeError, receipt: Receipt?, needsVoters: Bool) -> StoreError {
+    if failure.refusal?.code == .unknown { return .refused(failure) }
+    let explanation = Explanation.unknownOutcome(failure.description, hasVoters: needsVoters)
+    var error = StoreError(.unknown, explanation, causes: [failure])
+    error.receipt = receipt
+    return error
   }
 
   /// The error after every address has failed, normally `unavailable`. It is a refusal if no retry would help: all
   /// addresses belong to another cluster, or all of our nodes that responded deny access. If all nodes that responded
   /// give the same temporary reason, such as `noMajority`, the error has that code.
-  init(afterAll failures: [NodeError]) {
+  init(afterAll failures: [NodeError], isWrite: Bool = false) {
     let responses = failures.filter { $0.isFromNode && !$0.isInOtherCluster }
     if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {
       self = .refused(failure)
-    } else if responses.allSatisfy(\.isAccessDenied), let refusal = responses.last?.refusal {
-      self = StoreError(.refused, refusal.detail, causes: responses)
+    } else if responses.allSatisfy(\.isAccessDenied), !responses.isEmpty {
+      self = StoreError(.refused, responses.explanation(isWrite: isWrite), causes: responses)
     } else {
-      self = .unavailable(failures)
+      self = .unavailable(failures, isWrite: isWrite)
     }
     let codes = Set(failures.compactMap(\.refusal?.code))
     if codes.count == 1, let common = codes.first, common.isRetryable { code = common }
@@ -98,6 +96,19 @@ public struct NodeRefusal: Equatable, Sendable {
   /// The response as the node sent it.
   package let body: String
   let head: NodeHeaders
+  /// The parts of the detail, which a node sends with a 503.
+  fileprivate let parts: Parts?
+
+  fileprivate struct Parts: Decodable, Equatable {
+    let cause: String
+    let remedy: String?
+    let missingOptions: [String]?
+
+    private enum CodingKeys: String, CodingKey {
+      case cause, remedy
+      case missingOptions = "missing_options"
+    }
+  }
 
   var code: StoreError.Code {
     guard let reason else { return .refused }
@@ -124,6 +135,16 @@ public struct NodeRefusal: Equatable, Sendable {
     reason = details?.reason
     detail = details?.detail ?? String(body.prefix { !$0.isNewline })
     self.head = head
+    parts = Parts(json: body)
+  }
+
+  /// Who refused and why, without a full stop.
+  fileprivate func cause(at address: String) -> String {
+    if let parts { return parts.cause }
+    if status == 401 { return head.lacksToken ? "\(address) wants a token" : "\(address) refused the token" }
+    let text = detail.hasSuffix(".") ? String(detail.dropLast()) : detail
+    if status == 403 { return "\(address) refused access. \(text)" }
+    return "\(address): \(text)"
   }
 }
 
@@ -154,7 +175,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// Whether the request may have been sent.
   var wasSent = true
   /// What may be wrong with the address.
-  private var hint: String?
+  package private(set) var hint: String?
 
   private static let truncated = Cause.broken("the connection ended before the answer was complete")
 
@@ -231,10 +252,18 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// Whether a wrong address or a wrong cluster name could explain the failure.
   package var mayBeWrongNode: Bool { !isFromNode || isInOtherCluster || isAccessDenied }
 
-  /// The address and the cause, for people.
+  /// The host and the cause, for people.
   public var description: String {
     guard let hint else { return causeDescription }
     return "\(causeDescription); \(hint)"
+  }
+
+  /// The description for the start of a sentence. A host's name keeps its case.
+  fileprivate var sentence: String {
+    switch cause {
+    case .unresolved, .nobodyListens, .silence: description.prefix(1).uppercased() + description.dropFirst()
+    case .notANode, .unready, .refused, .broken: description
+    }
   }
 
   private var causeDescription: String {
@@ -242,14 +271,28 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
     case .silence(let time): "no answer from \(address) within \(time)"
-    case .notANode(let status): "\(address): status \(status), but not from a Unum node"
-    case .unready: "\(address): the node is not ready"
-    case .refused(let refusal): "\(address): \(refusal.detail)"
+    case .notANode(let status): "\(address) sent status \(status) from a proxy or another server, not from Unum"
+    case .unready: "\(address) is not ready"
+    case .refused(let refusal): refusal.cause(at: address)
     case .broken(let message): "\(address): \(message)"
     }
   }
 }
 
 extension [NodeError] {
-  var formatted: String { map(\.description).joined(separator: "; ") }
+  /// One sentence for each host, to follow a colon. The last has no full stop.
+  var formatted: String {
+    guard let first else { return "no address could be tried" }
+    let sentences = [first.description] + dropFirst().map(\.sentence)
+    return sentences.joined(separator: ". ")
+  }
+
+  /// One outcome, each host's cause, and the first remedy that a node has given.
+  fileprivate func explanation(isWrite: Bool) -> Explanation {
+    var outcome: Explanation.Outcome = contains(where: \.isFromNode) ? .failed : .noResponse
+    if isWrite { outcome = .notWritten }
+    let parts = compactMap { $0.refusal?.parts }
+    let missingOptions = parts.compactMap(\.missingOptions).first ?? []
+    return Explanation(outcome, formatted, remedy: parts.compactMap(\.remedy).first, missingOptions: missingOptions)
+  }
 }

@@ -22,6 +22,8 @@ struct RouteError: Error, Sendable {
   var shortfalls: [Shortfall] = []
   /// The current stamp, if it caused the error.
   var current: Stamp?
+  /// The parts of the detail, if a read or a write has failed. They may name nodes.
+  var explanation: Explanation?
 
   init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String, about settings: [ConfigurationKey] = []) {
     self.status = status
@@ -42,10 +44,13 @@ struct RouteError: Error, Sendable {
   }
 
   static let notStarted = retryable("not_ready", "This node has not started.")
-  static let behind = retryable(
-    "behind",
-    "Nothing was done: this node is behind the stamp that you have seen. Try again, or ask another node. If all stay "
-      + "behind, the cluster has lost that write, so leave out seen=.")
+
+  /// A transient error of a read or a write.
+  static func retryable(_ reason: String, _ explanation: Explanation) -> RouteError {
+    var problem = retryable(reason, explanation.text { "?\($0)" })
+    problem.explanation = explanation
+    return problem
+  }
 
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = RouteError(
@@ -71,22 +76,15 @@ struct RouteError: Error, Sendable {
       + "replace it if anyone could listen.")
 
   init(_ error: StoreError) {
-    let detail =
-      switch error.code {
-      case .noSize:
-        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with a size, or say how "
-          + "many copies you want, as in wait=2 or wait=all."
-      case .noVoters:
-        "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
-          + "any time. Start the nodes with voters, or use plain /set and /get."
-      default: error.description
-      }
     let reason = error.code.rawValue
-    if error.code.isRetryable {
-      self = .retryable(reason, detail)
+    if !error.code.isRetryable {
+      self = RouteError(error.code.status, reason, error.description)
+    } else if let explanation = error.explanation {
+      self = .retryable(reason, explanation)
     } else {
-      self = RouteError(error.code.status, reason, detail)
+      self = .retryable(reason, error.description)
     }
+    explanation = error.explanation
     if error.code == .noSize { settings = [.size] }
     if error.code == .noVoters { settings = [.voters] }
     receipt = error.receipt
@@ -112,7 +110,10 @@ extension StoreError.Code {
 }
 
 extension RouteError: Encodable {
-  private enum CodingKeys: CodingKey { case type, title, status, detail, reason, shortfalls }
+  private enum CodingKeys: String, CodingKey {
+    case type, title, status, detail, reason, shortfalls, cause, remedy
+    case missingOptions = "missing_options"
+  }
 
   /// Encodes problem details. The type `about:blank` means "see the status code" (RFC 9457, section 4.2.1).
   func encode(to encoder: any Encoder) throws {
@@ -125,6 +126,11 @@ extension RouteError: Encodable {
     try problem.encode(detail, forKey: .detail)
     try problem.encode(reason, forKey: .reason)
     if !shortfalls.isEmpty { try problem.encode(shortfalls, forKey: .shortfalls) }
+    // After a 503 a client tries other nodes, and makes one message from the parts of all their errors.
+    guard status == .serviceUnavailable, let explanation else { return }
+    try problem.encode(explanation.cause, forKey: .cause)
+    try problem.encodeIfPresent(explanation.remedy, forKey: .remedy)
+    if !explanation.missingOptions.isEmpty { try problem.encode(explanation.missingOptions, forKey: .missingOptions) }
   }
 }
 

@@ -31,8 +31,7 @@ extension UnumRoutes {
     return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
       if let stamp = node.current { return try next(stamp) }
-      throw .retryable(
-        "not_ready", "This node does not know the value yet: \(node.state.description). Ask another node.")
+      throw RouteError(node.notReadyError(.notRead))
     }
   }
 
@@ -85,18 +84,24 @@ extension UnumRoutes {
   ) throws(RouteError) -> ResponseOrWait {
     let registry = request.isWrite ? waitingWrites : waitingReads
     // Without a free slot the request cannot wait, so it gets the same error as after a wait in vain.
-    guard let slot = try? registry.takeSlot(for: request.client) else { throw .behind }
-    return .task { [node] () async throws(RouteError) in
+    guard let slot = try? registry.takeSlot(for: request.client) else { throw behindError(for: request) }
+    return .task { [self] () async throws(RouteError) in
       let changes = node.changes(of: .value)
       slot.cancellation.whenCancelled(changes.wakeup.finish)
       let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
       slot.release()
-      guard hasCaughtUp else { throw .behind }
+      guard hasCaughtUp else { throw behindError(for: request) }
       // If the request is much older than the longest wait, the process has stalled. The client may have given up and
       // written something else since, so its old write must not begin now.
-      guard request.age < WaitTime.forSeen * 2 else { throw .behind }
+      guard request.age < WaitTime.forSeen * 2 else { throw behindError(for: request) }
       return try next(nil)
     }
+  }
+
+  private func behindError(for request: RouteRequest) -> RouteError {
+    let outcome: Explanation.Outcome = request.isWrite ? .notWritten : .notRead
+    let cause = "\(UntrustedText.name(node.name)) is behind the stamp that you have seen"
+    return .retryable("behind", Explanation(outcome, cause, remedy: "Try again"))
   }
 
   /// Takes a watcher's slot, and authorizes the request again. New access tokens cancel only requests that already have

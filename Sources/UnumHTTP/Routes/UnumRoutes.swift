@@ -180,7 +180,10 @@ extension UnumRoutes {
   /// error, the ETag is that write's stamp.
   private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
     var problem = problem
-    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.state.settings }
+    if let outcome = problem.explanation?.outcome, !allows(.read, in: request) {
+      problem.detail = "\(outcome.rawValue). The details need a token for reading."
+      problem.explanation = nil
+    }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)
     // Client errors quote the request, which may contain a token. Conflicts and server errors are left alone, because
     // they name the cluster or its members, whose names may merely look like tokens.

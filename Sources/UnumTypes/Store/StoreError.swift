@@ -90,6 +90,8 @@ public struct StoreError: Error, CustomStringConvertible {
   public var causes: [any Error]
   /// The highest generation that the node allowed. It is set only if the code is `aboveCeiling`.
   package var ceiling: UInt64?
+  /// The parts from which the description was made, if they are known.
+  package var explanation: Explanation?
 
   package static let cancelled = StoreError(.cancelled, "the request was cancelled")
 

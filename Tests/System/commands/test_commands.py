@@ -18,14 +18,14 @@ NOBODY = "127.0.0.1:1"
 def test_a_write_with_too_few_copies_has_its_own_status_and_a_needless_timeout_does_no_harm(start):
     node = start()
     lonely = unum(f"set -5 {node.url} --wait 2 --timeout 1ms")
-    assert lonely.returncode == 5 and lonely.stderr.startswith("unum: The value is written here, as generation 1")
+    assert lonely.returncode == 5 and lonely.stderr.startswith("unum: Written: 1 of the ")
     assert unum(f"get {node.url} --json").stdout == '{"generation":1,"text":"-5","value":-5}\n'
     assert unum(f"set 1 --force --timeout 5s {node.url}").stdout == "1\n"
 
 
 def test_the_next_node_is_asked_when_one_does_not_respond(node):
     assert unum(f"get {NOBODY} {node.url}/").returncode == unum("get", UNUM_ADDR=f"{NOBODY},{node.url}").returncode == 0
-    assert "no node answered" in complaint(unum(f"get {NOBODY}"), 2)
+    assert "No node answered" in complaint(unum(f"get {NOBODY}"), 2)
     assert unum(f"watch {NOBODY}").returncode == 2
 
 
@@ -34,7 +34,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
     # The second timeout is longer than the silence after which a node counts as gone.
     for timeout in "1ms", "6s":
         done = unum(f"set 4 {one.url} {two.url} --wait 2 --timeout {timeout}")
-        assert done.returncode == 5 and "is written here" in done.stderr
+        assert done.returncode == 5 and "unum: Written: " in done.stderr
     write = spawn(f"set 5 {one.url} {two.url} --wait 2 --timeout 300s")
     until(lambda: one.stamp() == "4.5")
     one.kill()
@@ -63,9 +63,18 @@ def fake_node(status, body, kind="application/json"):
             server.shutdown()
 
 
+def test_the_first_node_after_a_power_cut_advises_forcing_in_the_readers_terms(start):
+    node = start("--size", "3")
+    cause = "Not written: n1 has just started, and reaches no other node."
+    until(lambda: node.ask("POST /set/1").text == f"{cause} To write now, add ?force.\n")
+    assert complaint(unum(f"set 1 {node.url}"), 1) == f"unum: {cause} To write now, add --force.\n"
+    assert complaint(unum(f"set 1 {NOBODY} {node.url}"), 1).count("Not written") == 1
+    assert unum(f"set 1 --force {node.url}").returncode == 0
+
+
 def test_an_unconfirmed_write_without_a_receipt_is_unknown():
     with fake_node(504, json.dumps({"reason": "too_few_copies", "detail": "Too few."})) as address:
-        assert "outcome of the write is unknown" in complaint(unum(f"set 5 --wait 2 {address}"), 3)
+        assert "unum: Outcome unknown: " in complaint(unum(f"set 5 --wait 2 {address}"), 3)
 
 
 def test_a_write_whose_receipt_is_hidden_is_known_by_its_shortfalls():
@@ -76,7 +85,7 @@ def test_a_write_whose_receipt_is_hidden_is_known_by_its_shortfalls():
 
 def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
     with fake_node(409, json.dumps({"reason": "other_cluster", "detail": "Not ours."})) as address:
-        assert f"nobody listens at {NOBODY}" in complaint(unum(f"get {address} {NOBODY}"), 1)
+        assert f". Nobody listens at {NOBODY}." in complaint(unum(f"get {address} {NOBODY}"), 1)
 
 
 def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn):
@@ -120,9 +129,9 @@ def test_commands_send_their_token_and_a_broken_file_changes_no_token(start, tmp
     node.reload("tokens", "write\n")
     until(lambda: "Keeping the old tokens: --token-file " in node.log())
     assert unum(f"set 6 {node.url}", UNUM_TOKEN_FILE=file).stdout == unum(f"get {node.url} --token-file {file}").stdout == "6\n"
-    assert "name a file with one in --token-file" in complaint(unum(f"status {node.url}"), 1)
+    assert "wants a token. Name a file with one in --token-file" in complaint(unum(f"status {node.url}"), 1)
     wrong = write_secret(tmp_path / "wrong", f"write {'x' * 24}\n")
-    assert "does not know this token" in complaint(unum(f"status {node.url} --token-file {wrong}"), 1)
+    assert "refused the token" in complaint(unum(f"status {node.url} --token-file {wrong}"), 1)
 
 
 def test_health_is_one_line_for_a_ready_node_a_closed_port_and_a_silent_server(node):

@@ -93,7 +93,7 @@ def test_the_name_comes_from_the_same_place_as_the_port(host):
 
 
 def test_an_error_says_where_the_address_or_the_name_came_from_unless_it_was_typed(host):
-    assert "the address is the default" in complaint(ask(host, "get"), 2)
+    assert ". The address is the default." in complaint(ask(host, "get"), 2)
     host.start("--cluster", "demo", "--size", "1").writable()
     host.run("echo HTTP_ADDR=:8099 > /etc/default/unum")
     assert "/etc/default/unum" in complaint(ask(host, "get"), 2)
@@ -117,18 +117,18 @@ def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clust
     for option, variables in [
             ("--secrets-dir /run/shop", {}), ("--token-file /run/shop/tokens", {}),
             ("", {"UNUM_SECRETS_DIR": "/run/shop"}), ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"})]:
-        assert "does not know this token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
+        assert "refused the token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
     assert ":8099" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
     clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
-    assert "does not know this token" in complaint(ask(clusters, "get --cluster rollout"), 1)
+    assert "refused the token" in complaint(ask(clusters, "get --cluster rollout"), 1)
 
 
 def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(clusters):
     for line in "set 1 --secrets-dir /run/shop", "add 1", "lock -- true":
-        assert "has the clusters rollout, shop;" in complaint(ask(clusters, line), 64)
-    assert "--cluster shop or rollout" in complaint(ask(clusters, "get"), 1)
+        assert "has 2 clusters; add --cluster rollout or --cluster shop" in complaint(ask(clusters, line), 64)
+    assert "--cluster shop or --cluster rollout" in complaint(ask(clusters, "get"), 1)
     assert ask(clusters, "get --secrets-dir /run/shop").stdout == "0\n"
     assert ask(clusters, "set 2 --secrets-dir /run/shop :8080").stdout == "2\n"
     assert ask(clusters, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080").stdout == "3\n"

@@ -45,7 +45,7 @@ def test_it_follows_a_cluster_that_starts_over_and_the_next_write(host, spawn, f
 
 def test_without_a_node_it_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file, manager):
     watch = spawn(f"watch --file {file}", host.enter, NOTIFY_SOCKET="@manager")
-    assert manager.recv(999).startswith(b"STATUS=no node answers (nobody listens")
+    assert manager.recv(999).startswith(b"STATUS=no node answers, still trying: nobody listens")
     assert manager.recv(999).startswith(b"READY=1\nSTATUS=no node answers")
     host.start()
     until(lambda: manager.recv(999) == b"STATUS=")
@@ -89,7 +89,7 @@ def test_it_waits_for_its_token_file_and_then_for_the_right_token(start, spawn, 
     watch = spawn(f"watch {node.url} --token-file {tmp_path}/mine --file {file}")
     until(lambda: "cannot be read" in watch.output())
     write_secret(tmp_path / "mine", f"read {'x' * 24}\n")
-    until(lambda: "does not know this token" in watch.output())
+    until(lambda: "refused the token" in watch.output())
     write_secret(tmp_path / "mine", TOKENS)
     until(lambda: file.read_text() == "42\n")
 
@@ -101,7 +101,7 @@ def test_it_finds_the_new_token_and_the_new_port_of_its_node(host, spawn, file):
     until(lambda: file.read_text() == "42\n")
     node.kill()
     node = host.start("--cluster", "shop", "--initial", "1", tokens=TOKENS)
-    until(lambda: "the node wants a token" in watch.output())
+    until(lambda: "wants a token" in watch.output())
     assert file.read_text() == "42\n"
     host.run(f"echo TOKEN_FILE={node.directory}/tokens >> /etc/default/unum")
     until(lambda: file.read_text() == "1\n")

@@ -286,7 +286,7 @@ def add_cron_lock(hosts):
 def forget_the_port(machine):
     """Means to roll out to 1 %, with a command whose default address is the switch's."""
     assert "has the clusters reports, rollout, shop" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout 2>&1")
-    assert "does not know this token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
+    assert "refused the token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
     assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
 
 
@@ -348,7 +348,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     hosts[1].run("systemctl start unum-watch@maintenance")
     type_on(hosts, revoke)
     until(lambda: not any(hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)))
-    assert hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true").startswith("unum: the node does not know this token")
+    assert "refused the token" in hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true")
     scrape(network, hosts[0], token, folder)
 
     for machine in hosts:
@@ -382,6 +382,6 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     extend_rollout(hosts[0], fourth)
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in hosts[0].run("unum history --cluster shop")
-    assert "does not know this token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")
+    assert "refused the token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")
 
     remove_unum(hosts[1])

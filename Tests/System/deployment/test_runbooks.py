@@ -156,7 +156,7 @@ def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_o
     boot(lost)
     await_alarm([survivor, *lost], "seed_incompatible")
     assert lost[0].fencing_token() < first
-    assert "does not know this token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
+    assert "refused the token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
     take_back(lost, [survivor])
     assert lost[1].fencing_token() > first
 

@@ -39,7 +39,7 @@ def test_all_counts_the_size_and_the_error_names_who_is_missing(network):
     nodes[1].kill()
     until(lambda: len(nodes[0].alive()) == 2)
     response = nodes[0].ask("POST /set/1?wait=all&timeout=500ms")
-    assert response.status == 504 and "2 of the 3" in response.text and "missing: h2." in response.text
+    assert response.status == 504 and "2 of the 3" in response.text and ". h2 did not," in response.text
 
 
 def test_a_forced_switch_stays_thrown_although_a_host_that_was_cut_off_wrote_more_often(network):
@@ -69,7 +69,7 @@ def test_a_write_that_cannot_be_forced_says_so_in_its_response_and_in_the_log(ne
     assert node.ask("POST /set/2?force").text.startswith("2\nCould not force")
     for options, others in ("", []), ("--wait 2 --timeout 20s", []), ("--wait 3 --timeout 100ms", ["too_few_copies"]):
         done = unum(f"set 1 --force {options}", before=node.host.enter)
-        assert done.returncode == NOT_AS_ASKED and "s ahead of this node's clock" in done.stderr
+        assert done.returncode == NOT_AS_ASKED and "s ahead of the clock of " in done.stderr
         done = unum(f"set 1 --force --json {options}", before=node.host.enter)
         assert (done.returncode, json.loads(done.stdout)["shortfalls"]) == (NOT_AS_ASKED, ["not_forced", *others])
     assert node.value() == "1" and "Could not force" in node.log()

@@ -37,13 +37,12 @@ extension ConsensusProblem {
     }
   }
 
-  /// The problem as a clause, followed by the voters that cannot vote, and the proposer.
-  func description(listing voters: [VoterStatus], proposer: String? = nil) -> String {
+  /// The problem as a clause, followed by the voters that cannot vote.
+  func description(listing voters: [VoterStatus]) -> String {
     var voters = voters
     // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
     if self == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
-    var details = voters.compactMap { $0.reasonForNotVoting }
-    if let proposer { details.append("\(UntrustedText.name(proposer)) proposes") }
+    let details = voters.compactMap { $0.reasonForNotVoting }
     if details.isEmpty { return description }
     return "\(description) (\(details.joined(separator: ", ")))"
   }

@@ -222,7 +222,7 @@ extension LogFormatter {
 }
 
 extension ForcedWrite.CannotForceError {
-  /// The warning for the log and for the client.
+  /// The warning for the log.
   func warning(about stamp: Stamp) -> String {
     let cause =
       switch self {

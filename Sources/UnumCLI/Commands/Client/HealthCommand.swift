@@ -96,7 +96,7 @@ struct HealthCommand: AsyncParsableCommand {
     } catch let error as ConfigurationError {
       throw error
     } catch {
-      Self.printEscaped("\(failureLabel): \(error)".noting(origin: node?.origin))
+      Self.printEscaped("\(failureLabel): \(error)".adding(sentence: node?.origin))
     }
     throw ExitCode.failure
   }
@@ -115,7 +115,7 @@ struct HealthCommand: AsyncParsableCommand {
       guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
       for failure in error.failures {
-        Self.printEscaped(failure.refusal?.detail ?? "\(failureLabel): \(failure)".noting(origin: node?.origin))
+        Self.printEscaped(failure.refusal?.detail ?? "\(failureLabel): \(failure)".adding(sentence: node?.origin))
       }
       if error.hasNodeResponse { await printAlarms(of: client, node: node, until: deadline) }
       return false

@@ -133,10 +133,9 @@ extension ValueWatch.Event {
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
       remedy = await trust.adviceOnToken(hasToken: hasToken)
     }
-    var line = "\(warning)"
-    if let remedy { line += "; \(remedy)" }
+    let line = "\(warning)".adding(sentence: remedy)
     switch warning {
-    case .noResponse, .refused: return line.noting(origin: origin)
+    case .noResponse, .refused: return line.adding(sentence: origin)
     default: return line
     }
   }

@@ -1,0 +1,139 @@
+// Words the failures that depend on a node's state. Each names the node, one cause, and a step that works in its cluster.
+// A formatter is made only after a request has failed.
+
+import UnumCore
+import UnumText
+
+struct FailureFormatter {
+  /// The node's name, escaped.
+  let name: String
+  /// Nil unless the node has begun.
+  private let health: HealthSnapshot?
+
+  private static let recovery = "\"Recover from a lost quorum\" in \(Alarm.runbooks)"
+  private static let useAnotherNode = "Use another node"
+
+  init(name: String, health: HealthSnapshot?) {
+    self.name = UntrustedText.name(name)
+    self.health = health
+  }
+
+  // MARK: A node that is not ready
+
+  /// - Parameter write: the refused write, in a cluster without voters.
+  func notReady(_ reason: UnreadyReason, _ outcome: Explanation.Outcome, write: Write? = nil) -> StoreError {
+    var explanation = Explanation(outcome, cause(of: reason), remedy: remedy(for: reason))
+    if case .withoutMajority = reason, let write { explanation.missingOptions = optionsToSkipWait(for: write) }
+    return StoreError(.notReady, explanation)
+  }
+
+  /// What the write lacks to pass `ForcedWrite.isSelfContained`; empty if no option would help.
+  private func optionsToSkipWait(for write: Write) -> [String] {
+    guard let health, health.cannotForceReason == nil else { return [] }
+    let force = write.isForced ? [] : ["force"]
+    switch write.change {
+    case .setTimed(_, _, nil): return force + ["then"]
+    case .set, .setTimed: return force
+    case .setBit, .add: return []
+    }
+  }
+
+  private func cause(of reason: UnreadyReason) -> String {
+    switch reason {
+    case .starting: "\(name) is still starting"
+    case .withoutMajority(met: 1, needed: _): "\(name) has just started, and reaches no other node"
+    case .withoutMajority(let met, let needed):
+      "\(name) has just started, and reaches only \(met - 1) of the \(needed - 1) other nodes that it needs"
+    case .blockedByPeer(let peer): cause(of: peer)
+    case .unreachable(.unreachable, let member): "\(member) cannot reach \(name) at its advertised address"
+    case .unreachable(.taken, let member): "\(member) finds another process at the advertised address of \(name)"
+    case .withoutSeat: "\(name) has a new disk, and the other voters have not admitted it yet"
+    case .notStoring(let failure): "\(name) reports that its disk failed (\(failure))"
+    case .leaving: "\(name) is stopping"
+    }
+  }
+
+  private func cause(of peer: IncompatiblePeer) -> String {
+    switch peer.reason {
+    case .version: "\(name) and \(peer.node) have different protocol versions"
+    case .cluster: "\(name) and \(peer.node) differ in their cluster name, voters or initial value"
+    case .otherKey: "\(name) and \(peer.node) have different keys"
+    case .noKey: "\(name) requires a key, and \(peer.node) uses none"
+    case .peerIsItselfBlocked: "\(name) waits for \(peer.node), which cannot join the cluster either"
+    }
+  }
+
+  private func remedy(for reason: UnreadyReason) -> String {
+    switch reason {
+    case .starting: return "Try again in a few seconds"
+    case .withoutSeat, .leaving: return Self.useAnotherNode
+    case .blockedByPeer, .unreachable, .notStoring:
+      return "\(Self.useAnotherNode); unum status on \(name) shows the fix"
+    case .withoutMajority:
+      guard let missing = health?.missingMembers, !missing.isEmpty else { return "Start the other nodes" }
+      return "Start or reconnect \(UntrustedText.list(missing))"
+    }
+  }
+
+  // MARK: Voters
+
+  func notApplied(_ problem: ConsensusProblem, _ outcome: Explanation.Outcome) -> StoreError {
+    StoreError(problem.code, Explanation(outcome, cause(of: problem), remedy: remedy(for: problem)))
+  }
+
+  /// The problem, and the voters that cannot vote.
+  func cause(of problem: ConsensusProblem) -> String {
+    let summary =
+      switch problem {
+      case .noMajority: "\(name) reaches no quorum of the voters"
+      case .notBootstrapped: "\(name) waits for all voters to meet for the first time"
+      case .noSeat: "\(name) waits for a voter with a new disk to be admitted"
+      case .disksLost: "\(name) finds that too many voters have lost their disks"
+      case .timeout: "\(name) timed out waiting for the voters"
+      case .belowKnown: "\(name) finds that the voters have an older value than was already served"
+      }
+    var voters = health?.consensus?.voters ?? []
+    // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
+    if problem == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
+    let faults = voters.compactMap(\.reasonForNotVoting).joined(separator: ", ")
+    return faults.isEmpty ? summary : "\(summary) (\(faults))"
+  }
+
+  private func remedy(for problem: ConsensusProblem) -> String {
+    switch problem {
+    case .noMajority, .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
+    case .notBootstrapped: "Start all voters"
+    case .noSeat: Self.useAnotherNode
+    case .disksLost: "Follow \(Self.recovery)"
+    case .timeout: "Try again"
+    }
+  }
+
+  // MARK: Other failures
+
+  func overloaded(_ outcome: Explanation.Outcome) -> StoreError {
+    let cause = "too many requests are waiting at \(name)"
+    return StoreError(.overloaded, Explanation(outcome, cause, remedy: "Try again in a second"))
+  }
+
+  func aboveCeiling(_ ceiling: UInt64) -> StoreError {
+    let cause = "the generation would be above \(ceiling), the highest that the clock of \(name) allows"
+    var error = StoreError(.aboveCeiling, Explanation(.notWritten, cause, remedy: "Check that clock, and try again"))
+    error.ceiling = ceiling
+    return error
+  }
+
+  func notStored(_ reason: String) -> StoreError {
+    let cause = "\(name) could not store the write (\(reason)), but it may appear when \(name) restarts"
+    return StoreError(.unknown, Explanation(.unknown, cause, remedy: "Check with unum get on another node"))
+  }
+
+  func notForcedWarning(_ error: ForcedWrite.CannotForceError) -> String {
+    let cause =
+      switch error {
+      case .beforeRelease: "the clock of \(name) is not set"
+      case .stampAhead(let milliseconds): "the generation is \(milliseconds / 1000) s ahead of the clock of \(name)"
+      }
+    return "Written, but not forced: \(cause), so an earlier write may win after a partition. Check the nodes' clocks."
+  }
+}
