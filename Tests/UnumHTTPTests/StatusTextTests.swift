@@ -32,18 +32,19 @@ struct StatusTextTests {
   }
 
   @Test mutating func `trouble comes first, and long lists are folded`() {
-    for index in 1..<7 { members[index].alarms = ["cut_off"] }
+    for index in 1..<7 { members[index].alarms = ["watch_missing"] }
     members[1].convergence = .behind
     members[7].convergence = .unheard
     members[8].status = .dead
     let expected = [
       "Cluster demo is NOT healthy.",
+      "n9, and another 11 of the 20 nodes are down or unreachable.",
       "The value has not reached n2.", "n8 did not answer n1. If that lasts, let UDP pass between them.",
-      "Alarm cut_off: few. Start them.", "Alarm cut_off also on n2, n3, n4, n5, n6 and 1 more.",
+      "Alarm watch_missing: few. Start them.", "Alarm watch_missing also on n2, n3, n4, n5, n6 and 1 more.",
       "Value 5, generation 7: on 6 of 20 nodes.",
       "Timer: 30s left, then 0.", "The voters are n1; none can vote; the disk of n1 hangs; n1 proposes.",
     ]
-    #expect(lines(size: 20, own: [Alarm(.cutOff, "few", remedy: "Start them")], voter: .diskHung) == expected)
+    #expect(lines(size: 20, own: [Alarm(.watchMissing, "few", remedy: "Start them")], voter: .diskHung) == expected)
   }
 
   @Test mutating func `an alarm of other members names them, and has the general remedy`() {

@@ -98,8 +98,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   ///   - sizeSetting: what messages call the setting for the cluster's size.
   ///   - list: escapes and joins names, which come from the network.
   package mutating func judge(sizeSetting: String, list: ([String]) -> String) {
-    if let count {
-      if !hasIsolationAlarm { problems += missingNodes(in: count, sizeSetting: sizeSetting, list: list) }
+    if let count, !hasIsolationAlarm {
+      problems += missingNodes(in: count, sizeSetting: sizeSetting, list: list)
       problems += unconfirmedCopies(in: count, list: list)
     }
     let canAllVotersVote = voters.allSatisfy { $0.state == .voting }

@@ -99,10 +99,11 @@ struct AlarmFormatter {
     if let peer = member.unreadable {
       return Alarm(.gossipBlocked, peer.description(as: "member", of: name), remedy: "Give all nodes the same keys")
     }
+    let other = UntrustedText.name(member.name)
     let detail =
-      "\(name) reaches \(UntrustedText.name(member.name)) at \(member.address) over TCP but not UDP, so writes need "
-      + "seconds to get there"
-    return Alarm(.gossipBlocked, detail, remedy: "Let UDP pass between them, in both directions")
+      "\(name) reaches \(other) at \(member.address) over TCP but not UDP, so writes need seconds to get there"
+    let remedy = "Let UDP pass between them, in both directions. If it does, run unum status on \(other)"
+    return Alarm(.gossipBlocked, detail, remedy: remedy)
   }
 
   private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
