@@ -14,6 +14,12 @@ struct UntrustedTextTests {
     #expect(UntrustedText.visible(text) == shown)
   }
 
+  @Test func `a list is abbreviated only beyond five names`() {
+    let names = ["a", "b", "c", "d", "e"]
+    #expect(UntrustedText.abbreviatedList(names) == "a, b, c, d, e")
+    #expect(UntrustedText.abbreviatedList(names + ["f"]) == "a, b, c, d, e and 1 more")
+  }
+
   @Test func `untrusted text is cut between two characters`() {
     #expect(UntrustedText.visible("éé", limit: 3) == "é…")
     #expect(UntrustedText.visible("éé", limit: 4) == "éé")

@@ -41,6 +41,11 @@ struct ClusterStatusTests {
     #expect([count.behind, count.unheard, count.dead] == [["n2"], ["n3"], ["n4"]])
   }
 
+  @Test func `another member's alarm does not hide who is missing`() {
+    let cutOff = member(1, .alive, .current, alarms: ["cut_off"])
+    #expect(status(cutOff, member(2, .dead), size: 3).problems == ["n2 is down or unreachable"])
+  }
+
   @Test func `dead members beyond the size do not make a cluster unhealthy`() {
     #expect(status(member(1, .alive, .current), member(2, .dead), size: 2).isHealthy)
     #expect(!status(member(1, .alive, .current), member(2, .dead), size: 3).isHealthy)
