@@ -20,7 +20,7 @@ extension ClusterClient {
   ///
   /// That takes about two seconds if a member is silent, and up to a minute among 10,000 members. The client also
   /// probes its other addresses, because they may lead to nodes that the members do not know. If one of those nodes is
-  /// cut off, not ready, or not an active member in the report, the status is unhealthy.
+  /// cut off, not ready or not an active member in the report, or denies access, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
     let queried = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
@@ -45,6 +45,9 @@ extension ClusterClient {
         tasks.addTask {
           do {
             return try await self.problem(of: node, members: members, listedBy: queriedNode)
+          } catch let failure as NodeError where failure.isAccessDenied {
+            let cause = failure.refusal?.status == 401 ? failure.description : "\(node.name) refused access"
+            return "\(cause), so its membership cannot be checked. Run unum status on that node"
           } catch {
             if !Task.isCancelled { self.logger.warning("\(error)") }
             return nil

@@ -135,6 +135,14 @@ def test_it_fails_beside_a_ready_node_that_is_no_member(start):
     assert done.returncode == 1 and "are in separate clusters" in done.stdout and stray.url in done.stdout
 
 
+def test_it_fails_beside_a_node_that_refuses_the_token(start, tmp_path):
+    tokens = f"read {'r' * 24}\n"
+    good, stray = start(tokens=tokens), start(tokens=f"read {'x' * 24}\n")
+    until(lambda: good.is_ready() and stray.is_ready())
+    done = unum(["status", good.url, stray.url], UNUM_TOKEN_FILE=write_secret(tmp_path / "mine", tokens))
+    assert done.returncode == 1 and f"{stray.url} refused the token, so its membership cannot be checked" in done.stdout
+
+
 def test_it_names_every_stray_node(start):
     good, strays = start().writable(), [start("--size", "3") for _ in range(2)]
     text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout
