@@ -75,7 +75,7 @@ extension ClusterClient {
     let ownView: ClusterStatus = try await ask(node, ClientRequest("members")).decoded()
     let isMember = ownView.members.contains { $0.isSelf && members.contains($0.address) }
     if isMember { return nil }
-    return "The nodes at \(queriedNode) and \(node.name) are in separate clusters. Give both the same seeds"
+    return "The node at \(node.name) is not an active member at \(queriedNode). Compare unum members on both"
   }
 
   /// Fetches the member list of one node, preferably one that is connected to its cluster.

@@ -132,7 +132,7 @@ def test_it_fails_beside_a_ready_node_that_is_no_member(start):
     second = start("--join", first.address)
     until(lambda: unum(["status", first.url, second.url]).returncode == 0)
     done = unum(["status", first.url, second.url, stray.url])
-    assert done.returncode == 1 and "are in separate clusters" in done.stdout and stray.url in done.stdout
+    assert done.returncode == 1 and f"{stray.url} is not an active member at {first.url}. Compare" in done.stdout
 
 
 def test_it_fails_beside_a_node_that_refuses_the_token(start, tmp_path):
