@@ -41,7 +41,7 @@ extension Agent {
     }
     var faults = formatter.faults(in: health, keys: keys)
     if let diskFault = disk?.takeFault(of: name, at: .sinceBoot) { faults.append(diskFault) }
-    if let sendingFault { faults.append(sendingFault) }
+    if let problem = sendingProblem(of: "\(name)'s host") { faults.append(Alarm(.sendRefused, problem)) }
     faults += alarmSources().compactMap { source in source(name) }
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     // A healthy node skips building the list.
@@ -51,16 +51,13 @@ extension Agent {
     handle(.alarmsChanged(AlarmSet(kinds: raised.compactMap(\.kind))))
   }
 
-  /// A fault if this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
+  /// A clause if this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
   /// every second, so a lasting problem always has a refusal within that window. A single refusal leaves the window
   /// before the fault has lasted long enough to raise an alarm.
-  var sendingFault: Alarm? {
+  func sendingProblem(of host: @autoclosure () -> String) -> String? {
     for refusal in datagrams.refusals(within: .seconds(4)) {
       let isTargetNeeded = read { $0.node?.needsToReach(refusal.target) == true }
-      if isTargetNeeded {
-        let host = "\(configuration.escapedName)'s host"
-        return Alarm(.sendRefused, "\(host) refuses to send datagrams to \(refusal.target) (\(refusal.error))")
-      }
+      if isTargetNeeded { return "\(host()) refuses to send datagrams to \(refusal.target) (\(refusal.error))" }
     }
     return nil
   }

@@ -263,7 +263,8 @@ extension UnumNode {
   package var heldStamp: Stamp { published.stamp }
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
-  package var sendingProblem: String? { agent?.sendingFault?.detail }
+  /// Anybody may read it, so it does not name the node.
+  package var sendingProblem: String? { agent?.sendingProblem(of: "its host") }
 
   /// Whether the node's disk would probably fail or hold up a write.
   package var hasDegradedDisk: Bool { agent?.disk?.isDegraded(at: .sinceBoot) == true }

@@ -56,9 +56,9 @@ def test_the_log_and_the_health_check_say_that_the_machine_refuses_to_send(netwo
     host = network.host("10.0.0.1/24")
     host.nft("table inet test { chain leaving { type filter hook output priority 0; oifname != lo drop; }; }")
     node = host.start(option, "--join", "10.0.0.2", "--report-interval", "0")
-    words = f"{node.name}'s host refuses to send datagrams to 10.0.0.2:7946 (Operation not permitted)"
-    until(lambda: words in node.log() and node.is_ready() == (option == "--alone"))
-    assert words in unum("health", before=host.enter).stdout
+    words = "host refuses to send datagrams to 10.0.0.2:7946 (Operation not permitted)"
+    until(lambda: f"{node.name}'s {words}" in node.log() and node.is_ready() == (option == "--alone"))
+    assert f"; its {words}" in unum("health", before=host.enter).stdout
 
 
 def test_a_directory_takes_another_cluster_only_without_a_write_and_members(start, tmp_path):
