@@ -126,8 +126,9 @@ import UnumCore
     let reason = "the voters have no quorum (b is away, c is away)"
     try await eventually("it names both") { log.contains(reason) }
     let message =
-      "Not written: a reaches no quorum of the voters (b is away, c is away). Bring the missing voters back. "
-      + "If you cannot, follow \"Recover from a lost quorum\" in \(Alarm.runbooks)."
+      "Not written: a reaches no quorum of the voters (b is away, c is away). "
+      + "Use a node that reaches a majority, or bring the missing voters back. "
+      + "If a majority is gone for good, follow \"Recover from a lost quorum\" in \(Alarm.runbooks)."
     await #expect(throws: StoreError(.noMajority, message)) { try await a.node.add(1) }
     try await stop(a)
   }

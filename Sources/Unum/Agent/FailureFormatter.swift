@@ -101,7 +101,10 @@ struct FailureFormatter {
 
   private func remedy(for problem: ConsensusProblem) -> String {
     switch problem {
-    case .noMajority, .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
+    case .noMajority:
+      "Use a node that reaches a majority, or bring the missing voters back. "
+        + "If a majority is gone for good, follow \(Self.recovery)"
+    case .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
     case .notBootstrapped: "Start all voters"
     case .noSeat: Self.useAnotherNode
     case .disksLost: "Follow \(Self.recovery)"
