@@ -70,6 +70,15 @@ struct AlarmFormatterTests {
     expect(silent, .cutOff, says: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
+  @Test func `a refused write counts the missing members that it does not name`() {
+    _ = faults { health in
+      (health.missingMembers, health.omittedMissingCount) = (["n1"], 2)
+      let formatter = FailureFormatter(name: "n3", health: health)
+      let error = formatter.notReady(.withoutMajority(met: 1, needed: 3), .notWritten)
+      #expect(error.description.hasSuffix("Start or reconnect n1 and 2 more."))
+    }
+  }
+
   @Test func `a cut-off node names who is missing, or else the seeds that it has not reached`() {
     let raised = faults {
       ($0.state.connectivity, $0.areSeedsSilent, $0.reachedSeeds) = (.alone, true, [0])

@@ -70,8 +70,8 @@ struct FailureFormatter {
     case .blockedByPeer, .unreachable, .notStoring:
       return "\(Self.useAnotherNode); unum status on \(name) shows the fix"
     case .withoutMajority:
-      guard let missing = health?.missingMembers, !missing.isEmpty else { return "Start the other nodes" }
-      return "Start or reconnect \(UntrustedText.list(missing))"
+      guard let health, !health.missingMembers.isEmpty else { return "Start the other nodes" }
+      return "Start or reconnect \(health.missingMemberList)"
     }
   }
 

@@ -130,10 +130,7 @@ struct AlarmFormatter {
 
   /// Who is missing, as in `cannot reach n1, 10.0.0.3:7946 and 2 more`, or else how many nodes are not.
   private func reach(_ health: HealthSnapshot) -> String {
-    if !health.missingMembers.isEmpty {
-      let more = health.omittedMissingCount > 0 ? " and \(health.omittedMissingCount) more" : ""
-      return "cannot reach \(UntrustedText.list(health.missingMembers))\(more)"
-    }
+    if !health.missingMembers.isEmpty { return "cannot reach \(health.missingMemberList)" }
     if health.activeCount == 1 { return "reaches no other node" }
     if health.consensus != nil { return "reaches no majority of the voters" }
     let others = health.activeCount - 1
@@ -205,5 +202,13 @@ struct AlarmFormatter {
     var accepted = ring.keys.map { "key \($0.id)" }
     if acceptsPlain { accepted.append("plain datagrams") }
     return Alarm(.keyChangeUnfinished, "\(name) accepts \(accepted.joined(separator: " and "))")
+  }
+}
+
+extension HealthSnapshot {
+  /// The missing members, escaped, as in `n1, 10.0.0.3:7946 and 2 more`.
+  var missingMemberList: String {
+    let names = UntrustedText.list(missingMembers)
+    return omittedMissingCount > 0 ? "\(names) and \(omittedMissingCount) more" : names
   }
 }
