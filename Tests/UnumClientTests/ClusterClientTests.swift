@@ -319,7 +319,8 @@ import UnumText
     for call in [{ try await refused.read() }, { try await refused.set(5).stamp }] as [() async throws -> Stamp] {
       let error = await #expect(throws: StoreError.self) { try await call() }
       #expect(error?.code == .refused)
-      #expect(error?.failures.map(\.address) == [first.address, second.address])
+      #expect(error?.failures.map(\.address) == [FakeNode.nobody, first.address, second.address])
+      #expect(error?.description.contains("nobody listens at \(FakeNode.nobody)") == true)
     }
     let full = try await FakeNode(.problem(503, "overloaded"))
     let error = await #expect(throws: StoreError.self) { try await client(full.address, first.address).set(5) }

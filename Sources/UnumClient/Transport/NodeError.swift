@@ -67,7 +67,9 @@ extension StoreError {
     if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {
       self = .refused(failure)
     } else if responses.allSatisfy(\.isAccessDenied), !responses.isEmpty {
-      self = StoreError(.refused, responses.explanation(isWrite: isWrite), causes: responses)
+      // The denials come last, so that `refusal` is one of them, and advice on the token follows them directly.
+      let causes = failures.filter { !responses.contains($0) } + responses
+      self = StoreError(.refused, causes.explanation(isWrite: isWrite), causes: causes)
     } else {
       self = .unavailable(failures, isWrite: isWrite)
     }

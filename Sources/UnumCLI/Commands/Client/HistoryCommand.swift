@@ -81,7 +81,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
     /// `errors` is empty if the member was never asked, because we knew no safe way to reach it.
     init(of member: Member, errors: [any Error], hasToken: Bool) {
-      let failures = errors.compactMap { ($0 as? StoreError)?.failures.first }
+      let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
       let foundNoServer = failures.count { $0.cause == .nobodyListens } == errors.count
       let isDenied = failures.contains { $0.isAccessDenied && $0.refusal?.reason != "tls_needed" }
       if member.httpPort == nil, foundNoServer {
