@@ -28,8 +28,8 @@ extension RouteError {
     let state = cause.reason == stopped.reason ? "stopping" : "overloaded"
     return RouteError(
       .gatewayTimeout, "unknown",
-      "The value may or may not be written, now or later: this node is \(state). "
-        + "Repeating the write can undo another, or add twice, unless both tries have the same If-Match.")
+      "Outcome unknown: this node is \(state). The write may have taken effect, or may still do so. "
+        + "Check with unum get on another node: writing again can undo a later write, or add twice.")
   }
 
   init(_ error: HTTPParserError) {

@@ -1,0 +1,13 @@
+// The wording of errors that the server makes without asking the node.
+
+import Testing
+
+@testable import UnumHTTP
+
+struct RouteErrorTests {
+  @Test func `an interrupted write begins with its outcome, and its advice needs no voters`() {
+    let detail = RouteError.interrupted(by: .stopped).detail
+    #expect(detail.hasPrefix("Outcome unknown: this node is stopping."))
+    #expect(!detail.contains("If-Match"))
+  }
+}
