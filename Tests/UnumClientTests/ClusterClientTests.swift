@@ -327,6 +327,12 @@ import UnumText
     #expect(error?.code == .unavailable)
   }
 
+  @Test func `a forbidden write states its outcome once`() async throws {
+    let node = try await FakeNode(.node(403, #"{"detail":"Nothing was done: use TLS.","reason":"tls_needed"}"#))
+    let error = await #expect(throws: StoreError.self) { try await client(node.address).set(5) }
+    #expect(error?.description == "Not written: \(node.address) refused access. Use TLS.")
+  }
+
   @Test func `addresses are hosts, ports and URLs`() throws {
     #expect(
       try client("a", "a:1", "::1", "[::1]:2", "https://a/b").addresses

@@ -145,8 +145,10 @@ public struct NodeRefusal: Equatable, Sendable {
     if let parts { return parts.cause }
     if status == 401 { return head.lacksToken ? "\(address) wants a token" : "\(address) refused the token" }
     let text = detail.hasSuffix(".") ? String(detail.dropLast()) : detail
-    if status == 403 { return "\(address) refused access. \(text)" }
-    return "\(address): \(text)"
+    guard status == 403 else { return "\(address): \(text)" }
+    // The client states the outcome itself, once for all nodes.
+    let cause = text.trimmingPrefix("Nothing was done: ")
+    return "\(address) refused access. \(cause.prefix(1).uppercased())\(cause.dropFirst())"
   }
 }
 
