@@ -265,8 +265,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// The description for the start of a sentence. A host's name keeps its case.
   fileprivate var sentence: String {
     switch cause {
-    case .unresolved, .nobodyListens, .silence: description.prefix(1).uppercased() + description.dropFirst()
-    case .notANode, .unready, .refused, .broken: description
+    case .unresolved, .nobodyListens: description.prefix(1).uppercased() + description.dropFirst()
+    case .silence, .notANode, .unready, .refused, .broken: description
     }
   }
 
@@ -274,7 +274,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     switch cause {
     case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
-    case .silence(let time): "no answer from \(address) within \(time)"
+    case .silence(let time): "\(address) timed out after \(time.formatted)"
     case .notANode(let status): "\(address) sent status \(status) from a proxy or another server, not from Unum"
     case .unready: "\(address) is not ready"
     case .refused(let refusal): refusal.cause(at: address)

@@ -142,7 +142,7 @@ def test_health_is_one_line_for_a_ready_node_a_closed_port_and_a_silent_server(n
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
         done = unum(f"health --http {address}")
-    assert done.returncode == 1 and f"no answer from {address} within 2" in done.stdout
+    assert done.returncode == 1 and f"{address} timed out after 2" in done.stdout
 
 
 def test_a_node_that_waits_for_others_is_alive_but_not_ready(start):

@@ -43,7 +43,7 @@ def test_a_node_that_is_not_ready_says_why_once_and_shows_no_value(start):
 def test_a_node_that_hangs_costs_only_a_probe(start):
     node = start()
     node.process.pause()
-    assert "within 5" in complaint(unum(["status", node.url]), 2)
+    assert "timed out after 5" in complaint(unum(["status", node.url]), 2)
 
 
 def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):

@@ -108,7 +108,7 @@ def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(secure, spawn,
     # The kernel still accepts connections, as it does for a node that is busy with other handshakes.
     node.process.pause()
     watch = spawn(["watch", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"])
-    assert "within 9.0 seconds" in complaint(unum(["watch", node.url]), 2)
+    assert "timed out after 9 s" in complaint(unum(["watch", node.url]), 2)
     node.process.resume()
     assert until(watch.output) == "42\n"
 
@@ -117,7 +117,7 @@ def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(secure, spawn,
 def test_a_watch_does_not_wait_that_long_for_tcp(network, name):
     network.join("10.0.0.1/24").drop("tcp dport 8443")
     text = complaint(unum(f"watch https://{name}:8443"), 2)
-    assert set(re.findall(r"within (\S+) seconds", text)) == {"2.0"}
+    assert set(re.findall(r"timed out after (\S+) s", text)) == {"2"}
 
 
 def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection(secure, tmp_path):
