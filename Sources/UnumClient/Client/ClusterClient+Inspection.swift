@@ -23,7 +23,8 @@ extension ClusterClient {
   /// cut off, not ready or not an active member in the report, or denies access, the status is unhealthy.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
-    let queried = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
+    // The status itself says that its node is cut off.
+    let queried = try await selector.probeThenAskBestNode(with: probe, warnsIfCutOff: false) { node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
       let response = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.maximumStatusTime)
