@@ -48,9 +48,10 @@ groups:
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
       - alert: UnumValueLost
         # Every node is behind a generation that all had reached. A comparison with the greatest earlier generation
-        # would also fire when the only node that has it cannot be scraped.
+        # would also fire when the only node that has it cannot be scraped. A cut-off node may merely be behind.
         expr: >-
-          max by (cluster, job, namespace, unum_cluster) ((unum_generation and unum_ready == 1)
+          max by (cluster, job, namespace, unum_cluster) ((unum_generation and unum_ready == 1
+          unless ignoring (alarm) unum_alarm{alarm="cut_off"} > 0)
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
           < max_over_time(unum_cluster:generation:min[24h])
         for: 1m

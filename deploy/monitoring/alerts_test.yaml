@@ -317,6 +317,7 @@ tests:
       - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
       - {series: 'unum_generation{instance="new"}', values: '_x90 0x4 1800000000000'}
       - {series: 'unum_ready{instance="new"}', values: '_x90 1x5'}
+      - {series: 'unum_alarm{instance="new",alarm="cut_off"}', values: '_x90 0x5'}
       - {series: 'unum_cluster_info{instance="new",unum_cluster="shop"}', values: '_x90 1x5'}
       - {series: 'unum_generation{instance="b"}', values: '9x95'}
       - {series: 'unum_ready{instance="b"}', values: '1x95'}
@@ -353,6 +354,18 @@ tests:
       - {series: 'unum_generation{instance="b"}', values: '6x9'}
       - {series: 'unum_ready{instance="b"}', values: '1x9'}
       - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '1x9'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}
+  # At first only the majority can be scraped, and then only a cut-off node that is behind.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_generation{instance="a"}', values: '7 7 stale'}
+      - {series: 'unum_ready{instance="a"}', values: '1 1 stale'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
+      - {series: 'unum_generation{instance="b"}', values: '_x3 6x6'}
+      - {series: 'unum_ready{instance="b"}', values: '_x3 1x6'}
+      - {series: 'unum_alarm{instance="b",alarm="cut_off"}', values: '_x3 1x6'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '_x3 1x6'}
     alert_rule_test:
       - {eval_time: 8m, alertname: UnumValueLost, exp_alerts: []}
   # One node restarts and waits for the other, which cannot be scraped.
