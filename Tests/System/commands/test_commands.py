@@ -151,7 +151,8 @@ def test_a_node_that_waits_for_others_is_alive_but_not_ready(start):
     done = unum("health --live", HTTP_ADDR=address)
     assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("alive\n")
     done = unum("health --live", HTTP_ADDR=NOBODY)
-    assert (done.returncode, done.stdout) == (1, f"not alive: nobody listens at {NOBODY}\n")
+    origin = f"The node was chosen by HTTP_ADDR={NOBODY} in the environment"
+    assert (done.returncode, done.stdout) == (1, f"not alive: nobody listens at {NOBODY}. {origin}.\n")
     assert "cannot be used with --voter" in unum("health --live --voter a").stderr
 
 
