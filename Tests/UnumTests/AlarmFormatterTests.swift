@@ -123,6 +123,14 @@ struct AlarmFormatterTests {
     #expect(raised.map(\.kind) == [.addressUnreachable])
   }
 
+  @Test func `a voter with a wrong address does not advise a recovery`() {
+    let raised = faults {
+      $0.state.addressComplaint = AddressComplaint(problem: .unreachable, reporter: address)
+      $0.consensus = consensus(.noMajority)
+    }
+    #expect(raised.first { $0.kind == .noQuorum }?.remedy == "Fix the alarm address_unreachable first")
+  }
+
   @Test func `a node says whether it waits for an incompatible seed`() {
     let peer = IncompatiblePeer(.otherKey, address)
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "n3 ignores a seed")

@@ -23,8 +23,8 @@ struct AlarmFormatter {
     let isReachable = health.state.addressComplaint == nil
     return [
       disk,
-      consensusFault(health),
       health.state.addressComplaint.map(addressFault),
+      consensusFault(health),
       isReachable ? cutOffFault(health) : nil,
       incompatibleSeed(health, hasKeys: keys != nil),
       cannotForce(health),
@@ -40,7 +40,15 @@ struct AlarmFormatter {
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
     let detail = "writes to \(name) fail, because \(problem.description(listing: status.voters))"
-    return Alarm(problem == .noSeat ? .noSeat : .noQuorum, detail, remedy: remedy(for: problem, in: status))
+    let kind: Alarm.Kind = problem == .noSeat ? .noSeat : .noQuorum
+    return Alarm(kind, detail, remedy: remedyOfRootCause(health) ?? remedy(for: problem, in: status))
+  }
+
+  /// Refers to an alarm that explains why this node reaches too few others, which may well have a quorum without it.
+  private func remedyOfRootCause(_ health: HealthSnapshot) -> String? {
+    if health.state.addressComplaint != nil { return "Fix the alarm \(Alarm.Kind.addressUnreachable.name) first" }
+    if health.incompatiblePeer != nil { return "Fix the alarm \(Alarm.Kind.seedIncompatible.name) first" }
+    return nil
   }
 
   private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
@@ -109,9 +117,7 @@ struct AlarmFormatter {
   private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
     guard let consequence = cutOffConsequence(health) else { return nil }
     let detail = "\(name) \(reach(health)), so \(consequence)"
-    if health.incompatiblePeer != nil {
-      return Alarm(.cutOff, detail, remedy: "Fix the alarm \(Alarm.Kind.seedIncompatible.name) first")
-    }
+    if let remedy = remedyOfRootCause(health) { return Alarm(.cutOff, detail, remedy: remedy) }
     // A node that knows who is missing has been a member before, so its seeds are not the likely cause.
     guard health.missingMembers.isEmpty else { return Alarm(.cutOff, detail) }
     let remedy = "Start the other nodes. If they are running, check \(setting(.seeds)) and the firewall for UDP"
