@@ -79,7 +79,7 @@ public struct Alarm: Codable, Equatable, Sendable {
 extension Alarm.Kind {
   /// The end of each remedy that connects two nodes. After a recovery, the old cluster's nodes must stay apart.
   package static let unlessReplaced =
-    "If one belongs to a cluster that you have replaced, stop it instead (\(Alarm.runbooks))"
+    "If either node belongs to a cluster that you have replaced, stop it instead (\(Alarm.runbooks))"
 
   /// The last resort of voters, as an instruction in lower case.
   package static let recoverQuorum = "follow \"Recover from a lost quorum\" in \(Alarm.runbooks)"

@@ -34,7 +34,7 @@ extension UnreadyReason {
       "member \(member) finds another process at this node's advertised address"
     case .blockedByPeer(let peer): peer.description
     case .withoutMajority(let met, let needed):
-      "it has met \(met) of the \(needed) nodes that are a majority"
+      "it has met \(met) of the \(needed) nodes that are a majority, counting itself"
     case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
     case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"

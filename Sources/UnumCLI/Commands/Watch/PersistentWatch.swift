@@ -110,6 +110,9 @@ final class PersistentWatch: Sendable {
     for try await event in watch {
       let warning = await event.warningText(trust: trust, hasToken: client.hasToken, origin: setup.origin)
       if let warning { Terminal.printError(warning) }
+      if event == .warning(.cutOff), followedCluster.withLockedValue({ $0 }) == nil {
+        Terminal.printError("no value yet: the watch waits a minute before it takes one from a node that is not ready")
+      }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       switch event {
       case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = warning }
