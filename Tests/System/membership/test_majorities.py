@@ -66,7 +66,7 @@ def test_force_may_be_spelled_out_or_turned_off(start):
 def test_a_write_that_cannot_be_forced_says_so_in_its_response_and_in_the_log(network):
     node, _ = network.cluster(2, "--size", 2)
     assert node.ask(f"GET /notify/7/{int(time.time() + 3600) * 1000}").status == 200
-    assert node.ask("POST /set/2?force").text.startswith("2\nCould not force")
+    assert node.ask("POST /set/2?force").text.startswith("2\nWritten, but not forced")
     for options, others in ("", []), ("--wait 2 --timeout 20s", []), ("--wait 3 --timeout 100ms", ["too_few_copies"]):
         done = unum(f"set 1 --force {options}", before=node.host.enter)
         assert done.returncode == NOT_AS_ASKED and "s ahead of the clock of " in done.stderr

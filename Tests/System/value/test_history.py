@@ -187,9 +187,9 @@ def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
     node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
     for command in "members", "trace", "history":
         done = unum([command, node.url])
-        assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
+        assert done.returncode == 1 and "--token-file" in done.stderr and "curl" not in done.stderr, command
     done = unum(["history", node.url], UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
-    assert (done.returncode, done.stderr) == (1, "unum: This needs a token with the scope admin.\n")
+    assert done.returncode == 1 and done.stderr.endswith(" refused access. This needs a token with the scope admin.\n")
 
 
 def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(start):
