@@ -138,7 +138,7 @@ def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(
     assert done.returncode == 0 and re.search("h2 +written by 127.0.0.1 as admin", done.stdout)
     nodes[1].host.nft("table inet test { chain arriving { type filter hook input priority 0; tcp dport 8443 reject; }; }")
     done = ask(nodes[0], "history")
-    assert done.returncode == 1 and "lacks what h2 knows" in done.stderr
+    assert done.returncode == 1 and "incomplete: cannot ask h2" in done.stderr
 
 
 def test_a_watch_says_that_it_is_refused_and_goes_on(start, spawn, tmp_path):

@@ -43,7 +43,7 @@ def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newe
     for name in "bcd":
         assert "older value" in cluster[name].await_problem("below_known").text
         assert cluster[name].add().status == 503 and cluster[name].stamp() == newest.stamp
-    until(lambda: "A disk was restored from a copy" in cluster["b"].log())
+    until(lambda: "hold an older value than nodes have shown" in cluster["b"].log())
     cluster.start("a")
     assert succeeds(cluster["d"].add).json["value"] > newest.json["value"]
 
