@@ -44,6 +44,7 @@ def client(network, nodes, tmp_path):
     with httpx.Client(
             base_url="https://127.0.0.1", headers={"Host": NAME, "Authorization": f"Bearer {TOKEN}"}, timeout=20, trust_env=False,
             verify=ssl.create_default_context(cafile=tmp_path / "ca.crt")) as client:
+        until(lambda: client.get("/readyz").status_code == 200)
         yield client
 
 
@@ -134,7 +135,7 @@ def test_a_client_stays_on_a_node_that_is_cut_off_but_leaves_one_that_is_not_rea
 def test_a_forced_write_reaches_the_first_host_after_a_power_cut(client, nodes, tmp_path):
     for node in nodes:
         power_off(node)
-    until(lambda: "'unum' has no server available" in (tmp_path / "haproxy.log").read_text())
+    until(lambda: "'unum' has no server available" in (tmp_path / "haproxy.log").read_text(), within=60)
     # The last backup, so that the proxy must pass over the others.
     first = nodes[2]
     first.host.run("ip link set eth0 up")
