@@ -41,7 +41,7 @@ import UnumText
     let first = try await node(listing: Member(name: "n2", address: address, status: .dead))
     let stray = try await node(listing: Member(name: "n2", address: address, isSelf: true))
     let status = try await client(first.address, stray.address).status()
-    #expect(status.problems.contains { $0.contains("are in separate clusters") })
+    #expect(status.problems.contains { $0.contains("is not an active member") })
   }
 
   @Test(arguments: [
