@@ -285,7 +285,7 @@ def add_cron_lock(hosts):
 
 def forget_the_port(machine):
     """Means to roll out to 1 %, with a command whose default address is the switch's."""
-    assert "has the clusters reports, rollout, shop" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout 2>&1")
+    assert "--cluster reports or --cluster rollout or --cluster shop" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout 2>&1")
     assert "refused the token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
     assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
 
