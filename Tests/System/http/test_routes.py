@@ -217,3 +217,8 @@ def test_requests_are_counted_by_route_and_status(start):
     assert (found["unum_value"], found["unum_generation"], found["unum_sets_total"], found["unum_ready"]) == (5, 2, 2, 1)
     assert any(name.startswith("unum_http_request_seconds_count") and count > 0 for name, count in found.items())
     until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+def test_the_description_fits_a_buffer_of_64_kib(node):
+    """Buffers grow by doubling. One byte more halves the number of slow readers that the node keeps."""
+    assert len(node.ask("GET /openapi.json").text.encode()) <= 65_536
