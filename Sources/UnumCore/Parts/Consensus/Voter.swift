@@ -15,6 +15,9 @@ struct Voter: Equatable, Sendable {
   private(set) var highestBallot: Ballot
   /// Whether we have seen a round after the bootstrap in which our disk held our seat.
   private var wasSeated: Bool
+  /// The last vote that came with a later state in which our disk lacks our seat. Without a quorum no proposal or commit
+  /// comes, so only such a vote shows that we have lost the seat. It changes what we report, but never how we vote.
+  private var voteWithoutOurSeat: VoterRecord?
   /// An impasse is a reason why no round can commit although enough voters respond, such as lost disks. This is the
   /// impasse that our last ballot or poll found, if any.
   private var impasse: ConsensusProblem?
@@ -46,7 +49,12 @@ struct Voter: Equatable, Sendable {
     return acceptor.record.state
   }
 
-  private var holdsSeat: Bool { latestState.holder(of: seat) == identity }
+  private var holdsSeat: Bool { latestState.holder(of: seat) == identity && !hasMissedLossOfSeat }
+
+  private var hasMissedLossOfSeat: Bool {
+    guard let vote = voteWithoutOurSeat else { return false }
+    return vote.state.round > latestState.round && vote.accepted >= acceptor.record.accepted
+  }
 
   /// Whether our disk has synced any state. A commit may give us the seat while our disk is still blank, and a restart
   /// could then cost us the seat (see `VoterRecord.identity`).
@@ -149,6 +157,8 @@ struct Voter: Equatable, Sendable {
     case .vote(let record):
       recordBallot(record.promised, at: now, using: &generator)
       monitor.renewResponse(after: record, from: sender, at: now)
+      let isAhead = record.state.round > latestState.round
+      if isAhead, record.state.holder(of: seat) != identity { voteWithoutOurSeat = record }
       let hadCommitted = proposer?.committed != nil
       proposer?.voteReceived(record, from: sender, at: now, into: &output)
       let isFirstCommit = !hadCommitted && proposer?.committed != nil

@@ -32,6 +32,17 @@ struct NewDiskTests {
     #expect(seatedByCommit().effects.batches.map(\.after) == [VoterFixture.state().round])
   }
 
+  @Test func `a disk that has lost its seat meanwhile learns that from a vote, until a later ballot says otherwise`() {
+    var voting = VoterFixture.seated()
+    var later = VoterFixture.state(round: 20)
+    later.seats[0].holder = 999
+    voting.hear(.vote(VoterFixture.record(VoterFixture.disk(1), later)), from: 1)
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
+    #expect(voting.status?.problem == .noSeat)
+    voting.hear(.accept(Self.ballot, VoterFixture.state(round: 8)), from: 1)
+    #expect(voting.hear(.poll(nonce: 2), from: 1).pollResponses.map(\.holdsSeat) == [true])
+  }
+
   private func cluster() -> Harness {
     var harness = Harness()
     harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
