@@ -14,7 +14,9 @@ enum VoterBugs {
       bug.plant(votes: { if $0.promised > $0.accepted { $0.promised = .zero } })
     },
     keptIdentity,
-    plant("voters say that they have no disks", .receiptsAreTrue, under: [.operations, .copies], onlyIt: false) { bug in
+    plant(
+      "voters say that they have no disks", .receiptsAreTrue, under: [.operations, .copies, .slowDisk], onlyIt: false
+    ) { bug in
       bug.effects = { _, _, effects in
         effects.rewritten(in: cluster) { message, _ in
           message.sender.durability = .inMemory
