@@ -15,16 +15,18 @@ package struct EventRecorder: Sendable {
       switch stored {
       case .timePassed: .timePassed
       case .received(let bytes, let sender): .received(bytes, from: sender)
+      case .setRequested(let value, let request): .setRequested(value, request)
       case .other(let event): event
       }
     }
   }
 
-  /// A compact `Event`, a quarter of its size. An enum is as large as its largest case, so the two small cases that
+  /// A compact `Event`, a quarter of its size. An enum is as large as its largest case, so the three small cases that
   /// make up nearly all events are stored inline, and the others on the heap.
   fileprivate enum StoredEvent: Sendable {
     case timePassed
     case received([UInt8], from: Address)
+    case setRequested(Int64, RequestID)
     indirect case other(Event)
 
     /// The bytes that an allocation takes besides its content: Swift's header, and the allocator's.
@@ -35,13 +37,14 @@ package struct EventRecorder: Sendable {
         switch event {
         case .timePassed: .timePassed
         case .received(let bytes, let sender): .received(bytes, from: sender)
+        case .writeRequested(.set(let value), let request, isForced: false): .setRequested(value, request)
         default: .other(event)
         }
     }
 
     var heapSize: Int {
       switch self {
-      case .timePassed: 0
+      case .timePassed, .setRequested: 0
       case .received(let bytes, _): bytes.count + StoredEvent.overhead
       case .other: MemoryLayout<Event>.stride + StoredEvent.overhead
       }

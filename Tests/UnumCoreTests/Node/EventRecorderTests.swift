@@ -50,6 +50,18 @@ struct EventRecorderTests {
     }
   }
 
+  @Test(arguments: [Write.Change.set(-5), .setBit(3, to: true)], [false, true])
+  func `a write is replayed as it was requested`(change: Write.Change, isForced: Bool) {
+    let fixture = NodeFixture.settled(4)
+    let write = Event.writeRequested(change, RequestID(7), isForced: isForced)
+    var recorder = EventRecorder(limit: 1 << 20)
+    recorder.begin(fixture.node, at: fixture.now.monotonic)
+    recorder.append(write, at: fixture.now)
+    var replayed: [Event] = []
+    _ = recorder.replay(since: fixture.now.monotonic) { entry, _ in replayed.append(entry.event) }
+    #expect(replayed == [write])
+  }
+
   /// A replay that could not fail would prove nothing.
   @Test func `a node that something else changed differs from its replay`() {
     let (played, recorder) = Self.played(seconds: 5)
@@ -72,6 +84,19 @@ struct EventRecorderTests {
     #expect(small < short / 2)
     let (fixture, none) = Self.played(seconds: 10, limit: 0)
     #expect(none.replay(since: fixture.now.monotonic - .seconds(5)) { _, _ in } == nil)
+  }
+
+  @Test func `one megabyte holds 8,000 plain writes`() {
+    let fixture = NodeFixture.settled(4)
+    var recorder = EventRecorder(limit: 1 << 20)
+    let now = fixture.now.monotonic
+    for _ in 0..<8000 {
+      if recorder.needsNewSegment(at: now) { recorder.begin(fixture.node, at: now) }
+      recorder.append(.setRequested(5, RequestID(1)), at: fixture.now)
+    }
+    var events = 0
+    _ = recorder.replay(since: now - .seconds(1)) { _, _ in events += 1 }
+    #expect(events == 8000)
   }
 
   /// A quiet node has some ten events a second, and half of them are datagrams.
