@@ -128,8 +128,10 @@ extension RouteRequest {
     return stamp
   }
 
+  var isPostedNotify: Bool { route == .notify && method == .POST }
+
   var isEncryptedNotify: Bool {
-    guard route == .notify, method == .POST else { return false }
+    guard isPostedNotify else { return false }
     return arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
   }
 

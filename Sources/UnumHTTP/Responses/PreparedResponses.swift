@@ -52,9 +52,9 @@ final class PreparedResponses: Sendable {
     return response
   }
 
-  /// The headers of every response. `Unum-State` lets a client recognise a ready node, and RFC 9110 (section 6.6.1)
-  /// requires the date. `nosniff` keeps browsers from running a response as a script, and `same-origin` from giving it
-  /// to another site.
+  /// The headers of every response but a notify's bare status. `Unum-State` lets a client recognise a ready node, and
+  /// RFC 9110 (section 6.6.1) requires the date. `nosniff` keeps browsers from running a response as a script, and
+  /// `same-origin` from giving it to another site.
   ///
   /// `no-store` is needed because one ETag stands for several bodies: text or JSON, with any time left on a timer.
   /// After a `304`, an HTTP cache could reuse the wrong body.

@@ -10,7 +10,7 @@ package struct RouteResponse: Sendable {
 
   package var status = HTTPResponse.Status.ok
   var fields: ResponseFields
-  /// The headers shared by all responses, cached for a second.
+  /// The headers that do not depend on the request, cached for a second.
   var commonFields = ResponseFields()
   package var body = ""
   /// Writes a body of unknown length, in place of `body`.

@@ -240,7 +240,10 @@ extension UnumRoutes {
 
   /// Adds the fields that do not come from the route, and counts the response.
   func finalize(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    // The response to an encrypted notify is not encrypted itself, and an error's text may name stamps or members.
     if request.isEncryptedNotify { return statusOnlyResponse(response.status, to: request) }
+    // A notifier reads only the status of a success. The other fields would be a tenth of an idle node's traffic.
+    if request.isPostedNotify, response.status == .ok { return statusOnlyResponse(.ok, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.corsFields(for: request))
     let isLongRunning = response.stream != nil || request["wait"] != nil
@@ -248,8 +251,8 @@ extension UnumRoutes {
     return finalize(response, of: request.route, latency: latency)
   }
 
-  /// Makes and counts the response to an encrypted notify. It has only a status, because it is not encrypted, and an
-  /// error's text may name stamps or members.
+  /// Makes and counts a response that has no body, and says nothing about the node. It even lacks the date that RFC
+  /// 9110 asks for, because no cache may store it.
   private func statusOnlyResponse(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
     var response = finalize(RouteResponse(status: status), of: request.route, latency: request.age)
     response.commonFields = ["Cache-Control": "no-store"]

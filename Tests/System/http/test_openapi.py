@@ -79,7 +79,7 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_respo
             response = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
             documented = resolved(document, responses.get(str(response.status), responses["default"]))
             assert str(response.status) in responses or str(response.status) in documented["description"], (line, response)
-            # The document says once that every response has Unum-State.
+            # The document says once which responses have Unum-State.
             telling = {name for name in document["components"]["headers"] if name.lower() in response.fields} - {"Unum-State"}
             assert telling <= documented.get("headers", {}).keys(), (line, response)
             if "json" in (kind := response.fields.get("content-type", "")) and response.text:

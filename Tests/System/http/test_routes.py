@@ -31,6 +31,14 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log())
 
 
+def test_only_a_posted_notify_that_succeeds_gets_a_bare_status(node):
+    assert node.ask("POST /notify/42/0").fields.keys() == {"cache-control", "content-length"}
+    refused = node.ask("POST /notify/x/0")
+    assert "invalid value" in refused.text
+    for response in refused, node.ask("GET /notify/42/0"), node.ask("POST /set/5"):
+        assert "unum-state" in response.fields
+
+
 def test_a_time_may_have_a_fraction(start):
     assert start().writable().ask("POST /set/1?for=1.5h&then=0").stamp == "2.1.5400000.0"
 
