@@ -189,6 +189,7 @@ public final class UnumServer: Service {
     try await ServerBootstrap(group: loop)
       // After a restart, all watchers connect at once.
       .serverChannelOption(.backlog, value: Int32(clamping: limits.connections + limits.watchers))
+      .serverChannelOption(.maxMessagesPerRead, value: HTTPLimits.acceptsPerWakeUp)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       // Accepted sockets inherit these.
       .serverChannelOption(.socketOption(.so_rcvbuf), value: HTTPLimits.receiveBuffer)

@@ -30,6 +30,9 @@ package struct HTTPLimits: Sendable {
   /// container's memory. With these sizes, at most a hundred events queue up for a watcher that does not read.
   static let receiveBuffer = 8192
   static let sendBuffer = 16_384
+  /// How many connections the listener accepts before the loop serves the others. With NIO's default of 4, a request on
+  /// a new connection takes some 3 % more CPU time under load.
+  static let acceptsPerWakeUp: UInt = 16
   /// How long requests in progress may take at a stop: as long as a write waits for voters or copies by default.
   package static let finishingTime: Duration = .seconds(2)
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
