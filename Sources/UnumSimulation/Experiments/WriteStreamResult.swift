@@ -1,4 +1,4 @@
-// Writes in a stream: one client writes at a fixed rate, each time on a random node.
+// Writes in a stream: one client writes at a fixed rate, each time on a random node or always on the same one.
 //
 // One write at a time shows how fast a write travels. A stream shows whether it arrives before the next one starts. If
 // it does not, the next write is made without knowing of it, and one of the two is lost.
@@ -17,6 +17,8 @@ package struct WriteStreamResult: Sendable {
   package var unknown = 0
   /// The time from a write until all nodes hold it or a newer one, in milliseconds.
   package var convergence = Distribution()
+  /// The time from the last write until all nodes hold the same stamp.
+  package var timeToAgree = Duration.zero
   /// Writes that had not reached all nodes when the wait was over.
   package var unfinished = 0
   /// The traffic of one node per second.
@@ -30,8 +32,10 @@ package struct WriteStreamResult: Sendable {
   private static let timeLimit: Duration = .seconds(5)
 
   /// Writes `rate` times a second, evenly spaced, on random nodes of a quiet cluster, and waits for the last write.
+  /// - Parameter writer: the host that takes all writes instead.
   package static func run(
-    on cluster: inout Cluster, writes: Int, perSecond rate: Double, using generator: inout Generator
+    on cluster: inout Cluster, writes: Int, perSecond rate: Double, at writer: Int? = nil,
+    using generator: inout Generator
   ) -> WriteStreamResult {
     var result = WriteStreamResult()
     let running = cluster.running
@@ -46,22 +50,24 @@ package struct WriteStreamResult: Sendable {
     for number in 0..<writes {
       let offset = Duration.microseconds(Int64(Double(number) * 1_000_000 / rate))
       cluster.run(until: start + offset)
-      let host = generator.pick(running)
+      let host = writer ?? generator.pick(running)
       // Use distinct values. Otherwise two writes of one generation would make the same stamp.
       cluster.perform(.set(host, Int64(1_000_000 + number)))
       acceptedWrites.append((cluster.stamp(of: host), cluster.time))
     }
-    let seconds = (cluster.time - start).inSeconds
+    let end = cluster.time
+    let seconds = (end - start).inSeconds
     if seconds > 0 {
       let nodeSeconds = Double(running.count) * seconds
       result.sent = (cluster.sent - sentBefore).divided(by: nodeSeconds)
     }
-    cluster.run(until: cluster.time + timeLimit) { cluster in
+    cluster.run(until: end + timeLimit) { cluster in
       running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: firstHost) }
     }
     // If a run broke a rule, its figures are meaningless, and the caller discards them.
     guard cluster.violation == nil else { return result }
     result.accepted = writes
+    result.timeToAgree = cluster.time - end
     let survivingWrites = Int(cluster.stamp(of: firstHost).generation - generationBefore)
     result.lost = writes - survivingWrites
     result.overwritten = cluster.reportedLosses.overwritten - lossesBefore.overwritten

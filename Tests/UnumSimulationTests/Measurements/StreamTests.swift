@@ -19,6 +19,19 @@ import UnumSimulation
     return try Experiment(hosts: hosts, conditions: conditions, settings: settings).stream(writes, perSecond: rate)
   }
 
+  /// Writes 1,000 times a second on host 0 of five, which is five times as often as that host may push.
+  /// - Parameter age: how long the faults have lasted when the stream begins.
+  private func fastStream(
+    writes: Int, despite faults: [Impairment] = [], age: Duration = .zero, seed: Int = 1
+  ) throws -> WriteStreamResult {
+    try Experiment(hosts: 5, seed: UInt64(seed)).measure { cluster in
+      cluster.perform(.impair(FaultID(1), faults))
+      cluster.run(for: age)
+      var generator = Generator(seed: 1)
+      return WriteStreamResult.run(on: &cluster, writes: writes, perSecond: 1000, at: 0, using: &generator)
+    }
+  }
+
   @Test(arguments: [(5, 20.0), (20, 30), (50, 80)])
   func `at fifty writes a second none is lost, and each is on all nodes in milliseconds`(
     hosts: Int, milliseconds: Double
@@ -60,6 +73,37 @@ import UnumSimulation
       return WriteStreamResult.run(on: &cluster, writes: 2_000, perSecond: 200, using: &generator)
     }
     #expect(found.lost <= 4, "\(found)")
+  }
+
+  /// With fan-out, the five nodes would send some 4,600 datagrams a second.
+  @Test func `in a fast stream on one of five nodes, the others hardly push`() throws {
+    let found = try fastStream(writes: 2_000)
+    #expect(5 * found.sent.packets < 1_600, "\(found.sent)")
+    #expect(found.timeToAgree < .milliseconds(7))
+  }
+
+  /// The writer notices a fault at one of its next probes, and turns to fan-out. Until then, a member that misses the
+  /// last write gets it with the others' repeats, after 10 or 30 ms.
+  @Test(arguments: [(Duration.seconds(10), Duration.milliseconds(10)), (.zero, .milliseconds(40))])
+  func `the last write of a fast stream reaches everybody despite loss or a broken link`(
+    ageOfFault: Duration, limit: Duration
+  ) throws {
+    let everybody = Array(0..<5)
+    let loss = [Impairment(from: everybody, to: everybody, loss: 0.2)]
+    for host in 1..<5 {
+      let brokenLink = Impairment.partition([[0], [host]])
+      for faults in [loss, brokenLink] {
+        let found = try fastStream(writes: 200, despite: faults, age: ageOfFault, seed: host)
+        #expect(found.timeToAgree < limit, "\(faults)")
+      }
+    }
+  }
+
+  /// At 1,000 writes a second the nodes reach their rate limits, so a push is sometimes too late for the next write.
+  @Test(arguments: [(500.0, 0), (1000, 4)])
+  func `five nodes keep the writes of a fast stream on random nodes`(rate: Double, mostLost: Int) throws {
+    let found = try stream(5, perSecond: rate, writes: 2_000)
+    #expect(found.lost <= mostLost, "\(found)")
   }
 
   /// A write takes longer to arrive than the next one to start, so nearly all are lost; but nobody is flooded.

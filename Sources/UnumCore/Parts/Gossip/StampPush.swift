@@ -26,7 +26,9 @@
 //
 // A stream also needs fewer repeats, because each write makes up for a lost push of the write before. So a stamp that
 // follows another within a tenth of a second is repeated only once, after 30 ms, and usually a newer stamp comes before
-// then. After direct mail, each receiver also pushes the stamp to one member after 10 ms.
+// then. After direct mail, each receiver also pushes the stamp to one member after 10 ms. Above 100 writes a second
+// that happens only for the last write. So a member whose link to the writer has just broken follows such a stream
+// only through probes, until the writer's next probe of it shows the loss and ends direct mail.
 //
 // Where many nodes share a processor, a node often receives a stamp from several members before it gets to push. For
 // each such duplicate it skips one random receiver, as in Trickle (RFC 6206), but never a neighbour that lacks the
@@ -121,8 +123,11 @@ struct StampPush: Equatable, Sendable {
           return voters.seat(of: record.name) != nil
         }
       }
-      // Leave the reserve for the next writes, which may follow at once.
-      guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
+      // Leave the reserve for the next writes, which may follow at once. But fan-out would use the reserve, so mail may
+      // use it too if it takes no more datagrams than a push, and lossy members get all their copies.
+      let mayUseReserve = receivers.count <= settings.fanout && copies == StampPush.copiesForLossy
+      let reserve = mayUseReserve ? 0 : settings.pushReserve
+      guard tokens.take(receivers.count, leaving: reserve, at: context.time) else { continue }
       cause = .directMail
       round = 1
       lastRoundAt = context.time

@@ -8,13 +8,13 @@ import Testing
 struct DirectMailTests {
   private static let others = (1...8).map { Peer($0) }
 
-  /// A node with eight active members, which has measured that no datagrams get lost.
-  private static func fixture(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+  /// A node with this many other members, which has measured that no datagrams get lost.
+  private static func fixture(members: Int = 8, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture {
       $0.notifyInterval = .seconds(1000)
       change(&$0)
     }
-    fixture.join(others)
+    fixture.join(Array(others.prefix(members)))
     fixture.receive(.ping(target: Peer(0).address), from: others[0], nonce: 1)
     fixture.pass(.seconds(8))
     return fixture
@@ -152,6 +152,26 @@ struct DirectMailTests {
     fixture.pass(.milliseconds(1))
     #expect(Self.write(8, to: &fixture).count == 4)
     #expect(fixture.pass(.milliseconds(300)).sent(.directMail).isEmpty)
+  }
+
+  @Test(arguments: [(4, Message.Body.directMail), (5, .gossip)])
+  func `mail may use the reserve only if it takes no more datagrams than a push`(members: Int, body: Message.Body) {
+    var fixture = Self.fixture(members: members) { $0.pushBurst = $0.pushReserve + 4 }
+    _ = Self.write(6, to: &fixture)
+    fixture.pass(.milliseconds(1))
+    #expect(Self.write(7, to: &fixture).map(\.message.body) == Array(repeating: body, count: 4))
+  }
+
+  /// Fan-out brings it a copy from each member.
+  @Test func `mail may not use the reserve if a lossy member would get only one copy`() {
+    var fixture = Self.fixture(members: 4) { $0.pushBurst = $0.pushReserve + 4 }
+    _ = Self.write(6, to: &fixture)
+    fixture.pass(.milliseconds(1))
+    var peer = Self.others[2]
+    peer.isLossy = true
+    peer.stamp = fixture.status.stamp
+    fixture.receive(from: peer)
+    #expect(Self.write(7, to: &fixture).map(\.message.body) == Array(repeating: .gossip, count: 4))
   }
 
   @Test func `members that already hold the write get no mail`() {

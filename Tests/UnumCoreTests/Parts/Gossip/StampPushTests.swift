@@ -222,15 +222,15 @@ struct StampPushTests {
     #expect(fixture.pass(.seconds(1)).sent.allSatisfy { $0.message.stamp.generation == 5_000 })
   }
 
+  /// A new node uses fan-out, and turns to direct mail about halfway through this storm.
   @Test func `a storm of writes causes as many pushes with two peers as with many`() {
     var fixture = NodeFixture()
     fixture.join(Array(Self.others.prefix(2)))
     fixture.pass(.seconds(1))
     var pushes = 0
     for value in 0..<5_000 {
-      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
-      pushes += effects.sent(.gossip).count + effects.sent(.ping).count
-      pushes += fixture.pass(.milliseconds(1)).sent(.gossip).count
+      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1))) + fixture.pass(.milliseconds(1))
+      pushes += effects.sent(.gossip).count + effects.sent(.directMail).count
     }
     // If each round counted as four, there would be half as many.
     #expect((4_000...4_300).contains(pushes), "\(pushes) in 5 s")
