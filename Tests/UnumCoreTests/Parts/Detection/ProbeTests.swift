@@ -135,6 +135,10 @@ struct ProbeTests {
     let begun = fixture.pass(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
     #expect(begun)
     #expect(fixture.node.detector.probe.attempt?.stretch == 3)
+    fixture.pass(.milliseconds(3 * 350 - 5))
+    #expect(fixture.node.outbox.counters.failedProbes == 1)
+    fixture.pass(.milliseconds(10))
+    #expect(fixture.node.outbox.counters.failedProbes == 2)
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
