@@ -58,6 +58,7 @@ ERRORS = {
         *(f"POST /set/5?{query}" for query in [
             "wait", "wait=most", "wait=0", "wait=-1", "wait=%2B2", "wait=2&timeout=x", "wait=2&timeout=301s",
             "seen=x", "seen=1", "seen=", "seen=7.", "seen=.5", "seen=7.5.3", "seen=-7.5", "seen=1.1&seen=1.2"]),
+        "POST /notify",
         *(f"POST /notify/{rest}" for rest in [
             "7", "7/3/4", "x/3", "7/x", "7/-1", f"7/{2**64}", f"{LARGEST + 1}/3", "7/3?wait=all", "7/3?lineage=0",
             "7/3?lineage=" + "g" * 32]),
