@@ -12,7 +12,7 @@ from unum_harness.waiting import until
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
 STARTS = 5            # The median survives two starts that something else disturbed.
 SETTLE_SECONDS = 10   # News of the joins still travels for a few seconds.
-IDLE_SECONDS = 20     # Each monitored connection gets a post in this time, and a member's share of probes evens out.
+IDLE_SECONDS = 30     # Each monitored connection gets a post in this time, and Serf exchanges its whole state once.
 
 
 def idle(nodes):
@@ -22,7 +22,6 @@ def idle(nodes):
         each = [(*sent("eth0", node.process.pid), node.process.processor_seconds()) for node in nodes]
         return [sum(column) for column in zip(*each)]
 
-    time.sleep(SETTLE_SECONDS)
     start, before = time.monotonic(), totals()
     time.sleep(IDLE_SECONDS)
     node_seconds = (time.monotonic() - start) * len(nodes)
