@@ -77,6 +77,27 @@ import UnumCore
     try cluster.check()
   }
 
+  // MARK: Receipts
+
+  /// Both hosts make the same stamp. Only host 0 makes it on top of the awaited write, and its disk is slow.
+  @Test(arguments: [false, true])
+  func `a member's stamp is a copy if it equals a write that waits for our disk`(isForced: Bool) throws {
+    var cluster = Cluster.settled(2, disks: [0])
+    cluster.partition([0], [1])
+    cluster.perform(.set(0, 1))
+    cluster.perform(.set(1, 2))
+    cluster.run(for: .milliseconds(50))
+    cluster.perform(.slowDisk(0, .seconds(1)))
+    cluster.perform(.awaitCopies(0, .all))
+    for host in [0, 1] { cluster.perform(.write(host, .set(3), isForced: isForced)) }
+    cluster.heal()
+    cluster.run(for: .milliseconds(500))
+    try #require(cluster.invariants.hasPendingRequest(on: 0))
+    #expect(cluster.lastReceipt?.stamp == Stamp(generation: 1, value: 1))
+    #expect(cluster.lastReceipt?.copies == 2)
+    try cluster.check()
+  }
+
   // MARK: The end of the faults
 
   /// Probes take seconds, as a slow network and poor local health can make them.

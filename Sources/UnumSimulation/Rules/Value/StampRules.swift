@@ -39,7 +39,7 @@ struct StampRules {
     _ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
     checkForced(step, released: released, history, &findings)
-    rememberBase(of: step)
+    rememberBase(of: step, &history)
     if case .writeRequested(let change, let request, _) = step.event { changes[request] = change }
     var previouslyPublished = published
     for effect in step.effects {
@@ -155,11 +155,12 @@ struct StampRules {
   }
 
   /// Records the base of a new write that waits for the disk. Several writes of one step are made on top of each other.
-  private mutating func rememberBase(of step: Step) {
+  private mutating func rememberBase(of step: Step, _ history: inout WriteHistory) {
     defer { previousLatest = step.latest }
     let isNewWrite = step.latest != previousLatest
     guard step.hasWriteWaitingForDisk, isNewWrite else { return }
     let base = max(previousLatest, step.shownStamp)
+    history.recordPendingWrite(step.latest, onTopOf: base)
     bases[base.nextGeneration] = base
     batches.append((base, step.latest))
     let mayHaveSeveralWrites = base.nextGeneration < step.latest.generation

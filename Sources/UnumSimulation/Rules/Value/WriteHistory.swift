@@ -21,6 +21,8 @@ struct WriteHistory {
   private var written: Set<Stamp> = [.initial]
   /// The bases of each stamp. It has several if nodes wrote one value in one generation on top of different stamps.
   private var parents: [Stamp: [Stamp]] = [:]
+  /// The bases of writes that wait for a disk. They count at once, because another node may show the same stamp first.
+  private var pendingBases: [Stamp: [Stamp]] = [:]
   /// Stamps that somebody outside brought.
   private var external: Set<Stamp> = []
   /// Stamps that some node has forced.
@@ -35,6 +37,11 @@ struct WriteHistory {
     // another node wrote a stamp that happens to equal the end, that node's write is then lost.
     if isForced, forced.contains(base), stamp.repeats(base) { link(stamp, to: base) }
     linkEnd(of: base)
+  }
+
+  /// Records that a node has made this write on top of this base, and waits for its disk.
+  mutating func recordPendingWrite(_ stamp: Stamp, onTopOf base: Stamp) {
+    pendingBases[stamp, default: []].append(base)
   }
 
   /// Links a timed stamp to its end.
@@ -141,7 +148,8 @@ struct WriteHistory {
   }
 
   private func mayBeOnTop(_ stamp: Stamp, ofAny candidates: Set<Stamp>) -> Bool {
-    guard let bases = knownBases(of: stamp) else { return true }
+    guard let acceptedBases = knownBases(of: stamp) else { return true }
+    let bases = acceptedBases + pendingBases[stamp, default: []]
     return bases.contains(where: candidates.contains)
   }
 
