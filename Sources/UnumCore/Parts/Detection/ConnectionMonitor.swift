@@ -113,7 +113,10 @@ struct ConnectionMonitor: Equatable, Sendable {
     let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
     let presumed = (candidates + neighbours).filter(context.isPresumed)
     guard !presumed.isEmpty else { return }
-    for address in presumed { outbox.ask(.ping(target: address), address, for: .suspicion) }
+    for address in presumed {
+      guard outbox.allowPing(to: address, context) else { continue }
+      outbox.ask(.ping(target: address), address, for: .suspicion)
+    }
     choiceDeadline = context.time + Self.maximumChoiceDelay
     nextChoice = choiceDeadline
   }

@@ -53,6 +53,20 @@ struct ConnectionMonitorTests {
     #expect(ConnectionMonitor.choose(context).contains(Peer(2).address) == isChosen)
   }
 
+  /// The member is both a candidate and our ring neighbour.
+  @Test func `a presumed member gets four pings a second, however often the list changes`() {
+    var context = Context.withPeers(0) { $0.monitoredMembers = 3 }
+    _ = context.members.insert(MemberEntry(record: Peer(1).record(), since: context.time, verification: .sampled))
+    var monitor = ConnectionMonitor()
+    var outbox = Outbox()
+    for _ in 1...10 {
+      monitor.listChanged(context)
+      context.now.monotonic = context.time + .milliseconds(100)
+      _ = monitor.advance(pingsNeeded: 4, context, into: &outbox)
+    }
+    #expect(outbox.datagrams.count { $0.destination == Peer(1).address } == 4)
+  }
+
   @Test func `a member that goes changes the choice of its own monitors only`() {
     let before = Context.withPeers(49)
     let after = Context.withPeers(48)
