@@ -13,4 +13,11 @@ struct TimeHistogramTests {
     #expect(histogram.counts.last == 1)
     #expect(histogram.count == 2)
   }
+
+  /// Prometheus computes wrong quantiles from bounds that do not rise.
+  @Test func `each bound falls into its own bucket`() {
+    var histogram = TimeHistogram()
+    for bound in TimeHistogram.bounds { histogram.add(.microseconds(bound)) }
+    #expect(histogram.counts == TimeHistogram.bounds.map { _ in 1 } + [0])
+  }
 }

@@ -174,6 +174,20 @@ struct BatchSubmitterTests {
 
   // MARK: The takeover timeout
 
+  /// Otherwise a voter that started long before the others would be slow to replace a crashed proposer.
+  @Test func `a long wait for a seat does not lengthen the timeout`() {
+    var submitter = BatchSubmitter(seat: 0, identity: VoterFixture.disk(0))
+    var generator = Generator(seed: 1)
+    var output = ConsensusOutput()
+    let start = Instant(microseconds: 0)
+    let seatedAt = start + .seconds(10)
+    submitter.beginBatch(at: start, using: &generator)
+    submitter.learn(state, endsImpasse: false, at: seatedAt, into: &output)
+    submitter.beginBatch(at: seatedAt, using: &generator)
+    let takeover = submitter.takeoverTime(mayHaveProposer: true, networkTime: .zero, expectedRoundEnd: { $0 })
+    #expect(takeover - seatedAt <= .milliseconds(30))
+  }
+
   /// The milliseconds until the voter begins a ballot.
   private func patience(of voting: inout VoterFixture) throws -> Int64 {
     let start = voting.fixture.time

@@ -45,6 +45,11 @@ struct DirectMailTests {
     #expect(repeats.sent(.directMail).isEmpty)
   }
 
+  @Test func `without repeats, a write goes by fan-out`() {
+    var fixture = Self.fixture { $0.pushes = [.zero] }
+    #expect(Set(Self.write(7, to: &fixture).map(\.message.body.kind)) == [.gossip])
+  }
+
   /// Nobody would repeat to it what the next write of a stream replaces.
   @Test func `a member that loses datagrams gets three copies, the later ones after everybody's first`() {
     var fixture = Self.fixture()
