@@ -33,7 +33,9 @@ def text(name, handle):
 def collect(name, item_type, convert, *arguments):
     """What `convert` makes of each item that one of the library's `…_apply_f` functions visits. An item lasts only for its visit."""
     items = []
-    visit = ctypes.CFUNCTYPE(ctypes.c_bool, ctypes.c_void_p, item_type)(lambda _, item: items.append(convert(item)) or True)
+    visit = ctypes.CFUNCTYPE(ctypes.c_bool, ctypes.c_void_p, item_type)(
+        lambda _, item: items.append(convert(item)) or True
+    )
     call(name, ctypes.c_bool, *arguments, None, visit)
     return items
 
@@ -60,10 +62,14 @@ def occurrences(path, files):
         reader = call("unit_reader_create", Handle, store, unit, None)
         file = pathlib.Path(text("unit_reader_get_main_file", reader))
         if file in files:
-            records[file] = [name for name in collect("unit_reader_dependencies_apply_f", Handle, record_name, reader) if name]
+            records[file] = [
+                name for name in collect("unit_reader_dependencies_apply_f", Handle, record_name, reader) if name
+            ]
     found = {file: [] for file in records}
     for file, names in records.items():
         for name in names:
             reader = call("record_reader_create", Handle, store, name.encode(), None)
-            found[file] += collect("record_reader_occurrences_apply_f", Handle, lambda item, file=file: occurrence(file, item), reader)
+            found[file] += collect(
+                "record_reader_occurrences_apply_f", Handle, lambda item, file=file: occurrence(file, item), reader
+            )
     return found

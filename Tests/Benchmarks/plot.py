@@ -16,8 +16,15 @@ import matplotlib
 
 matplotlib.use("svg")
 # The same numbers give the same file, byte for byte, so a picture changes only if a figure does.
-matplotlib.rcParams.update({"svg.hashsalt": "unum", "svg.fonttype": "none", "font.size": 10,
-                            "axes.spines.top": False, "axes.spines.right": False})
+matplotlib.rcParams.update(
+    {
+        "svg.hashsalt": "unum",
+        "svg.fonttype": "none",
+        "font.size": 10,
+        "axes.spines.top": False,
+        "axes.spines.right": False,
+    }
+)
 from matplotlib import pyplot  # noqa: E402 (the kind of output is chosen first)
 
 RESULTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results")
@@ -51,14 +58,25 @@ def convergence():
     figure, axes = pyplot.subplots(figsize=(8, 4))
     unum = by_size(figures, "nodes", "/set to visible on all")
     axes.plot(list(unum), [percentile(times, 0.99) for times in unum.values()], "o-", color=BLUE, label="Unum, 99 %")
-    axes.plot(list(unum), [statistics.median(times) for times in unum.values()], "o--", color=BLUE,
-              label="Unum, median")
+    axes.plot(
+        list(unum), [statistics.median(times) for times in unum.values()], "o--", color=BLUE, label="Unum, median"
+    )
     serf = by_size(figures, "of Serf", "event on all")
     if serf:
-        axes.plot(list(serf), [statistics.median(times) for times in serf.values()], "s-", color=ORANGE,
-                  label="Serf, an event, median")
-    axes.set(xscale="log", yscale="log", xlabel="nodes, real processes on two cores", ylabel="milliseconds",
-             title="From a write to the last node that shows it")
+        axes.plot(
+            list(serf),
+            [statistics.median(times) for times in serf.values()],
+            "s-",
+            color=ORANGE,
+            label="Serf, an event, median",
+        )
+    axes.set(
+        xscale="log",
+        yscale="log",
+        xlabel="nodes, real processes on two cores",
+        ylabel="milliseconds",
+        title="From a write to the last node that shows it",
+    )
     ticks = list(unum)
     axes.set_xticks(ticks, [str(tick) for tick in ticks])
     axes.minorticks_off()
@@ -78,8 +96,13 @@ def kills():
         reach = [[0] * len(middles), [max(values) - middle for values, middle in zip(times.values(), middles)]]
         axes.errorbar(list(times), middles, yerr=reach, fmt=marker, capsize=4, color=colour, label=label)
     sizes = [5, 20, 50]
-    axes.set(xscale="log", yscale="log", xlabel="nodes, real processes on two cores", ylabel="seconds",
-             title="From a kill to its death on all lists: median and worst")
+    axes.set(
+        xscale="log",
+        yscale="log",
+        xlabel="nodes, real processes on two cores",
+        ylabel="seconds",
+        title="From a kill to its death on all lists: median and worst",
+    )
     axes.set_xticks(sizes, [str(size) for size in sizes])
     axes.set_yticks([0.1, 1, 10], ["0.1", "1", "10"])
     axes.minorticks_off()
@@ -106,9 +129,12 @@ def detection():
             offset = (5, 5) if colour != ORANGE else (-30, -12) if row["ms"] in ("200", "700") else (0, -12)
             axes.annotate(text, place(row), xytext=offset, textcoords="offset points", fontsize=8, color=colour)
     axes.plot(*defaults, "*", color="black", markersize=14, label="the defaults")
-    axes.set(xlabel="seconds from a crash to its death on all lists, 99 %", yscale="log",
-             ylabel="false suspicions per node-hour at 20 % loss",
-             title="Detection against false alarms, one setting at a time (simulated, n = 20)")
+    axes.set(
+        xlabel="seconds from a crash to its death on all lists, 99 %",
+        yscale="log",
+        ylabel="false suspicions per node-hour at 20 % loss",
+        title="Detection against false alarms, one setting at a time (simulated, n = 20)",
+    )
     axes.set_yticks([30, 50, 100, 200], ["30", "50", "100", "200"])
     axes.minorticks_off()
     axes.legend(frameon=False, loc="center left", bbox_to_anchor=(1, 0.5))
@@ -121,12 +147,19 @@ def size():
     with open(os.path.join(RESULTS, "size.json")) as file:
         figures = json.load(file)
     figure, grid = pyplot.subplots(2, 2, figsize=(8, 5.5), sharex=True)
-    panels = [("meet", "packets", "packets to meet"), ("meet", "processor", "processor seconds to start and meet"),
-              ("idle", "packets a second", "idle: packets a second"), ("idle", "percent of a core", "idle: % of a core")]
+    panels = [
+        ("meet", "packets", "packets to meet"),
+        ("meet", "processor", "processor seconds to start and meet"),
+        ("idle", "packets a second", "idle: packets a second"),
+        ("idle", "percent of a core", "idle: % of a core"),
+    ]
     for axes, (stage, name, title) in zip(grid.flat, panels):
         for system, marker, colour in [("Unum", "o-", BLUE), ("Serf", "s-", ORANGE)]:
-            points = {int(nodes): stages[stage][name] / (int(nodes) if stage == "meet" else 1)
-                      for nodes, stages in sorted(figures.get(system, {}).items(), key=lambda item: int(item[0])) if stage in stages}
+            points = {
+                int(nodes): stages[stage][name] / (int(nodes) if stage == "meet" else 1)
+                for nodes, stages in sorted(figures.get(system, {}).items(), key=lambda item: int(item[0]))
+                if stage in stages
+            }
             axes.plot(list(points), list(points.values()), marker, color=colour, label=system)
         ticks = [int(nodes) for nodes in figures["Unum"]]
         axes.set(xscale="log", title=title, ylim=(0, None))
@@ -145,10 +178,20 @@ def fleet():
     figure, axes = pyplot.subplots(figsize=(8, 4))
     sizes = [run["nodes"] for run in runs]
     for situation, marker, colour, label in [
-            ("tenth", "v-", GREY, "a tenth is killed"), ("start", "s-", PURPLE, "all start"), ("kill", "^-", ORANGE, "one is killed"),
-            ("join", "d--", BLUE, "one joins"), ("write", "o-", BLUE, "one write")]:
+        ("tenth", "v-", GREY, "a tenth is killed"),
+        ("start", "s-", PURPLE, "all start"),
+        ("kill", "^-", ORANGE, "one is killed"),
+        ("join", "d--", BLUE, "one joins"),
+        ("write", "o-", BLUE, "one write"),
+    ]:
         axes.plot(sizes, [run["situations"][situation]["seconds"] for run in runs], marker, color=colour, label=label)
-    axes.set(xscale="log", yscale="log", xlabel="simulated nodes", ylabel="seconds", title="Until all nodes agree (simulated)")
+    axes.set(
+        xscale="log",
+        yscale="log",
+        xlabel="simulated nodes",
+        ylabel="seconds",
+        title="Until all nodes agree (simulated)",
+    )
     axes.set_xticks(sizes, [f"{size:,}" for size in sizes])
     axes.set_yticks([0.001, 0.01, 0.1, 1, 10], ["0.001", "0.01", "0.1", "1", "10"])
     axes.minorticks_off()
@@ -161,11 +204,19 @@ def watchers():
     """One write to many subscribers of one server, beside the peers."""
     with open(os.path.join(RESULTS, "watchers.json"), encoding="utf-8") as file:
         figures = json.load(file)
-    servers = {"bare": "bare C", "redis": "Redis", "nchan": "nchan", "nats": "NATS",
-               "streams": "Unum, streams", "polls": "Unum, long polls"}
+    servers = {
+        "bare": "bare C",
+        "redis": "Redis",
+        "nchan": "nchan",
+        "nats": "NATS",
+        "streams": "Unum, streams",
+        "polls": "Unum, long polls",
+    }
     colours = [BLUE if label.startswith("Unum") else GREY for label in servers.values()]
     figure, grid = pyplot.subplots(2, 2, figsize=(8, 5), sharey=True)
-    for axes, name in zip(grid.flat, ["processor µs a delivery", "ms until the last has it", "ms for the slowest read", "own KiB each"]):
+    for axes, name in zip(
+        grid.flat, ["processor µs a delivery", "ms until the last has it", "ms for the slowest read", "own KiB each"]
+    ):
         bars = axes.barh(list(servers.values()), [figures[server][name] for server in servers], color=colours)
         axes.bar_label(bars, fmt="%.1f", padding=3)
         axes.set(title=name, xmargin=0.2)

@@ -23,7 +23,9 @@ def by_search(history):
     """Tries every order. Any operations, short histories."""
     completed, unknown = split(history)
     ops, seen = completed + unknown, set()
-    stamps = {op.stamp[0]: op.stamp for op in completed}  # A generation has one stamp, so no order that gives it another can fit.
+    stamps = {
+        op.stamp[0]: op.stamp for op in completed
+    }  # A generation has one stamp, so no order that gives it another can fit.
     highest = max(stamps, default=0)  # No response shows a write beyond it.
 
     def extend(done, stamp):

@@ -42,14 +42,22 @@ class Locator(Poller):
     def proposer_quorum_distance(self):
         """What the proposer has lately told us, or else 0."""
         time, response = self.heard.get(self.highest[1], (-math.inf, None))
-        return response.quorum_distance if self.world.now < time + self.world.silence and response.quorum_distance < math.inf else 0
+        return (
+            response.quorum_distance
+            if self.world.now < time + self.world.silence and response.quorum_distance < math.inf
+            else 0
+        )
 
     def is_much_nearer(self):
-        is_pausing = self.world.now < self.took_over_as_nearer + self.world.takeover_pause and self.bug != "nearer_without_pause"
+        is_pausing = (
+            self.world.now < self.took_over_as_nearer + self.world.takeover_pause and self.bug != "nearer_without_pause"
+        )
         if is_pausing or self.bug == "far_proposer_stays":
             return False
         own = self.quorum_distance()
-        return self.proposer_quorum_distance() > (own if self.bug == "nearer_without_margin" else 2 * own + self.world.margin)
+        return self.proposer_quorum_distance() > (
+            own if self.bug == "nearer_without_margin" else 2 * own + self.world.margin
+        )
 
     def minimum_timeout(self):
         """Twice the time that a batch spends on the network, so that a far voter does not take the role back."""

@@ -131,7 +131,9 @@ class Follower:
         """Deadlines, and sending again."""
         now = self.world.now
         if self.forward:
-            self.world.decide([op for op in self.forward.ops if now > op.deadline], 503 if self.bug == "503_after_forwarding" else 504)
+            self.world.decide(
+                [op for op in self.forward.ops if now > op.deadline], 503 if self.bug == "503_after_forwarding" else 504
+            )
             if all(op.status for op in self.forward.ops):
                 self.forward = None
         self.world.decide([op for op in self.waiting if now > op.deadline], 503)

@@ -96,7 +96,9 @@ class Poller(Voter):
         if state.round < 2 or self.is_below(state, poll.shown):
             return False
         if self.bug == "newest_response":
-            return len(poll.responses) >= self.world.majority and own >= max(response.accepted for response in poll.responses.values())
+            return len(poll.responses) >= self.world.majority and own >= max(
+                response.accepted for response in poll.responses.values()
+            )
         return sum(seat.holder in poll.matching for seat in state.seats) >= self.world.majority
 
     def read_by_round(self):
@@ -130,10 +132,17 @@ class Poller(Voter):
         return not self.has_failed
 
     def recent(self):
-        return {name: response for name, (time, response) in self.heard.items() if self.world.now < time + self.world.silence}
+        return {
+            name: response
+            for name, (time, response) in self.heard.items()
+            if self.world.now < time + self.world.silence
+        }
 
     def measures_quorum(self):
-        return sum(response.disk_works and response.is_seated for response in self.recent().values()) >= self.world.majority
+        return (
+            sum(response.disk_works and response.is_seated for response in self.recent().values())
+            >= self.world.majority
+        )
 
     def may_prepare(self):
         """Names are enough, because before the bootstrap nobody has a seat."""

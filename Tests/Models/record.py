@@ -48,7 +48,9 @@ def of_record(record):
 def of_op(op):
     change = words(op.kind, op.argument)
     if op.timer:
-        change = words("timed", op.argument, op.timer.duration, of_list([] if op.timer.then is None else [op.timer.then]))
+        change = words(
+            "timed", op.argument, op.timer.duration, of_list([] if op.timer.then is None else [op.timer.then])
+        )
     return words(change, of_list([of_stamp(op.condition)] if op.condition else []))
 
 
@@ -64,7 +66,10 @@ class Recorder(Host):
         self.number = len(lines)
         self.decisions = None  # the line that takes the messages that are sent now
         self.batch_line = self.response_line = None  # the lines that take verdicts, and the result of a poll
-        self.last_begun, self.completed = None, set()  # the last batch, and which of its requests have had their verdict
+        self.last_begun, self.completed = (
+            None,
+            set(),
+        )  # the last batch, and which of its requests have had their verdict
         self.was_confirmed = False
         self.emit("start", name, len(world.names), of_record(self.disk))
 
@@ -88,7 +93,9 @@ class Recorder(Host):
         self.during(self.emit("prepare", sender, of_ballot(ballot)), super().on_prepare, sender, ballot)
 
     def on_accept(self, sender, ballot, state):
-        self.during(self.emit("accept", sender, of_ballot(ballot), of_state(state)), super().on_accept, sender, ballot, state)
+        self.during(
+            self.emit("accept", sender, of_ballot(ballot), of_state(state)), super().on_accept, sender, ballot, state
+        )
 
     def synced(self, record):
         self.during(self.emit("synced"), super().synced, record)
@@ -108,7 +115,11 @@ class Recorder(Host):
         self.emit("ballot", of_ballot(self.ballot), of_stamp(self.shown))
 
     def on_vote(self, sender, record):
-        line = self.ballot and self.ballot >= record.promised and self.emit("vote", of_stamp(self.shown), sender, of_record(record))
+        line = (
+            self.ballot
+            and self.ballot >= record.promised
+            and self.emit("vote", of_stamp(self.shown), sender, of_record(record))
+        )
         self.during(line, super().on_vote, sender, record)
 
     def on_submit(self, sender, identity, batch):
@@ -126,7 +137,9 @@ class Recorder(Host):
         if self.batch.id != self.last_begun:
             self.last_begun, self.completed = self.batch.id, set()
             self.batch = self.batch._replace(requests=[self.watched(*it) for it in enumerate(self.batch.requests)])
-            requests = [words(of_time(it.deadline), of_list([of_op(op) for op in it.ops])) for it in self.batch.requests]
+            requests = [
+                words(of_time(it.deadline), of_list([of_op(op) for op in it.ops])) for it in self.batch.requests
+            ]
             self.emit("batch", self.batch.id, of_list(requests)).append(words("after", self.batch.after))
         super().submit()
 
@@ -169,7 +182,9 @@ class Recorder(Host):
     def on_response(self, sender, nonce, response):
         if nonce.process == self.process:
             ballot, round_number = response.accepted
-            self.response_line = self.emit("answer", nonce.number, sender, response.identity, of_ballot(ballot), round_number)
+            self.response_line = self.emit(
+                "answer", nonce.number, sender, response.identity, of_ballot(ballot), round_number
+            )
         super().on_response(sender, nonce, response)
 
     def is_confirmed(self, poll):
@@ -207,7 +222,9 @@ def main():
     for kind, count in (Storm, STORMS), (TimedStorm, TIMED_STORMS):
         for seed in range(count):
             lines.append([words("#", kind.__name__, seed)])
-            kind(seed, "restored_backup" if seed % 4 == 3 else None)  # That is a fault of the world, and not of the voters.
+            kind(
+                seed, "restored_backup" if seed % 4 == 3 else None
+            )  # That is a fault of the world, and not of the voters.
     print("\n".join(" | ".join(line) for line in lines))
 
 

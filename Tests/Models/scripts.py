@@ -144,7 +144,9 @@ def ballot_without_random(world):
     b.prepare()
     twin.prepare()  # Both ballots have the same counter and the same seat.
     world.play(duration=5)
-    world.lose = lambda sender, name, kind: kind == "submit" or kind == "commit" and name != (b if sender is b else c).name
+    world.lose = lambda sender, name, kind: (
+        kind == "submit" or kind == "commit" and name != (b if sender is b else c).name
+    )
     for proposer, voter in (b, b), (twin, c):  # Each proposes another write in the same round.
         world.ask(voter, "add")
         proposer.on_submit(voter.name, voter.disk.identity, voter.batch)
@@ -295,7 +297,12 @@ def seated_without_round(world):
 def far_proposer_stays(world):
     """Clients on every site. The role must move to the voters that are near each other, and stay."""
     results = []
-    for places, sync_time in ((0, 0, 0, 80, 80), 0.1), ((0, 0, 0, 80, 80), 100), ((0, 0, 20, 20, 150), 0.1), ((0, 10, 90), 30):
+    for places, sync_time in (
+        ((0, 0, 0, 80, 80), 0.1),
+        ((0, 0, 0, 80, 80), 100),
+        ((0, 0, 20, 20, 150), 0.1),
+        ((0, 10, 90), 30),
+    ):
         sites = type(world)(world.bug, size=len(places))
         sites.slow_down(sync_time)
         sites.spread(*places)
@@ -330,7 +337,9 @@ def last_round_trip(world):
 def nearer_without_pause(world):
     world.spread(0, 0, 80)
     near, _, far = world.voters
-    world.lose = lambda sender, name, kind: sender is near and kind == "accept"  # Its polls arrive, but its large datagrams do not.
+    world.lose = lambda sender, name, kind: (
+        sender is near and kind == "accept"
+    )  # Its polls arrive, but its large datagrams do not.
     ballots, duration = world.keep_adding([near, far], 5000)
     return ballots <= 2 and duration < 1000
 
@@ -431,11 +440,38 @@ def time_left_not_stored(world):
 SCRIPTS = {
     script.__name__: script
     for script in (
-        *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, respond_before_sync, below_known, vacate_at_once),
-        *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
-        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk, ballot_without_random),
+        *(
+            read_from_prepare,
+            retry_after_reconfiguration,
+            last_forwarding_token_only,
+            respond_before_sync,
+            below_known,
+            vacate_at_once,
+        ),
+        *(
+            ready_without_seat,
+            ready_before_commit,
+            fixed_cap,
+            failed_for_good,
+            quorum_not_measured,
+            ballots_need_quorum,
+        ),
+        *(
+            newer_forwarding_token,
+            round_below_known,
+            forget_claim,
+            forget_while_awaited,
+            ignores_own_disk,
+            ballot_without_random,
+        ),
         *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),
-        *(new_identity_after_promise, ready_on_blank_disk, seated_without_round, far_proposer_stays, timeout_below_distance),
+        *(
+            new_identity_after_promise,
+            ready_on_blank_disk,
+            seated_without_round,
+            far_proposer_stays,
+            timeout_below_distance,
+        ),
         *(nearer_without_margin, last_round_trip, nearer_without_pause, follower_stays, late_forwarding_token),
         *(count_names, bootstrapped_by_majority),
     )

@@ -46,7 +46,11 @@ class Countdown:
 
     def correct(self, stamp, time_left):
         """Keeps the earliest end that a member, or the disk, gives for this very stamp."""
-        if self.end is not None and time_left is not None and (stamp == self.stamp or self.bug == "time_left_of_other_stamp"):
+        if (
+            self.end is not None
+            and time_left is not None
+            and (stamp == self.stamp or self.bug == "time_left_of_other_stamp")
+        ):
             self.end = min(self.end, time_left if self.bug == "end_as_clock_time" else self.now() + time_left)
 
     def has_run_out(self):

@@ -16,8 +16,15 @@ class World:
     batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
     # A takeover's minimum timeout, its cap if the proposer is down, and if not.
     patience, brief_patience, maximum_patience = 20, 1000, 120_000
-    poll_period, silence, maximum_sync_time = 1000, 4000, 8000  # A response counts for `silence`; after `maximum_sync_time` a disk is hung.
-    margin, takeover_pause = 5, 10_000  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
+    poll_period, silence, maximum_sync_time = (
+        1000,
+        4000,
+        8000,
+    )  # A response counts for `silence`; after `maximum_sync_time` a disk is hung.
+    margin, takeover_pause = (
+        5,
+        10_000,
+    )  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
     follower_stay = 2000  # how long a follower keeps to one voter
     save_period = 60_000  # how often the time left goes to the disk
     voter_type = Host
@@ -88,8 +95,16 @@ class World:
         for receiver in self.voters + self.followers:
             if receiver.name == name:
                 for delay in self.delays(sender, receiver):
-                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown,
-                               sender.countdown.time_left(), message)
+                    self.later(
+                        delay,
+                        None,
+                        self.deliver,
+                        receiver.address,
+                        sender.name,
+                        sender.shown,
+                        sender.countdown.time_left(),
+                        message,
+                    )
 
     def deliver(self, address, sender, shown, time_left, message):
         for receiver in self.voters + self.followers:  # perhaps a later process
@@ -133,7 +148,11 @@ class World:
 
     def stays_above_shown(self):
         """No node has issued a stamp at or below one that it showed, or read one below. This holds even if disks are restored."""
-        return all(op.stamp > floor if op.kind == "add" else op.stamp >= floor for op, floor in self.floors.items() if op.status == 200)
+        return all(
+            op.stamp > floor if op.kind == "add" else op.stamp >= floor
+            for op, floor in self.floors.items()
+            if op.status == 200
+        )
 
 
 class Storm(World):
@@ -143,7 +162,9 @@ class Storm(World):
         pick = random.Random(-seed).choice
         self.loss, self.tail, self.slow_disk = pick([0, 0.05, 0.3]), pick([0, 0.05, 0.3]), pick([0.2, 5])
         self.patience, self.batch_limit, self.timeout = pick([1, 4, 15]), pick([1, 3]), pick([15, 100])
-        self.faults = pick([["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]])
+        self.faults = pick(
+            [["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]]
+        )
         self.calm, self.cut, self.wiped, self.backups = pick([4, 15]), set(), set(), {}
         self.brief_patience = self.patience * pick([1, 8])
         self.maximum_patience = self.brief_patience * pick([1, 8])
@@ -170,15 +191,24 @@ class Storm(World):
             return []
         copies = 1 + (self.random.random() < 0.1)
         distance = 2 * ((sender.name in self.far) != (receiver.name in self.far))
-        delays = [distance + self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
+        delays = [
+            distance + self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)
+        ]
         if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
-            delays.append(self.random.random() * 2 * self.forwarding_token_life)  # Half of these come after their token has expired.
+            delays.append(
+                self.random.random() * 2 * self.forwarding_token_life
+            )  # Half of these come after their token has expired.
         return delays
 
     def client(self):
         kind = self.random.choice(["read", "add", "add"])
         condition = self.shown if kind == "add" and self.random.random() < 0.4 else None
-        self.ask(self.random.choice(self.voters + 2 * self.followers), kind, condition, self.timeout * self.random.choice([0.3, 1, 1]))
+        self.ask(
+            self.random.choice(self.voters + 2 * self.followers),
+            kind,
+            condition,
+            self.timeout * self.random.choice([0.3, 1, 1]),
+        )
         self.later(self.random.expovariate(1 / 2), None, self.client)
 
     def fault(self):
@@ -214,7 +244,9 @@ class Storm(World):
         # Those of a quiet network hold again.
         del self.patience, self.brief_patience, self.maximum_patience, self.timeout, self.forwarding_token_life
         self.run(self.now + 300)  # The last echo has come by then.
-        until = self.now + 2 * self.brief_patience  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
+        until = (
+            self.now + 2 * self.brief_patience
+        )  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
         while self.now < until and not all(voter.measures_quorum() for voter in self.voters):
             self.run(self.now + 50)
         for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.

@@ -73,7 +73,15 @@ def by_trials(program, count, number):
     """Why the trials broke; or, if they held, the hashes of what happened in them."""
     hashes = []
     for first, mode in itertools.product(range(0, count, PART), ([], ["--voters"])):
-        command = [str(program), "trials", *mode, "--count", str(min(PART, count - first)), "--seed", str(100_001 + first)]
+        command = [
+            str(program),
+            "trials",
+            *mode,
+            "--count",
+            str(min(PART, count - first)),
+            "--seed",
+            str(100_001 + first),
+        ]
         status, _, last = run("trials", [*command, "--seconds", str(SECONDS), "--json"], number, lambda line: False)
         if not last.startswith("{"):
             return f"ended with {signal_name(status)}", ""
@@ -110,6 +118,8 @@ def judge(number, tests, trials, count, file=None):
 def judge_all(mutants, tests, trials, count):
     """Judges all mutants, and yields each with its verdict when it is done."""
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count() or 2) as workers:
-        pending = {workers.submit(judge, mutant.number, tests, trials, count, mutant.file): mutant for mutant in mutants}
+        pending = {
+            workers.submit(judge, mutant.number, tests, trials, count, mutant.file): mutant for mutant in mutants
+        }
         for done in concurrent.futures.as_completed(pending):
             yield pending[done], done.result()

@@ -57,7 +57,16 @@ def package_name():
 
 def compiler(folder, *options):
     """The command that compiles a copy of the core, with the language features that the package turns on."""
-    command = ["swiftc", "-wmo", "-module-name", "UnumCore", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
+    command = [
+        "swiftc",
+        "-wmo",
+        "-module-name",
+        "UnumCore",
+        "-parse-as-library",
+        "-suppress-warnings",
+        "-swift-version",
+        "6",
+    ]
     command += ["-package-name", package_name(), "-I", str(NUMBER), "-I", str(ROOT / ".build" / "debug" / "Modules")]
     for feature in re.findall(r'enableUpcomingFeature\("(\w+)"\)', (ROOT / "Package.swift").read_text()):
         command += ["-enable-upcoming-feature", feature]

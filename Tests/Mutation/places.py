@@ -14,7 +14,14 @@ import tree_sitter_swift
 PARSER = tree_sitter.Parser(tree_sitter.Language(tree_sitter_swift.language()))
 
 # Nothing is changed within these. Most of them cannot hold the call that chooses a mutant.
-SKIPPED = {"attribute", "enum_entry", "line_string_literal", "multi_line_string_literal", "navigation_suffix", "pattern"}
+SKIPPED = {
+    "attribute",
+    "enum_entry",
+    "line_string_literal",
+    "multi_line_string_literal",
+    "navigation_suffix",
+    "pattern",
+}
 DECLARATIONS = {"function_declaration", "init_declaration", "property_declaration", "subscript_declaration"}
 BODIES = {"function_body", "computed_property", "computed_getter", "computed_setter", "willset_clause", "didset_clause"}
 BRANCHES = {"if_statement", "switch_statement", "switch_entry"}
@@ -97,7 +104,9 @@ def terms_around(node):
 def is_binary(node):
     """Whether this is an operator between two terms. The formatter puts a space before each, but not before the `?` of `a?.b`."""
     before = node.prev_sibling
-    return text(node) in BINARY and is_expression(node.parent) and before is not None and before.end_byte < node.start_byte
+    return (
+        text(node) in BINARY and is_expression(node.parent) and before is not None and before.end_byte < node.start_byte
+    )
 
 
 def name_of(declaration):
@@ -260,13 +269,17 @@ def other_arguments(arguments):
     callee = terms(arguments.parent.prev_sibling)[-1]
     if text(callee) in ("min", "max"):
         for change in "the first", "the second":
-            yield Mutant("extreme", change, callee.start_byte, arguments.start_byte + 1, f"{change} of (", (text(callee),))
+            yield Mutant(
+                "extreme", change, callee.start_byte, arguments.start_byte + 1, f"{change} of (", (text(callee),)
+            )
     elif text(callee) not in (".min", ".max"):
         values = [value for argument in arguments.children for value in argument.children_by_field_name("value")]
         for first, second in itertools.pairwise(filter(is_path, values)):
             if first.text != second.text:
                 shown = f"{text(second)} and {text(first)}"
-                yield Mutant("swap", "swapped", first.start_byte, second.end_byte, shown, (first.byte_range, second.byte_range))
+                yield Mutant(
+                    "swap", "swapped", first.start_byte, second.end_byte, shown, (first.byte_range, second.byte_range)
+                )
 
 
 def is_path(node):
@@ -313,7 +326,9 @@ def parse(path, source):
     root = PARSER.parse(source.encode("ascii", "replace")).root_node
     if root.has_error:
         line = max(node.start_point.row for node in walk(root) if node.has_error) + 1
-        raise SystemExit(f"{path}:{line}: tree-sitter-swift cannot read this. Write it another way, or update the grammar.")
+        raise SystemExit(
+            f"{path}:{line}: tree-sitter-swift cannot read this. Write it another way, or update the grammar."
+        )
     return root
 
 

@@ -170,7 +170,9 @@ class Copy:
         name = "".join(SYMBOLS[at // size % 16] for size in (256, 16, 1))
         if fixity == "prefix":
             body = f"Mutant.active == {mutants[0].number} ? value : !value"
-            declared = f"prefix operator {name}\n@inline(__always) prefix func {name} (_ value: Bool) -> Bool {{ {body} }}"
+            declared = (
+                f"prefix operator {name}\n@inline(__always) prefix func {name} (_ value: Bool) -> Bool {{ {body} }}"
+            )
         else:
             precedence, functions = operator_functions(name, mutants)
             declared = f"infix operator {name}: {precedence}\n" + "\n".join(functions)
@@ -213,7 +215,11 @@ class Copy:
 
     def blamed(self, path, line, column, suspects):
         """The numbers of the suspects nearest to an error in the copy. It is a guess: if it is wrong, the error comes again."""
-        spots = [(start, numbers) for start, _, mutants in self.spots[path] if (numbers := suspects & {m.number for m in mutants})]
+        spots = [
+            (start, numbers)
+            for start, _, mutants in self.spots[path]
+            if (numbers := suspects & {m.number for m in mutants})
+        ]
         lines = self.texts[path].split("\n")
         begin = sum(len(text) + 1 for text in lines[: line - 1])
         end = begin + len(lines[line - 1])

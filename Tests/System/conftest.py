@@ -76,12 +76,17 @@ def program_image(request, tmp_path_factory):
     """
     if IMAGE_FILES.exists():
         return request.getfixturevalue("image")
-    if any(subprocess.run([tool("docker"), *part, "version"], capture_output=True).returncode for part in ([], ["buildx"])):
+    if any(
+        subprocess.run([tool("docker"), *part, "version"], capture_output=True).returncode for part in ([], ["buildx"])
+    ):
         pytest.skip("there is no container engine with BuildKit; .ci/engine brings one")
     (files := tmp_path_factory.mktemp("build") / "image").mkdir()
-    run(f"""install -D {PROGRAM} usr/bin/unum; install -d -o 10001 data
+    run(
+        f"""install -D {PROGRAM} usr/bin/unum; install -d -o 10001 data
         ldd {PROGRAM} | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory .
-        tar -c -C .. image | docker import - unum:debug-files; rm -r ./*""", cwd=files)
+        tar -c -C .. image | docker import - unum:debug-files; rm -r ./*""",
+        cwd=files,
+    )
     run("docker build --build-context build=docker-image://unum:debug-files --tag unum:debug .")
     return "unum:debug"
 
@@ -129,7 +134,9 @@ def spawn(loopback, tmp_path):
 
     def start(line, before=(), **variables):
         words = line.split() if isinstance(line, str) else line
-        return loopback.spawn([*before, PROGRAM, *words], variables, log=tmp_path / f"output{len(loopback.sandbox.processes)}")
+        return loopback.spawn(
+            [*before, PROGRAM, *words], variables, log=tmp_path / f"output{len(loopback.sandbox.processes)}"
+        )
 
     return start
 

@@ -38,7 +38,7 @@ def fields(message):
     while at < len(message):
         tag, value = number(), number()
         if tag & 7 == 2:
-            value, at = message[at:at + value], at + value
+            value, at = message[at : at + value], at + value
         found[tag >> 3] = value
     return found
 
@@ -77,10 +77,22 @@ class Calls:
         self.socket = socket.create_connection((member.address, CLIENT_PORT), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.stream, self.input, self.bodies = -1, b"", {}
-        self.output = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(WINDOW, 0, 0, struct.pack(">I", 1 << 30))
-        head = {":method": "POST", ":scheme": "http", ":path": method, ":authority": member.name, "content-type": "application/grpc"}
+        self.output = (
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+            + frame(SETTINGS, 0, 0)
+            + frame(WINDOW, 0, 0, struct.pack(">I", 1 << 30))
+        )
+        head = {
+            ":method": "POST",
+            ":scheme": "http",
+            ":path": method,
+            ":authority": member.name,
+            "content-type": "application/grpc",
+        }
         # The first call enters its fields in the connection's table, and later ones name them by number.
-        self.first_head = b"".join(b"\x40%c%s%c%s" % (len(key), key.encode(), len(text), text.encode()) for key, text in head.items())
+        self.first_head = b"".join(
+            b"\x40%c%s%c%s" % (len(key), key.encode(), len(text), text.encode()) for key, text in head.items()
+        )
         self.head = bytes(0x80 | 62 + index for index in reversed(range(len(head))))
 
     def begin(self, message):
@@ -127,11 +139,26 @@ class Member:
 
     def start(self):
         url = lambda host, port: f"http://{host.address}:{port}"
-        self.process = self.host.spawn([
-            os.path.abspath(tool(PROGRAM)), "--name", self.name, "--data-dir", self.host.sandbox.directory / self.name,
-            "--listen-client-urls", url(self, CLIENT_PORT), "--advertise-client-urls", url(self, CLIENT_PORT),
-            "--listen-peer-urls", url(self, PEER_PORT), "--initial-advertise-peer-urls", url(self, PEER_PORT),
-            "--initial-cluster", ",".join(f"{host.name}={url(host, PEER_PORT)}" for host in self.hosts)], stderr=subprocess.DEVNULL)
+        self.process = self.host.spawn(
+            [
+                os.path.abspath(tool(PROGRAM)),
+                "--name",
+                self.name,
+                "--data-dir",
+                self.host.sandbox.directory / self.name,
+                "--listen-client-urls",
+                url(self, CLIENT_PORT),
+                "--advertise-client-urls",
+                url(self, CLIENT_PORT),
+                "--listen-peer-urls",
+                url(self, PEER_PORT),
+                "--initial-advertise-peer-urls",
+                url(self, PEER_PORT),
+                "--initial-cluster",
+                ",".join(f"{host.name}={url(host, PEER_PORT)}" for host in self.hosts),
+            ],
+            stderr=subprocess.DEVNULL,
+        )
 
     def kill(self):
         self.process.kill()

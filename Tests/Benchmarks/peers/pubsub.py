@@ -62,10 +62,22 @@ def bare(host, count):
 
 def redis(host, count):
     return Server(
-        spawn(host, tool("redis-server"), "--port", PORT, "--maxclients", count + SPARE, "--protected-mode", "no", "--save", ""),
+        spawn(
+            host,
+            tool("redis-server"),
+            "--port",
+            PORT,
+            "--maxclients",
+            count + SPARE,
+            "--protected-mode",
+            "no",
+            "--save",
+            "",
+        ),
         subscribe=Exchange(b"SUBSCRIBE value\r\n", b":1\r\n"),
         read=Exchange(b"GET value\r\n", b"$-1"),
-        write=lambda value: f"PUBLISH value '{payload(value)}'\r\n".encode())
+        write=lambda value: f"PUBLISH value '{payload(value)}'\r\n".encode(),
+    )
 
 
 def nchan(host, count):
@@ -73,7 +85,8 @@ def nchan(host, count):
     (host.sandbox.directory / "nginx.conf").write_text(NCHAN % (count + count // 8 + SPARE, PORT))
     return Server(
         spawn(host, tool("nginx"), "-e", "stderr", "-p", host.sandbox.directory, "-c", "nginx.conf"),
-        write=lambda value: request("POST /set", body=payload(value)))
+        write=lambda value: request("POST /set", body=payload(value)),
+    )
 
 
 def nats(host, count):
@@ -81,7 +94,8 @@ def nats(host, count):
         spawn(host, tool("nats-server"), "--port", PORT),
         subscribe=Exchange(b'CONNECT {"verbose":false}\r\nSUB value 1\r\nPING\r\n', b"PONG"),
         read=Exchange(b"PING\r\n", b"PONG"),
-        write=lambda value: f"PUB value {len(payload(value))}\r\n{payload(value)}\r\n".encode())
+        write=lambda value: f"PUB value {len(payload(value))}\r\n{payload(value)}\r\n".encode(),
+    )
 
 
 def unum_streams(host, count):

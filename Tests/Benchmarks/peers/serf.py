@@ -19,7 +19,15 @@ EVENTS = 10  # Enough for a median, and each takes up to a second.
 def agent_command(name, address, seeds):
     """An agent with its defaults for a local network."""
     joins = [f"-retry-join={seed}" for seed in seeds if seed != address]
-    return [tool("serf"), "agent", f"-node={name}", f"-bind={address}", f"-rpc-addr={address}:7373", "-retry-interval=1s", *joins]
+    return [
+        tool("serf"),
+        "agent",
+        f"-node={name}",
+        f"-bind={address}",
+        f"-rpc-addr={address}:7373",
+        "-retry-interval=1s",
+        *joins,
+    ]
 
 
 class Agent:
@@ -51,8 +59,9 @@ class Agent:
                 self.events.setdefault(event.group(1), time.monotonic())
 
     def command(self, *words):
-        return subprocess.run(["serf", words[0], f"-rpc-addr={self.host.address}:7373", *words[1:]],
-                              capture_output=True, text=True)
+        return subprocess.run(
+            ["serf", words[0], f"-rpc-addr={self.host.address}:7373", *words[1:]], capture_output=True, text=True
+        )
 
     def statuses(self):
         said = self.command("members", "-format=json")

@@ -20,8 +20,12 @@ def shares(clients, nodes):
 
 def h2load(*runs):
     """Runs one h2load for each list of options, all at once. Returns the responses, and the bytes of their bodies."""
-    started = [subprocess.Popen(["h2load", f"--duration={ROUND_SECONDS * 1000:.0f}ms", *run], stdout=subprocess.PIPE, text=True)
-               for run in runs]
+    started = [
+        subprocess.Popen(
+            ["h2load", f"--duration={ROUND_SECONDS * 1000:.0f}ms", *run], stdout=subprocess.PIPE, text=True
+        )
+        for run in runs
+    ]
     responses = size = 0
     for said in [process.communicate()[0] for process in started]:
         found = re.search(r"(\d+) succeeded, 0 failed, 0 errored.* 0 3xx, 0 4xx, 0 5xx.*\((\d+)\) data", said, re.S)
@@ -49,8 +53,15 @@ class Unum:
 
     def rate(self, what, clients, nodes):
         method, path = self.REQUESTS[what]
-        return h2load(*(["--h1", f"-c{count}", "-H", f":method: {method}", f"http://{node.address}:{node.port}{path}"]
-                        for node, count in shares(clients, nodes)))[0] / ROUND_SECONDS
+        return (
+            h2load(
+                *(
+                    ["--h1", f"-c{count}", "-H", f":method: {method}", f"http://{node.address}:{node.port}{path}"]
+                    for node, count in shares(clients, nodes)
+                )
+            )[0]
+            / ROUND_SECONDS
+        )
 
     def connect(self, node, timeout):
         """A connection, and a function that writes over it and says whether that was acknowledged."""
@@ -78,9 +89,22 @@ class Etcd:
         method, message = (etcd.PUT, etcd.put(7)) if what == "write" else (etcd.RANGE, etcd.KEY)
         (body := self.directory / "body").write_bytes(etcd.framed(message))
         least = min(len(etcd.framed(node.call(method, message))) for node in nodes)
-        responses, size = h2load(*(
-            ["-c1", f"-m{count}", "-d", body, "-H", "content-type: application/grpc", "-H", "te: trailers",
-             f"http://{node.address}:{etcd.CLIENT_PORT}{method}"] for node, count in shares(clients, nodes)))
+        responses, size = h2load(
+            *(
+                [
+                    "-c1",
+                    f"-m{count}",
+                    "-d",
+                    body,
+                    "-H",
+                    "content-type: application/grpc",
+                    "-H",
+                    "te: trailers",
+                    f"http://{node.address}:{etcd.CLIENT_PORT}{method}",
+                ]
+                for node, count in shares(clients, nodes)
+            )
+        )
         # A call that fails has the status 200 too, but no body.
         assert size >= responses * least, f"etcd: {responses} answers to {method} have only {size} bytes"
         return responses / ROUND_SECONDS
@@ -103,7 +127,9 @@ class Etcd:
                     assert response, "etcd refused a transaction"
                     done += 2 in response
                     # Only successes change the key, so a winner's value is the first one plus their number, or a later one.
-                    calls.begin(etcd.increment(first + done if 2 in response else etcd.value_in(etcd.fields(response[3])[1])))
+                    calls.begin(
+                        etcd.increment(first + done if 2 in response else etcd.value_in(etcd.fields(response[3])[1]))
+                    )
                 calls.flush()
         for calls in connections.values():
             calls.close()

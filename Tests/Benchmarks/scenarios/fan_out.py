@@ -14,11 +14,11 @@ from unum_harness.hosts.loopback import Loopback
 from unum_harness.processes import stat_fields
 from unum_harness.waiting import meanwhile, until
 
-ROUNDS = 7          # A median of seven survives three bad rounds.
-IDLE_SECONDS = 3    # One period of Unum's heartbeats.
-WRITE_SECONDS = 3   # Several fan-outs to 10,000.
+ROUNDS = 7  # A median of seven survives three bad rounds.
+IDLE_SECONDS = 3  # One period of Unum's heartbeats.
+WRITE_SECONDS = 3  # Several fan-outs to 10,000.
 READ_PAUSE = 0.005  # Dozens of reads in one fan-out.
-PATIENCE = 60       # Seconds for a round, which takes less than one.
+PATIENCE = 60  # Seconds for a round, which takes less than one.
 PREFIX = 987654321  # Values begin with these digits, which occur nowhere else in a response.
 
 
@@ -28,7 +28,10 @@ class Subscribers:
     def __init__(self, sandbox, port, count, subscribe, polls=False):
         program = compile_c("scenarios/subscribers.c", sandbox.directory)
         command = [program, port, count, *map(bytes.decode, subscribe), PREFIX, "poll" if polls else "stream"]
-        self.process, self.round = sandbox.spawn(command, log=sandbox.directory / "subscribers.log", stdout=subprocess.PIPE), 0
+        self.process, self.round = (
+            sandbox.spawn(command, log=sandbox.directory / "subscribers.log", stdout=subprocess.PIPE),
+            0,
+        )
         self.await_round()
 
     @property
@@ -65,7 +68,9 @@ def is_idle(process):
     time.sleep(0.02)
     threads = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return process.processor_seconds() - before < 0.002 and all(stat_fields(thread.name)[0] != "R" for thread in threads)
+        return process.processor_seconds() - before < 0.002 and all(
+            stat_fields(thread.name)[0] != "R" for thread in threads
+        )
 
 
 def load_during(action, process):
@@ -118,7 +123,8 @@ class FanOut:
             "ms until the last has it": median(times) * 1000,
             "ms for the slowest read": median(reads) * 1000,
             "own KiB each": (process.mebibytes("RssAnon") - self.empty) * 1024 / self.count,
-            "idle % of a core": idle * 100}
+            "idle % of a core": idle * 100,
+        }
 
 
 def write_rate(node):

@@ -54,6 +54,10 @@ def statuses(node):
 
 
 def datagrams_sent(metrics):
-    counts = [count for name, count in metrics.items() if name.startswith("unum_datagrams_total") and 'direction="sent"' in name]
+    counts = [
+        count
+        for name, count in metrics.items()
+        if name.startswith("unum_datagrams_total") and 'direction="sent"' in name
+    ]
     assert counts, "the node does not tell how many datagrams it sent"
     return sum(counts)

@@ -18,7 +18,9 @@ HEAD = re.compile(rb"(?is)\r\ncontent-length: (\d+).*?\r\n\r\n")
 def build():
     """Builds `PROGRAM`, unless UNUM_BIN names it."""
     if not os.environ.get("UNUM_BIN"):
-        subprocess.run(["swift", "build", "-c", "release", "--product", "unum"], cwd=project.ROOT, check=True, stdout=sys.stderr)
+        subprocess.run(
+            ["swift", "build", "-c", "release", "--product", "unum"], cwd=project.ROOT, check=True, stdout=sys.stderr
+        )
 
 
 def compile_c(source, directory):
@@ -45,7 +47,7 @@ def skim(connection):
         if not (piece := connection.socket.recv(65_536)):
             raise ConnectionError(f"the connection ended after {data}")
         data += piece
-    return int(data[9:12]), data[head.end():]
+    return int(data[9:12]), data[head.end() :]
 
 
 def sent(interface, pid="self"):

@@ -9,10 +9,10 @@ from scenarios import lan
 from scenarios.measuring import sent
 from unum_harness.waiting import until
 
-KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
-STARTS = 5            # The median survives two starts that something else disturbed.
-SETTLE_SECONDS = 10   # News of the joins still travels for a few seconds.
-IDLE_SECONDS = 30     # Each monitored connection gets a post in this time, and Serf exchanges its whole state once.
+KILLS = 8  # The simulation shows the tail; this checks that real processes agree with it.
+STARTS = 5  # The median survives two starts that something else disturbed.
+SETTLE_SECONDS = 10  # News of the joins still travels for a few seconds.
+IDLE_SECONDS = 30  # Each monitored connection gets a post in this time, and Serf exchanges its whole state once.
 
 
 def idle(nodes):

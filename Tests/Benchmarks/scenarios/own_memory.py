@@ -15,8 +15,8 @@ from unum_harness.hosts.loopback import Loopback
 from unum_harness.processes import Sandbox
 from unum_harness.waiting import until
 
-WRITES = 30_000      # Enough to fill the trace several times.
-WATCHERS = 1000      # Nearly all that a node takes by default.
+WRITES = 30_000  # Enough to fill the trace several times.
+WATCHERS = 1000  # Nearly all that a node takes by default.
 SETTLE_SECONDS = 12  # A node returns free memory every ten seconds, and reads its certificate every two.
 
 PR_SET_THP_DISABLE = 41
@@ -32,8 +32,10 @@ def serve_as_voter(host, program):
     """A voter with keys, tokens and a certificate; and the option that names these secrets."""
     secrets = pathlib.Path(tempfile.mkdtemp(dir=host.sandbox.directory), "secrets")
     run([program, "keygen", secrets])
-    run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=unum -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt",
-        cwd=secrets)
+    run(
+        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=unum -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt",
+        cwd=secrets,
+    )
     option = f"--secrets-dir={secrets}"
     return serve(host, program, "--voters=a", "--initial=0", "--https=127.0.0.1:0", option, name="a", disk=True), option
 
@@ -84,7 +86,9 @@ def measure(program, names):
     # Some systems give each thread's stack a huge page, of 2 MiB. Children inherit the setting.
     ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
     with tempfile.TemporaryDirectory() as directory, Sandbox(directory) as sandbox:
-        measured = {name: [SITUATIONS[name](Loopback(sandbox), program) for _ in range(COPIES.get(name, 1))] for name in names}
+        measured = {
+            name: [SITUATIONS[name](Loopback(sandbox), program) for _ in range(COPIES.get(name, 1))] for name in names
+        }
         time.sleep(SETTLE_SECONDS)
         return {name: list(map(kibibytes, processes)) for name, processes in measured.items()}
 
@@ -92,4 +96,6 @@ def measure(program, names):
 def kibibytes(process):
     """This counts the pages. The kernel's running total, which `Process.mebibytes` reads, may lag by more than a limit's headroom."""
     assert process.poll() is None, process.output()
-    return int(re.search(r"(?m)^Anonymous:\s+(\d+) kB", pathlib.Path(f"/proc/{process.pid}/smaps_rollup").read_text())[1])
+    return int(
+        re.search(r"(?m)^Anonymous:\s+(\d+) kB", pathlib.Path(f"/proc/{process.pid}/smaps_rollup").read_text())[1]
+    )

@@ -4,7 +4,10 @@ from typing import NamedTuple
 
 from unum_harness.client import request
 
-MESH = ("traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "x-request-id: 5f0c7f0e-6f43-4a53-9d0b-0d1c2f3a4b5c")
+MESH = (
+    "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+    "x-request-id: 5f0c7f0e-6f43-4a53-9d0b-0d1c2f3a4b5c",
+)
 JSON = ("Accept: application/json",)
 CURL = ("User-Agent: curl/7.88.1", "Accept: */*")
 CONTEXT = '{"context":{"targetingKey":"user-1234","plan":"free"}}'

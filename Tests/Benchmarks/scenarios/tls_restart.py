@@ -19,7 +19,9 @@ PATIENCE = 300
 
 def await_streams(node, count):
     def streams():
-        assert all(process.poll() in (None, 0) for process in node.host.sandbox.processes), "a watch or the node has failed"
+        assert all(process.poll() in (None, 0) for process in node.host.sandbox.processes), (
+            "a watch or the node has failed"
+        )
         response = node.try_ask("GET /metrics")
         return parse_metrics(response.text)["unum_http_watchers"] if response.status == 200 else 0
 
@@ -30,7 +32,7 @@ def open_streams(node, count):
     """Returns the node's processor seconds. One watch starts after the other, so that no handshake is made in vain."""
     before = node.process.processor_seconds()
     for opened in range(0, count, len(ADDRESSES)):
-        urls = [f"https://{address}:8443" for address in ADDRESSES[:count - opened]]
+        urls = [f"https://{address}:8443" for address in ADDRESSES[: count - opened]]
         # The watches stand for other machines. At the node's own priority, they would leave it a hundredth of the cores.
         command = ["chrt", "--idle", 0, PROGRAM, "watch", "--ca-file", node.host.sandbox.directory / "root.pem", *urls]
         node.host.spawn(command, log=node.directory / "watches.log")
@@ -50,4 +52,5 @@ def measure(host, count):
     return {
         "processor s for the handshakes": handshakes,
         "s until all are back": time.monotonic() - began,
-        "processor s until then": node.process.processor_seconds()}
+        "processor s until then": node.process.processor_seconds(),
+    }

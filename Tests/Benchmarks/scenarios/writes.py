@@ -16,10 +16,10 @@ from scenarios.measuring import skim
 from unum_harness.client import request
 from unum_harness.waiting import until
 
-SETS = 100            # Enough for a 99th percentile that is not just the worst.
-WRITES_SECONDS = 20   # A thousand writes at 50 a second, so that one lost write in a thousand shows.
-TIMED_SECONDS = 13    # A hundred samples.
-SAMPLES_SECOND = 8    # Asking 50 nodes takes some milliseconds of a core each time.
+SETS = 100  # Enough for a 99th percentile that is not just the worst.
+WRITES_SECONDS = 20  # A thousand writes at 50 a second, so that one lost write in a thousand shows.
+TIMED_SECONDS = 13  # A hundred samples.
+SAMPLES_SECOND = 8  # Asking 50 nodes takes some milliseconds of a core each time.
 
 GET, GET_JSON = request("GET /get"), request("GET /get?format=json")
 
@@ -83,7 +83,9 @@ class Sample:
 
     def look(self):
         responses = ask_all(self.waiting, GET_JSON)
-        self.waiting = [connection for connection, response in responses.items() if generation(response) < self.generation]
+        self.waiting = [
+            connection for connection, response in responses.items() if generation(response) < self.generation
+        ]
         self.milliseconds = (time.monotonic() - self.start) * 1000
 
 
@@ -105,7 +107,9 @@ def write(connections, rate, seconds, every=None):
         writer, before = random.choice(connections), time.monotonic()
         written = generation(skim(writer.send(f"GET /set/{10**9 + number}?format=json")))
         if every and (number + 1) % every == 0:
-            samples.append(Sample(before, written, [connection for connection in connections if connection is not writer]))
+            samples.append(
+                Sample(before, written, [connection for connection in connections if connection is not writer])
+            )
     until(lambda: not follow(samples), what="all nodes have all writes", pause=0)
     return [sample.milliseconds for sample in samples]
 

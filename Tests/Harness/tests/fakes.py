@@ -190,8 +190,10 @@ class FlapsMembers(Honest):
 
     def members(self):
         lies = int(self.engine.clock.monotonic() / self.MOMENT) % 5 != 0
-        return [(address, "dead" if lies and address != self.engine.gossip_address(self.number) else status)
-                for address, status in super().members()]
+        return [
+            (address, "dead" if lies and address != self.engine.gossip_address(self.number) else status)
+            for address, status in super().members()
+        ]
 
 
 class InventsMembers(Honest):
@@ -390,9 +392,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(200, node.text() or str(stamp[1]), ETag=f'"{".".join(map(str, stamp))}"')
         elif path == "/members":
             listed = [(address, status, *node.told(address)) for address, status in node.members()]
-            self.respond(200, json.dumps({"members": [
-                {"address": f"{address}:{UDP_PORT}", "status": status, "generation": generation, "value": value}
-                for address, status, generation, value in listed]}))
+            self.respond(
+                200,
+                json.dumps(
+                    {
+                        "members": [
+                            {
+                                "address": f"{address}:{UDP_PORT}",
+                                "status": status,
+                                "generation": generation,
+                                "value": value,
+                            }
+                            for address, status, generation, value in listed
+                        ]
+                    }
+                ),
+            )
         elif path == "/watch":
             self.watched = tuple(map(int, self.headers["Last-Event-ID"].split(".")))
             self.respond(200, "", **{"Transfer-Encoding": "chunked"})
@@ -497,8 +512,12 @@ class FakeEngine(Engine):
         self.files, self.taken = [[]] * count, [""] * count
 
     def reach(self, one, other):
-        return one.runs and other.runs and not (one.paused or other.paused) and (
-            self.sides[one.number] == self.sides[other.number])
+        return (
+            one.runs
+            and other.runs
+            and not (one.paused or other.paused)
+            and (self.sides[one.number] == self.sides[other.number])
+        )
 
     def up(self):
         for node in self.nodes:
@@ -566,7 +585,8 @@ class FakeEngine(Engine):
         if self.encrypts:
             first, *others = self.nodes[node].read_keys(self.files[node])
             self.taken[node] = f"Keys: {keys.name(first)} encrypts all datagrams, and others are dropped" + (
-                f"; {len(others)} more key is accepted" if others else "")
+                f"; {len(others)} more key is accepted" if others else ""
+            )
 
     def logs(self, node):
         return self.taken[node]

@@ -65,10 +65,13 @@ def test_each_run_has_a_cut_long_enough_for_a_node_alone_to_miss_its_bound():
         steps, bound = plan.make(random.Random(seed), nodes, 60), Bounds().members_alone(nodes)
         cuts = [step for step in steps if step.action in {"disconnect", "split", "deafen"}]
         # Neither the node nor somebody else whom it should miss may change meanwhile.
-        changed = lambda node, since: any(
-            node in step.nodes and since < step.time <= since + bound for step in steps)
-        assert any(not changed(cut.nodes[0], cut.time) and not changed(node, cut.time)
-                   for cut in cuts for node in range(nodes) if node not in cut.nodes), seed
+        changed = lambda node, since: any(node in step.nodes and since < step.time <= since + bound for step in steps)
+        assert any(
+            not changed(cut.nodes[0], cut.time) and not changed(node, cut.time)
+            for cut in cuts
+            for node in range(nodes)
+            if node not in cut.nodes
+        ), seed
 
 
 def test_nodes_with_disks_are_killed_all_at_once_several_times_when_all_other_faults_are_over():
@@ -311,7 +314,9 @@ class TestJudge:
 
     def test_half_of_the_ends_must_be_noticed_soon(self):
         self.truth = Truth(3, BOUND, HANDOVER)
-        self.judge = Judge(self.truth, Bounds(), ["10.0.0.1", "10.0.0.2", "10.0.0.3"], lambda kind, text: self.found.append(kind))
+        self.judge = Judge(
+            self.truth, Bounds(), ["10.0.0.1", "10.0.0.2", "10.0.0.3"], lambda kind, text: self.found.append(kind)
+        )
         for node in range(3):
             self.truth.change(node, UP, 0.0, new_process=True)
         other = {**self.PEER, "address": "10.0.0.3:7946"}
@@ -332,7 +337,9 @@ class TestJudge:
         self.judge = Judge(self.truth, Bounds(), addresses, lambda _, text: self.found.append(text))
         for node in SEEDS, SEEDS + 1:
             self.truth.change(node, UP, 0.0, new_process=True)
-        ask = lambda now, *members: self.judge.observe(Observation(SEEDS, self.truth.view(), None, members=members), now)
+        ask = lambda now, *members: self.judge.observe(
+            Observation(SEEDS, self.truth.view(), None, members=members), now
+        )
         self.truth.change(1, UP, 1.0, new_process=True)
         ask(1.5, self.PEER)
         self.truth.change(1, DOWN, 2.0)
@@ -480,8 +487,12 @@ class TestJudge:
     def test_a_node_that_waits_may_not_contradict_itself(self, members):
         watch = Watch(mock.Mock(count=2), self.truth, self.judge, mock.Mock(), seed=1)
         watch.reading_ends.wait = mock.Mock(side_effect=[False, True])
-        with mock.patch.multiple(queries, stamp=mock.Mock(side_effect=queries.Contradiction), members=mock.Mock(side_effect=members),
-                                 ask=lambda *_: Response(200, {})):
+        with mock.patch.multiple(
+            queries,
+            stamp=mock.Mock(side_effect=queries.Contradiction),
+            members=mock.Mock(side_effect=members),
+            ask=lambda *_: Response(200, {}),
+        ):
             watch._read(0)
         assert self.found == ["invented"]
 
@@ -508,7 +519,8 @@ class FilesEngine(Engine):
     def logs(self, node):
         first, *others = self.rings[node]
         return f"Keys: {name(first)} encrypts all datagrams, and others are dropped" + (
-            f"; {len(others)} more key is accepted" if others else "")
+            f"; {len(others)} more key is accepted" if others else ""
+        )
 
 
 class TestKeys:
@@ -556,17 +568,33 @@ class TestKeys:
 
         with mock.patch.object(self.engine, "hang_up", hang_up):
             self.keys.rotate()
-        assert (self.engine.rings[1], self.engine.told.count(1), self.truth.with_old_keys) == ([self.keys.key], 1, set())
+        assert (self.engine.rings[1], self.engine.told.count(1), self.truth.with_old_keys) == (
+            [self.keys.key],
+            1,
+            set(),
+        )
 
 
-@pytest.mark.parametrize("said, has_clock", [
-    ("unum: HTTP_ADDR=none: this is not an address", True),
-    ("", False),
-    ("unum: /lib/x86_64-linux-gnu/libc.so.6: version `GLIBC_2.38' not found (required by /clock/libfaketime.so)", False),
-    ("ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded: ignored.\nunum: HTTP_ADDR=none: this is not an address", False),
-])
+@pytest.mark.parametrize(
+    "said, has_clock",
+    [
+        ("unum: HTTP_ADDR=none: this is not an address", True),
+        ("", False),
+        (
+            "unum: /lib/x86_64-linux-gnu/libc.so.6: version `GLIBC_2.38' not found (required by /clock/libfaketime.so)",
+            False,
+        ),
+        (
+            "ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded: ignored.\nunum: HTTP_ADDR=none: this is not an address",
+            False,
+        ),
+    ],
+)
 def test_containers_get_a_wrong_clock_only_if_the_program_is_seen_to_run_with_the_library(tmp_path, said, has_clock):
-    with mock.patch.object(clock, "library", return_value=__file__), mock.patch.object(docker, "output_of", return_value=said):
+    with (
+        mock.patch.object(clock, "library", return_value=__file__),
+        mock.patch.object(docker, "output_of", return_value=said),
+    ):
         assert ("skew" not in docker.DockerEngine(1, "unum", tmp_path).cannot()) == has_clock
 
 

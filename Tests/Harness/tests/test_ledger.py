@@ -7,7 +7,19 @@ from dataclasses import replace
 import pytest
 
 from unum_harness.chaos import voters
-from unum_harness.chaos.ledger import ADD, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, TIMED, UNKNOWN, Entry, violations
+from unum_harness.chaos.ledger import (
+    ADD,
+    DONE,
+    MISMATCH,
+    NOT_APPLIED,
+    PLAIN_READ,
+    READ,
+    SWAP,
+    TIMED,
+    UNKNOWN,
+    Entry,
+    violations,
+)
 
 
 def done(kind, begun, ended, number, expected=None):
@@ -22,9 +34,17 @@ HISTORIES = {
     "writes that overlap, in either order": ([done(ADD, 0, 2, 2), done(ADD, 1, 3, 1)], 2, ""),
     "an unknown write that took effect": ([FIRST_ADD, LOST_RESPONSE], 2, ""),
     "an unknown write that did not": ([FIRST_ADD, LOST_RESPONSE], 1, ""),
-    "an unknown write that took effect late": ([FIRST_ADD, LOST_RESPONSE, done(READ, 4, 5, 1), done(READ, 6, 7, 2)], 2, ""),
+    "an unknown write that took effect late": (
+        [FIRST_ADD, LOST_RESPONSE, done(READ, 4, 5, 1), done(READ, 6, 7, 2)],
+        2,
+        "",
+    ),
     "a plain read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0)], 1, ""),
-    "a condition that holds, and one that fails": ([done(SWAP, 0, 1, 1, 0), Entry(SWAP, MISMATCH, 2, 3, (1, 0), (0, 0))], 1, ""),
+    "a condition that holds, and one that fails": (
+        [done(SWAP, 0, 1, 1, 0), Entry(SWAP, MISMATCH, 2, 3, (1, 0), (0, 0))],
+        1,
+        "",
+    ),
     "a timer that ended": ([TIMER, done(READ, 1, 2, 2)], 2, ""),
     "a timer that ended early": ([TIMER, done(READ, 0.2, 0.9, 2)], 2, "invented"),
     "the end of an unknown timed write": ([replace(TIMER, outcome=UNKNOWN, stamp=None), done(READ, 1, 2, 2)], 2, ""),
@@ -40,11 +60,19 @@ HISTORIES = {
     "writes in the wrong order": ([done(ADD, 0, 1, 2), done(ADD, 2, 3, 1)], 2, "lost"),
     "a linearizable read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0), done(READ, 4, 5, 0)], 1, "lost"),
     "a failed condition that is behind": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, (0, 0), (1, 0))], 1, "lost"),
-    "a number that was shown and taken back": ([FIRST_ADD, LOST_RESPONSE, done(PLAIN_READ, 4, 5, 2), done(READ, 6, 7, 1)], 1, "lost"),
+    "a number that was shown and taken back": (
+        [FIRST_ADD, LOST_RESPONSE, done(PLAIN_READ, 4, 5, 2), done(READ, 6, 7, 1)],
+        1,
+        "lost",
+    ),
     "a number that was shown before it was written": ([done(PLAIN_READ, 0, 1, 1), done(ADD, 2, 3, 1)], 1, "lost"),
     "a gap that only a later write could fill": ([done(ADD, 0, 1, 2), LOST_RESPONSE], 2, "invented"),
     "a condition that was ignored": ([FIRST_ADD, done(SWAP, 2, 3, 2, 0)], 2, "invented"),
-    "a condition that failed although it held": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, (1, 0), (1, 0))], 1, "invented"),
+    "a condition that failed although it held": (
+        [FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, (1, 0), (1, 0))],
+        1,
+        "invented",
+    ),
 }
 
 

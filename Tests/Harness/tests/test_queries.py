@@ -32,21 +32,26 @@ def members_from(response):
         return queries.members(server.getsockname())
 
 
-@pytest.mark.parametrize("response", [
-    pytest.param(b"hello\r\n" + MEMBERS, id="no status"),
-    pytest.param(OK + b"A: 1\r\nA: 2\r\n" + MEMBERS, id="a field twice"),
-    pytest.param(OK + b"Content-Length: many\r\n" + MEMBERS, id="no length"),
-    pytest.param(OK + MEMBERS + b"\xff", id="no UTF-8"),
-    pytest.param(OK + MEMBERS + b" " * queries.MAXIMUM_RESPONSE_SIZE, id="too long"),
-    pytest.param(OK + MEMBERS.replace(b"7}", b"[7]}"), id="a wrong type"),
-])
+@pytest.mark.parametrize(
+    "response",
+    [
+        pytest.param(b"hello\r\n" + MEMBERS, id="no status"),
+        pytest.param(OK + b"A: 1\r\nA: 2\r\n" + MEMBERS, id="a field twice"),
+        pytest.param(OK + b"Content-Length: many\r\n" + MEMBERS, id="no length"),
+        pytest.param(OK + MEMBERS + b"\xff", id="no UTF-8"),
+        pytest.param(OK + MEMBERS + b" " * queries.MAXIMUM_RESPONSE_SIZE, id="too long"),
+        pytest.param(OK + MEMBERS.replace(b"7}", b"[7]}"), id="a wrong type"),
+    ],
+)
 def test_a_malformed_response_is_a_refusal(response):
     assert members_from(OK + MEMBERS)[0]["value"] == 7
     with pytest.raises(queries.Refused):
         members_from(response)
 
 
-@pytest.mark.parametrize("response", [OK + b"Content-Length: 999\r\n" + MEMBERS, OK + b"Date: Mon"], ids=["in the body", "in the head"])
+@pytest.mark.parametrize(
+    "response", [OK + b"Content-Length: 999\r\n" + MEMBERS, OK + b"Date: Mon"], ids=["in the body", "in the head"]
+)
 def test_a_response_that_is_cut_short_is_no_response(response):
     with pytest.raises(queries.NoResponse) as error:
         members_from(response)

@@ -12,16 +12,19 @@ from unum_harness.commands import run, tool
 from unum_harness.project import PROGRAM, ROOT
 
 
-@pytest.mark.parametrize("samples, grows", [
-    pytest.param(range(20, 32), True, id="one more in each cycle"),
-    pytest.param([20, 21, 22, 23, 90, 25, 26, 27, 28, 29, 30, 5], True, id="a leak among outliers"),
-    pytest.param([20] * 6 + [22] * 3 + [24] * 3, True, id="the least rise"),
-    pytest.param([20] * 6 + [21] * 3 + [22] * 3, False, id="less than that"),
-    pytest.param([20] * 12, False, id="constant"),
-    pytest.param([5, 10, 15, 20, 25, 30] + [35] * 6, False, id="a warm-up"),
-    pytest.param([20] * 9 + [40] * 3, False, id="one step"),
-    pytest.param([20] * 8 + [50, 20, 20, 90], False, id="spikes"),
-])
+@pytest.mark.parametrize(
+    "samples, grows",
+    [
+        pytest.param(range(20, 32), True, id="one more in each cycle"),
+        pytest.param([20, 21, 22, 23, 90, 25, 26, 27, 28, 29, 30, 5], True, id="a leak among outliers"),
+        pytest.param([20] * 6 + [22] * 3 + [24] * 3, True, id="the least rise"),
+        pytest.param([20] * 6 + [21] * 3 + [22] * 3, False, id="less than that"),
+        pytest.param([20] * 12, False, id="constant"),
+        pytest.param([5, 10, 15, 20, 25, 30] + [35] * 6, False, id="a warm-up"),
+        pytest.param([20] * 9 + [40] * 3, False, id="one step"),
+        pytest.param([20] * 8 + [50, 20, 20, 90], False, id="spikes"),
+    ],
+)
 def test_only_a_rise_that_goes_on_is_growth(samples, grows):
     assert keeps_growing(DESCRIPTORS, samples) == grows
 

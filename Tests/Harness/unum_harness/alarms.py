@@ -32,7 +32,9 @@ def await_raised(node, name, seen_by=None, within=PATIENCE):
 
 def await_ended(node, name, seen_by=None):
     """Waits until the alarm has ended without a restart."""
-    until(lambda: not gauges(node)[name] and f"Alarm {name} has ended" in node.log(), what=f"{name} ends on {node.name}")
+    until(
+        lambda: not gauges(node)[name] and f"Alarm {name} has ended" in node.log(), what=f"{name} ends on {node.name}"
+    )
     if seen_by:
         until(lambda: name not in _heard(node, seen_by), what=f"{seen_by.name} hears that {name} has ended")
 
@@ -44,8 +46,11 @@ def await_healthy(node):
 
 def _heard(node, asked):
     """The node's alarms in the status of another member. Names of members may be duplicated, but addresses are not."""
+
     def try_ask():
         members = asked.ask("GET /status", JSON).json["members"]
-        return {member["address"]: member for member in members if member["convergence"] in ("current", "behind")}.get(node.advertised())
+        return {member["address"]: member for member in members if member["convergence"] in ("current", "behind")}.get(
+            node.advertised()
+        )
 
     return until(try_ask, what=f"{node.name} answers {asked.name}").get("alarms", [])

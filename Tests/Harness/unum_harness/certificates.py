@@ -18,16 +18,23 @@ class Certificate:
         self.key, self.serial = key or ec.generate_private_key(ec.SECP256R1()), x509.random_serial_number()
         self.name = x509.Name.from_rfc4514_string(f"CN={self.serial}")
         signer, now = issuer or self, datetime.datetime.now(datetime.UTC).replace(tzinfo=None)
-        hosts = [x509.IPAddress(ipaddress.ip_address(name)) if name[0].isdigit() else x509.DNSName(name) for name in names]
+        hosts = [
+            x509.IPAddress(ipaddress.ip_address(name)) if name[0].isdigit() else x509.DNSName(name) for name in names
+        ]
         builder = x509.CertificateBuilder(
-            signer.name, self.name, self.key.public_key(), self.serial, *(now + datetime.timedelta(day) for day in days))
-        builder = builder.add_extension(x509.SubjectAlternativeName(hosts) if names else x509.BasicConstraints(True, None), not names)
+            signer.name, self.name, self.key.public_key(), self.serial, *(now + datetime.timedelta(day) for day in days)
+        )
+        builder = builder.add_extension(
+            x509.SubjectAlternativeName(hosts) if names else x509.BasicConstraints(True, None), not names
+        )
         own = builder.sign(signer.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
         self.chain = own + (issuer.chain if issuer and issuer is not AUTHORITY else "")
 
     def key_text(self, passphrase=None):
         encryption = serialization.BestAvailableEncryption(passphrase) if passphrase else serialization.NoEncryption()
-        return self.key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption).decode()
+        return self.key.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption
+        ).decode()
 
 
 AUTHORITY = Certificate()
@@ -40,7 +47,12 @@ def tls_options(directory, chain=GOOD.chain, key=None):
     """Writes the files, and returns the options that name them."""
     (directory / "root.pem").write_text(AUTHORITY.chain)
     (directory / "chain.pem").write_text(chain)
-    return "--tls-cert-file", directory / "chain.pem", "--tls-key-file", write_secret(directory / "key.pem", key or GOOD.key_text())
+    return (
+        "--tls-cert-file",
+        directory / "chain.pem",
+        "--tls-key-file",
+        write_secret(directory / "key.pem", key or GOOD.key_text()),
+    )
 
 
 def client_context():

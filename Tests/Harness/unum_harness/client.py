@@ -160,7 +160,9 @@ class Client:
 
     def connect(self, port=None, **options):
         """A connection that stays open until `disconnect`."""
-        self.connections.append(Connection((self.endpoint[0], port or self.endpoint[1]), make_socket=self.make_socket, **options))
+        self.connections.append(
+            Connection((self.endpoint[0], port or self.endpoint[1]), make_socket=self.make_socket, **options)
+        )
         return self.connections[-1]
 
     def disconnect(self):
@@ -169,7 +171,9 @@ class Client:
 
     def ask(self, *parts, machine=1, within=PATIENCE, **options):
         """The response to one request, such as "GET /get", on a connection of its own."""
-        with contextlib.closing(Connection(self.endpoint, machine, within=within, make_socket=self.make_socket)) as connection:
+        with contextlib.closing(
+            Connection(self.endpoint, machine, within=within, make_socket=self.make_socket)
+        ) as connection:
             return connection.ask(*parts, **options)
 
     def try_ask(self, *parts, within=10, **options):

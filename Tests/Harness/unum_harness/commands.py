@@ -36,7 +36,9 @@ def attempt(*command, **options):
 def unum(line, directory=None, before=(), **variables):
     """Runs the program to its end. `line` is a list of words, or is split at spaces. `before` is a command that runs it."""
     command = [*before, PROGRAM, *(line.split() if isinstance(line, str) else map(str, line))]
-    return subprocess.run(command, env=ENVIRONMENT | variables, cwd=directory, capture_output=True, text=True, timeout=90)
+    return subprocess.run(
+        command, env=ENVIRONMENT | variables, cwd=directory, capture_output=True, text=True, timeout=90
+    )
 
 
 def shell(script):

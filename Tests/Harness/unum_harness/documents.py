@@ -25,7 +25,8 @@ STARTS_NODES = r"unum (local|serve|--(?!version|help))"
 # What differs from run to run: times of day, free ports, incarnations and names of keys, and measured times.
 VARYING = (
     r"\d{4}-\d\d-\d\dT[\d:.]+Z|(?<=\d:)\d{5}\b|(?<!Hash )\b[0-9a-f]{16}\b"
-    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )[\d.]+')
+    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )[\d.]+'
+)
 
 
 @dataclasses.dataclass
@@ -44,7 +45,9 @@ class Command:
     def fits(self, output):
         """Whether the document shows this output, apart from spaces and from what varies."""
         shown, output = (re.sub(VARYING, "#", " ".join(text.split())) for text in (self.shown or "", output))
-        return self.shown is None or re.fullmatch(".*".join(re.escape(part.strip()) for part in shown.split("…")), output)
+        return self.shown is None or re.fullmatch(
+            ".*".join(re.escape(part.strip()) for part in shown.split("…")), output
+        )
 
 
 @functools.cache
@@ -64,7 +67,9 @@ def anchors(path):
 
 
 def dead_links(path):
-    links = [span.attrs["href"] for span in spans(path, "link_open")] + [span.attrs["src"] for span in spans(path, "image")]
+    links = [span.attrs["href"] for span in spans(path, "link_open")] + [
+        span.attrs["src"] for span in spans(path, "image")
+    ]
 
     def exists(link):
         file, _, anchor = link.partition("#")
@@ -79,7 +84,9 @@ def section(path, heading):
     """The tokens from this heading to the next."""
     tokens = parse(path)
     starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
-    (found,) = (tokens[start:end] for start, end in zip(starts, [*starts[1:], None]) if tokens[start + 1].content == heading)
+    (found,) = (
+        tokens[start:end] for start, end in zip(starts, [*starts[1:], None]) if tokens[start + 1].content == heading
+    )
     return found
 
 
@@ -88,23 +95,42 @@ def blocks(path, heading=None):
     tokens = section(path, heading) if heading else parse(path)
     for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
         if token.info == "sh":
-            commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.replace("\\\n", "").splitlines()]
+            commands = [
+                Command(re.sub(r"\s+# .*", "", line)) for line in token.content.replace("\\\n", "").splitlines()
+            ]
             commands[-1].shown = following.content if following.info == "text" else None
             yield commands
         elif token.info == "console":
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
-            languages = "text", "swift", "python", "yaml", "ini", "promql", "crontab", "nginx", "caddy", "haproxy", "mermaid"
+            languages = (
+                "text",
+                "swift",
+                "python",
+                "yaml",
+                "ini",
+                "promql",
+                "crontab",
+                "nginx",
+                "caddy",
+                "haproxy",
+                "mermaid",
+            )
             assert token.info in languages, token.content
 
 
 def recipe_for_instance(name="rollout", number=0, variables=""):
     """The blocks that prepare, start and try a further cluster, with this name, ports that are higher by `number`, and more variables."""
+
     def adapt(line):
         line = re.sub("7947|8081|8444", lambda port: str(int(port[0]) + number), line)
         return line.replace("rollout", name).replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
 
-    found = [commands for commands in blocks(ROOT / "deploy/README.md") if re.search("(unum.|cluster )rollout", commands[0].line)]
+    found = [
+        commands
+        for commands in blocks(ROOT / "deploy/README.md")
+        if re.search("(unum.|cluster )rollout", commands[0].line)
+    ]
     return [[Command(adapt(command.line), command.shown) for command in commands] for commands in found]
 
 
@@ -133,7 +159,9 @@ class Reader:
     def start(self, command):
         log = self.directory / f"node{len(self.network.processes)}.log"
         # Warnings of a busy machine would get into the output that the document shows.
-        process = self.network.spawn(self.shell(f"exec {command.script}"), log=log, stderr=None if command.shown else subprocess.STDOUT)
+        process = self.network.spawn(
+            self.shell(f"exec {command.script}"), log=log, stderr=None if command.shown else subprocess.STDOUT
+        )
         self.nodes.append(process)
         until(lambda: process.poll() is not None or re.search("HTTP|Ctrl-C", process.output()))
         assert process.poll() is None and command.fits(process.output()), process.output()
@@ -143,7 +171,9 @@ class Reader:
         attempts = []
 
         def works():
-            attempts.append(subprocess.run(self.shell(command.script), env=ENVIRONMENT, capture_output=True, text=True, timeout=600))
+            attempts.append(
+                subprocess.run(self.shell(command.script), env=ENVIRONMENT, capture_output=True, text=True, timeout=600)
+            )
             return attempts[-1].returncode == 0 and command.fits(attempts[-1].stdout)
 
         try:

@@ -16,7 +16,9 @@ class Node(Client):
     files, and `files` is the limit of open files.
     """
 
-    def __init__(self, host, *options, name, port, tokens=None, keys=None, disk=False, files=None, program=PROGRAM, **variables):
+    def __init__(
+        self, host, *options, name, port, tokens=None, keys=None, disk=False, files=None, program=PROGRAM, **variables
+    ):
         super().__init__(("127.0.0.1", port), host.socket)
         self.host, self.name, self.process, self.has_fixed_port = host, name, None, port != 0
         self.directory = host.sandbox.directory / f"{host.name}-{len(host.sandbox.nodes) + 1}"
@@ -62,7 +64,11 @@ class Node(Client):
     @property
     def secure_port(self):
         """Its HTTPS port, which it logs a moment after the other ports."""
-        return int(until(lambda: re.search(r"HTTPS \S+:(\d+), with a certificate", self.log()), what=f"{self.name} speaks TLS")[1])
+        return int(
+            until(
+                lambda: re.search(r"HTTPS \S+:(\d+), with a certificate", self.log()), what=f"{self.name} speaks TLS"
+            )[1]
+        )
 
     @property
     def url(self):

@@ -32,7 +32,11 @@ def parent_of(pid):
 
 
 def children_of(pid):
-    return [int(child) for file in pathlib.Path(f"/proc/{pid}/task").glob("*/children") for child in file.read_text().split()]
+    return [
+        int(child)
+        for file in pathlib.Path(f"/proc/{pid}/task").glob("*/children")
+        for child in file.read_text().split()
+    ]
 
 
 class Process(subprocess.Popen):
@@ -43,7 +47,9 @@ class Process(subprocess.Popen):
         environment = {name: str(value) for name, value in (ENVIRONMENT | (variables or {})).items()}
         with log.open("a") if log else contextlib.nullcontext() as file:
             streams = {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
-            super().__init__(["setpriv", "--pdeathsig", "KILL", *map(str, command)], env=environment, **streams | options)
+            super().__init__(
+                ["setpriv", "--pdeathsig", "KILL", *map(str, command)], env=environment, **streams | options
+            )
 
     def output(self):
         return self.log.read_text(errors="replace")
@@ -51,7 +57,11 @@ class Process(subprocess.Popen):
     def pause(self):
         """Sends SIGSTOP, and waits until the process stands still, which it does a moment later."""
         self.send_signal(signal.SIGSTOP)
-        until(lambda: re.search(r"\) [Tt] ", pathlib.Path(f"/proc/{self.pid}/stat").read_text()), what="it is paused", pause=0.001)
+        until(
+            lambda: re.search(r"\) [Tt] ", pathlib.Path(f"/proc/{self.pid}/stat").read_text()),
+            what="it is paused",
+            pause=0.001,
+        )
 
     def resume(self):
         self.send_signal(signal.SIGCONT)
@@ -68,7 +78,9 @@ class Process(subprocess.Popen):
         counts = collections.Counter()
         for thread in pathlib.Path(f"/proc/{self.pid}/task").iterdir():
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                counts[thread.name] = int(re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text())[1])
+                counts[thread.name] = int(
+                    re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text())[1]
+                )
         return counts
 
     def processor_seconds(self):

@@ -44,6 +44,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
 @contextlib.contextmanager
 def fake_node(status, body, kind="application/json"):
     """The address of a server that calls itself a ready node, and gives this response to every request."""
+
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             self.send_response(status)
@@ -128,7 +129,11 @@ def test_commands_send_their_token_and_a_broken_file_changes_no_token(start, tmp
     file = write_secret(tmp_path / "mine", tokens)
     node.reload("tokens", "write\n")
     until(lambda: "Keeping the old tokens: --token-file " in node.log())
-    assert unum(f"set 6 {node.url}", UNUM_TOKEN_FILE=file).stdout == unum(f"get {node.url} --token-file {file}").stdout == "6\n"
+    assert (
+        unum(f"set 6 {node.url}", UNUM_TOKEN_FILE=file).stdout
+        == unum(f"get {node.url} --token-file {file}").stdout
+        == "6\n"
+    )
     assert "wants a token. Name a file with one in --token-file" in complaint(unum(f"status {node.url}"), 1)
     wrong = write_secret(tmp_path / "wrong", f"write {'x' * 24}\n")
     assert "refused the token" in complaint(unum(f"status {node.url} --token-file {wrong}"), 1)
@@ -159,8 +164,13 @@ def test_a_node_that_waits_for_others_is_alive_but_not_ready(start):
 @pytest.mark.parametrize("command, status", [("health --http", 1), ("get", 2)])
 def test_a_command_needs_twelve_files_however_many_processors_there_are(node, command, status):
     few, enough = (
-        unum(f"{command} 127.0.0.1:{node.port}", before=["prlimit", f"--nofile={files}"], NIO_SINGLETON_GROUP_LOOP_COUNT="32")
-        for files in (8, 12))
+        unum(
+            f"{command} 127.0.0.1:{node.port}",
+            before=["prlimit", f"--nofile={files}"],
+            NIO_SINGLETON_GROUP_LOOP_COUNT="32",
+        )
+        for files in (8, 12)
+    )
     assert (few.returncode, enough.returncode) == (status, 0)
     assert "this process may open 8 files, and needs 12; raise ulimit -n" in few.stdout + few.stderr
 
@@ -169,10 +179,17 @@ def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
     node = start("--voters", "n1", "--initial", "7.10", disk=True)
     until(lambda: node.read().status == 200)
     for line, status, output in [
-            ("add -3", 0, "7\n"), ("get --etag", 0, "8.7\n"), ("set 1 --if 7.10", 4, ""), ("add 1 --if 8.6", 4, ""),
-            (f"add {2**63 - 1}", 4, ""), ("set -1 --if 8.7", 0, "-1\n"), ("add 3 --if 9.-1 --wait all", 0, "2\n"),
-            ("get --linearizable --etag --timeout 2m", 0, "10.2\n"), ("add 1 --etag --timeout 1m", 0, "11.3\n"),
-            ("set 5 --if 11.3 --etag --wait all --timeout 1m", 0, "12.5\n")]:
+        ("add -3", 0, "7\n"),
+        ("get --etag", 0, "8.7\n"),
+        ("set 1 --if 7.10", 4, ""),
+        ("add 1 --if 8.6", 4, ""),
+        (f"add {2**63 - 1}", 4, ""),
+        ("set -1 --if 8.7", 0, "-1\n"),
+        ("add 3 --if 9.-1 --wait all", 0, "2\n"),
+        ("get --linearizable --etag --timeout 2m", 0, "10.2\n"),
+        ("add 1 --etag --timeout 1m", 0, "11.3\n"),
+        ("set 5 --if 11.3 --etag --wait all --timeout 1m", 0, "12.5\n"),
+    ]:
         done = unum(f"{line} {node.url}")
         assert (done.returncode, done.stdout, done.stderr.count("\n")) == (status, output, bool(status)), line
     assert '"condition_failed"' in unum(f"set 1 --if 7.10 --json {node.url}").stdout

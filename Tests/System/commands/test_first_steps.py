@@ -21,29 +21,59 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
     assert "node1" in run([*local.host.enter, PROGRAM, *members])
 
 
-@pytest.mark.parametrize("line, advice", [
-    ("memebrs", "memebrs: no such command; use one of serve, local, "), ("help wacth", "wacth: no such command"),
-    ("set 5 --wiat majority", "Did you mean '--wait'? (see unum help set)"), ("add --timeuot=1s -5", "Did you mean '--timeout'?"),
-    ("set 5 -- --help", "Unexpected option '--help'"), ("set 5 --thn 3", "Did you mean '--then'?"), ("health --port 1", "an argument"),
-    ("get --linearisable", "Did you mean '--linearizable'?"), ("get --token-f a", "Did you mean '--token-file'?"),
-    ("get --seeds a", "Unknown option '--seeds'"), ("get --port 1", "an argument such as"), ("--data-dir x", "use --data <dir>"),
-    ("--token a", "use --token-file"), ("set 5 --token a", "use --token-file"), ("--tls", "use --https"), ("get --tls", "https://"),
-    ("get --http :1", "an argument such as"), ("set 5 --when 3", "'--then'?"), ("--voices a", "Unknown option '--voices' (see"),
-    ("get https://me:pass/word@a:1/b?token=c", "'https://…@a:1/…' is not the address")])
+@pytest.mark.parametrize(
+    "line, advice",
+    [
+        ("memebrs", "memebrs: no such command; use one of serve, local, "),
+        ("help wacth", "wacth: no such command"),
+        ("set 5 --wiat majority", "Did you mean '--wait'? (see unum help set)"),
+        ("add --timeuot=1s -5", "Did you mean '--timeout'?"),
+        ("set 5 -- --help", "Unexpected option '--help'"),
+        ("set 5 --thn 3", "Did you mean '--then'?"),
+        ("health --port 1", "an argument"),
+        ("get --linearisable", "Did you mean '--linearizable'?"),
+        ("get --token-f a", "Did you mean '--token-file'?"),
+        ("get --seeds a", "Unknown option '--seeds'"),
+        ("get --port 1", "an argument such as"),
+        ("--data-dir x", "use --data <dir>"),
+        ("--token a", "use --token-file"),
+        ("set 5 --token a", "use --token-file"),
+        ("--tls", "use --https"),
+        ("get --tls", "https://"),
+        ("get --http :1", "an argument such as"),
+        ("set 5 --when 3", "'--then'?"),
+        ("--voices a", "Unknown option '--voices' (see"),
+        ("get https://me:pass/word@a:1/b?token=c", "'https://…@a:1/…' is not the address"),
+    ],
+)
 def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
     done = unum(line)
     assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
 
 
 NO_MISTAKES = {
-    "UNUM_VALUE": "1", "UNUM_GENERATION": "1", "UNUM_PREVIOUS": "0", "UNUM_EMPTY": "", "UNUM_SERVICE_HOST": "10.0.0.1",
-    "UNUM_SERVICE_PORT_HTTP": "80", "UNUM_PORT": "tcp://10.0.0.1:80", "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1"}
+    "UNUM_VALUE": "1",
+    "UNUM_GENERATION": "1",
+    "UNUM_PREVIOUS": "0",
+    "UNUM_EMPTY": "",
+    "UNUM_SERVICE_HOST": "10.0.0.1",
+    "UNUM_SERVICE_PORT_HTTP": "80",
+    "UNUM_PORT": "tcp://10.0.0.1:80",
+    "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1",
+}
 
 
 def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(node):
-    done = unum("get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES)
+    done = unum(
+        "get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES
+    )
     assert (done.returncode, done.stdout) == (0, f"{node.stamp().split('.')[1]}\n")
-    assert [line.split()[1] for line in done.stderr.splitlines()] == ["UNUM_ADDRESS", "UNUM_CACHE", "UNUM_JSON", "UNUM_TOKEN"]
+    assert [line.split()[1] for line in done.stderr.splitlines()] == [
+        "UNUM_ADDRESS",
+        "UNUM_CACHE",
+        "UNUM_JSON",
+        "UNUM_TOKEN",
+    ]
     assert "secret\n" not in done.stderr and "; clients read UNUM_ADDR, " in done.stderr
 
 
@@ -57,12 +87,17 @@ def test_a_port_number_is_not_taken_for_a_variable_of_kubernetes(node):
 
 
 def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
-    variables = NO_MISTAKES | dict.fromkeys(["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x")
+    variables = NO_MISTAKES | dict.fromkeys(
+        ["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x"
+    )
     node = start("--log-format", "json", **variables)
     words = [json.loads(line)["message"].split() for line in node.log().splitlines() if "UNUM_" in line]
     assert [(line[0], line[-1]) for line in words] == [
-        ("UNUM_JOIN", "CLUSTER_ADDR?"), ("UNUM_LOG_LEVEL", "LOG_LEVEL?"), ("UNUM_SEEDS", "CLUSTER_ADDR?"),
-        ("UNUM_TOKEN_FILE", "TOKEN_FILE?")]
+        ("UNUM_JOIN", "CLUSTER_ADDR?"),
+        ("UNUM_LOG_LEVEL", "LOG_LEVEL?"),
+        ("UNUM_SEEDS", "CLUSTER_ADDR?"),
+        ("UNUM_TOKEN_FILE", "TOKEN_FILE?"),
+    ]
 
 
 def test_a_log_line_in_json_has_its_event_and_fields(start):
@@ -78,11 +113,17 @@ def test_directories_are_made_as_needed(start, spawn, tmp_path):
     until((tmp_path / "c/d/value").exists)
 
 
-@pytest.mark.parametrize("line, words", [
-    ("--data file/a/b", "file is not a directory"), ("--data file", "file is not a directory"),
-    ("--data shut/a/b", "may not enter shut"), ("--data fixed/a/b", "may not write in fixed"),
-    ("--token-file fixed/a/b", "there is no directory fixed/a"),
-    ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory")])
+@pytest.mark.parametrize(
+    "line, words",
+    [
+        ("--data file/a/b", "file is not a directory"),
+        ("--data file", "file is not a directory"),
+        ("--data shut/a/b", "may not enter shut"),
+        ("--data fixed/a/b", "may not write in fixed"),
+        ("--token-file fixed/a/b", "there is no directory fixed/a"),
+        ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory"),
+    ],
+)
 def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words):
     (tmp_path / "file").touch()
     (tmp_path / "shut").mkdir(0o600)

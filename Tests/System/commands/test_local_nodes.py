@@ -24,12 +24,30 @@ def host(network):
 def clusters(host, tmp_path):
     """That host with two secured clusters: shop holds 0 on the default port, and rollout holds 10 and has a voter."""
     host.run("/run/unum keygen /run/shop; /run/unum keygen /run/rollout")
-    host.run("cat > /etc/default/unum", "#HTTP_ADDR=:1\nCLUSTER_NAME=old\n CLUSTER_NAME = 'shop' \nSECRETS_DIR=/run/shop\n")
+    host.run(
+        "cat > /etc/default/unum", "#HTTP_ADDR=:1\nCLUSTER_NAME=old\n CLUSTER_NAME = 'shop' \nSECRETS_DIR=/run/shop\n"
+    )
     host.run("cat > /etc/default/unum@rollout", 'HTTP_ADDR="0.0.0.0:8081"\nSECRETS_DIR=/run/rollout\n')
     nodes = [
         host.start("--cluster", "shop", "--initial", "0", "--secrets-dir", "/run/shop"),
-        host.start("--cluster", "rollout", "--initial", "10", "--secrets-dir", "/run/rollout", "--bind", ":7947", "--http", ":8081",
-                   "--voters", "h1", "--data", tmp_path / "data", port=8081)]
+        host.start(
+            "--cluster",
+            "rollout",
+            "--initial",
+            "10",
+            "--secrets-dir",
+            "/run/rollout",
+            "--bind",
+            ":7947",
+            "--http",
+            ":8081",
+            "--voters",
+            "h1",
+            "--data",
+            tmp_path / "data",
+            port=8081,
+        ),
+    ]
     until(lambda: all(node.is_ready() for node in nodes))
     return host
 
@@ -43,20 +61,45 @@ def test_the_name_is_all_that_any_command_needs(clusters, spawn):
     assert [ask(clusters, f"get --cluster {name}").stdout for name in ("shop", "rollout")] == ["0\n", "10\n"]
     watch = spawn("watch --cluster rollout", clusters.enter)
     until(lambda: watch.output() == "10\n")
-    for line in "add 1", "set 0", "lock -- true", "members", "history", "trace", "status", "health", "health --voter h1":
+    for line in (
+        "add 1",
+        "set 0",
+        "lock -- true",
+        "members",
+        "history",
+        "trace",
+        "status",
+        "health",
+        "health --voter h1",
+    ):
         command, _, rest = line.partition(" ")
         done = ask(clusters, f"{command} --cluster rollout {rest}")
         assert done.returncode == 0, done
     assert ask(clusters, "get --cluster shop --etag").stdout == "0.0\n"
 
 
-@pytest.mark.parametrize("variables", [
-    {}, {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"},
-    {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"}])
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {},
+        {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"},
+        {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"},
+    ],
+)
 def test_a_bare_command_asks_the_node_of_its_variables_or_else_of_the_only_file(clusters, variables):
     clusters.run("rm /etc/default/unum@rollout" if variables else "rm /etc/default/unum")
     assert ask(clusters, "get", **variables).stdout == "10\n"
-    for line in "add 1", "set 0", "lock -- /run/unum get", "members", "history", "trace", "status", "health", "health --voter h1":
+    for line in (
+        "add 1",
+        "set 0",
+        "lock -- /run/unum get",
+        "members",
+        "history",
+        "trace",
+        "status",
+        "health",
+        "health --voter h1",
+    ):
         done = ask(clusters, line, **variables)
         assert done.returncode == 0, done
     assert ask(clusters, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
@@ -115,8 +158,11 @@ def test_health_takes_the_usual_addresses_and_needs_no_secrets(clusters):
 
 def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clusters):
     for option, variables in [
-            ("--secrets-dir /run/shop", {}), ("--token-file /run/shop/tokens", {}),
-            ("", {"UNUM_SECRETS_DIR": "/run/shop"}), ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"})]:
+        ("--secrets-dir /run/shop", {}),
+        ("--token-file /run/shop/tokens", {}),
+        ("", {"UNUM_SECRETS_DIR": "/run/shop"}),
+        ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"}),
+    ]:
         assert "refused the token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
@@ -133,14 +179,18 @@ def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(cluste
     assert ask(clusters, "set 2 --secrets-dir /run/shop :8080").stdout == "2\n"
     assert ask(clusters, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080").stdout == "3\n"
     # Neither a backup nor a watch nor a second node of the same cluster is another cluster.
-    clusters.run("cd /etc/default; mv unum@rollout unum@rollout.bak; echo CLUSTER_NAME=other > unum-watch@other; cp unum unum@second")
+    clusters.run(
+        "cd /etc/default; mv unum@rollout unum@rollout.bak; echo CLUSTER_NAME=other > unum-watch@other; cp unum unum@second"
+    )
     assert ask(clusters, "set 4 --secrets-dir /run/shop").stdout == "4\n"
 
 
 def test_a_user_who_may_not_read_the_tokens_is_told_whose_they_are_if_the_node_wants_one(clusters):
     clusters.run("chgrp daemon /run/rollout")
     for line, status in ("get --cluster rollout", 1), ("lock --cluster rollout -- true", 69):
-        assert "/run/rollout/tokens is only for the user root and the group daemon" in complaint(ask(clusters, line, NOBODY), status)
+        assert "/run/rollout/tokens is only for the user root and the group daemon" in complaint(
+            ask(clusters, line, NOBODY), status
+        )
     clusters.run("sed -i /^read/d /run/rollout/tokens")
     until(lambda: ask(clusters, "get --cluster rollout", NOBODY).stdout == "10\n")
 
@@ -158,7 +208,9 @@ def test_a_file_that_is_wrong_or_unreadable_is_named_and_disturbs_no_other_clust
 def test_a_certificate_does_not_keep_a_command_from_the_plain_port_at_the_hosts_own_address(host):
     host.run("/run/unum keygen /run/secrets")
     host.start("--cluster", "own", "--secrets-dir", "/run/secrets")
-    host.run("touch /run/secrets/ca.crt; cat > /etc/default/unum@own", "HTTP_ADDR=10.0.0.1:8080\nSECRETS_DIR=/run/secrets\n")
+    host.run(
+        "touch /run/secrets/ca.crt; cat > /etc/default/unum@own", "HTTP_ADDR=10.0.0.1:8080\nSECRETS_DIR=/run/secrets\n"
+    )
     until(lambda: ask(host, "get --cluster own").stdout == "42\n")
 
 
@@ -173,7 +225,10 @@ def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_o
     for name, text in ("ca.crt", AUTHORITY.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
         write_secret(tmp_path / "secrets" / name, text)
     far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
-    nodes = [each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1") for each in (far, near)]
+    nodes = [
+        each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1")
+        for each in (far, near)
+    ]
     near.run("cat > /etc/default/unum", f"SECRETS_DIR={tmp_path}/secrets\nHTTPS_ADDR=:8443\n")
     until(lambda: all(node.is_ready() for node in nodes))
     far.run(f"{PROGRAM} set 5 --secrets-dir {tmp_path}/secrets")

@@ -20,7 +20,19 @@ import time
 
 import pytest
 
-from unum_harness.commands import LOST, NOT_ACQUIRED, NOT_STARTED, UNAVAILABLE, USAGE, complaint, run, shell, tool, unum, write_secret
+from unum_harness.commands import (
+    LOST,
+    NOT_ACQUIRED,
+    NOT_STARTED,
+    UNAVAILABLE,
+    USAGE,
+    complaint,
+    run,
+    shell,
+    tool,
+    unum,
+    write_secret,
+)
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import PATIENCE, until
@@ -86,8 +98,12 @@ def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(l
         assert (process.returncode, output.split()[0], errors, voter.read().json["value"]) == (status, "hello", "", 0)
         tokens.append(int(output.split()[1]))
     assert tokens == sorted(set(tokens))
-    assert unum(["lock", voter.url, "--", "sh", "-c", "echo $# $UNUM_FENCING_TOKEN", *"x" * 50_001], UNUM_FENCING_TOKEN="0").stdout == \
-        f"50000 {tokens[-1] + 2}\n"
+    assert (
+        unum(
+            ["lock", voter.url, "--", "sh", "-c", "echo $# $UNUM_FENCING_TOKEN", *"x" * 50_001], UNUM_FENCING_TOKEN="0"
+        ).stdout
+        == f"50000 {tokens[-1] + 2}\n"
+    )
     assert unum(f"lock {voter.url} -- echo -- --help --for --for").stdout == "-- --help --for --for\n"
 
 
@@ -122,12 +138,16 @@ def test_each_reason_not_to_run_has_its_status(voter, node):
             assert done.stderr == "" if "quiet" in option and "holds" in words else words in done.stderr
 
 
-@pytest.mark.parametrize("caller", [
-    'UNUM_FENCING_TOKEN_FILE=a UNUM_VALUES=b exec "$@"',
-    'ulimit -Sn 12; umask 077; exec nice -n 7 ionice -c3 taskset 1 "$@"',
-    """exec 3< /dev/zero 5> /dev/null 200< /; ulimit -Sn 100 -Ss 4000; exec env $'WORD=\\xe9' $'\\xff.x=' "$@" $'\\xe9' '' """,
-    'exec 2>&-; exec chrt --batch 0 env --ignore-signal=HUP,CHLD,PIPE --block-signal=TERM "$@"',
-], ids=["plain", "priorities", "descriptors and bytes", "signals"])
+@pytest.mark.parametrize(
+    "caller",
+    [
+        'UNUM_FENCING_TOKEN_FILE=a UNUM_VALUES=b exec "$@"',
+        'ulimit -Sn 12; umask 077; exec nice -n 7 ionice -c3 taskset 1 "$@"',
+        """exec 3< /dev/zero 5> /dev/null 200< /; ulimit -Sn 100 -Ss 4000; exec env $'WORD=\\xe9' $'\\xff.x=' "$@" $'\\xe9' '' """,
+        'exec 2>&-; exec chrt --batch 0 env --ignore-signal=HUP,CHLD,PIPE --block-signal=TERM "$@"',
+    ],
+    ids=["plain", "priorities", "descriptors and bytes", "signals"],
+)
 def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
     (tmp_path / "probe.py").write_text(PROBE)
     # It has no first line for an interpreter, which `execvp` forgives.
@@ -135,7 +155,9 @@ def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
     (tmp_path / "script").chmod(0o755)
 
     def seen(*wrapper):
-        with Process([*shell(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        with Process(
+            [*shell(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+        ) as process:
             view = json.loads(process.stdout.readline())
             if "watch" in wrapper:
                 process.terminate()
@@ -151,21 +173,29 @@ def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
 @pytest.mark.parametrize("name", ["INT", "QUIT", "TERM", "HUP", "USR1", "USR2"])
 def test_a_signal_goes_where_it_would_without_the_lock(lock, name):
     # A process takes lower numbers first. So the worker reports SIGWINCH only after any signal that has reached it before.
-    holder = lock(f"""import os, signal
+    holder = lock(
+        f"""import os, signal
 wanted = {{signal.SIG{name}, signal.SIGWINCH}}
 signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
 worker = os.fork()
 worker and print(flush=True)
 print(signal.sigwait(wanted).name, flush=True)
-worker and (os.kill(worker, signal.SIGWINCH), os.wait())""", shell=sys.executable)
+worker and (os.kill(worker, signal.SIGWINCH), os.wait())""",
+        shell=sys.executable,
+    )
     holder.stdout.readline()
     holder.send_signal(signal.Signals[f"SIG{name}"])
-    assert holder.communicate(timeout=PATIENCE)[0].split() == [f"SIG{name}", f"SIG{name}" if name in ("INT", "QUIT") else "SIGWINCH"]
+    assert holder.communicate(timeout=PATIENCE)[0].split() == [
+        f"SIG{name}",
+        f"SIG{name}" if name in ("INT", "QUIT") else "SIGWINCH",
+    ]
 
 
 @pytest.mark.parametrize("second", [None, signal.SIGTERM, signal.SIGINT])
 def test_after_sigterm_the_lock_is_kept_until_the_group_is_empty_or_another_signal_kills_it(lock, voter, second):
-    holder = lock("exec 3<&0; (trap '' INT; trap 'echo stopping' TERM; echo; until read end <&3; do :; done; echo clean) & wait")
+    holder = lock(
+        "exec 3<&0; (trap '' INT; trap 'echo stopping' TERM; echo; until read end <&3; do :; done; echo clean) & wait"
+    )
     holder.stdout.readline()
     holder.terminate()
     assert holder.stdout.readline() == "stopping\n" and "setsid" not in holder.stderr.readline()
@@ -200,14 +230,23 @@ def test_a_killed_supervisor_takes_the_whole_run_along(lock, before):
 
 def wrappers(address):
     """Commands that run their arguments in another process group or session. `su` passes them on to a shell."""
-    return {"su": ["su", "root", "-s", "/bin/sh", "-c", '"$@"; true', "--", "sh"], "timeout": ["timeout", "1000"],
-            "job control": ["bash", "-c", 'set -m; "$@" & wait', "bash"], "watch": [PROGRAM, "watch", "--timeout", "1h", address, "--exec"]}
+    return {
+        "su": ["su", "root", "-s", "/bin/sh", "-c", '"$@"; true', "--", "sh"],
+        "timeout": ["timeout", "1000"],
+        "job control": ["bash", "-c", 'set -m; "$@" & wait', "bash"],
+        "watch": [PROGRAM, "watch", "--timeout", "1h", address, "--exec"],
+    }
 
 
 @pytest.mark.parametrize("wrapper", wrappers(""))
 @pytest.mark.parametrize("end", ["lost", "killed", "killed with its children"])
 def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wrapper, end):
-    holder = lock("trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait", "--for", "3s", before=wrappers(voter.url)[wrapper])
+    holder = lock(
+        "trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait",
+        "--for",
+        "3s",
+        before=wrappers(voter.url)[wrapper],
+    )
     children = [int(holder.stdout.readline()) for _ in range(2)]
     if end == "lost":
         voter.ask("POST /set/7")
@@ -238,6 +277,7 @@ def test_the_watchdog_is_told_of_daemons_without_the_marker_and_of_their_end(loc
     try:
         until(lambda: "(stopped)" in pathlib.Path(f"/proc/{watchdog}/status").read_text())
         with open(f"/proc/{watchdog}/fd/0", "r+b", buffering=0) as pipe:
+
             def line_with(*processes):
                 line = pipe.readline() if select.select([pipe], [], [], 0)[0] else b""
                 return set(map(int, line.split())) == set(processes) and line
@@ -263,8 +303,24 @@ def test_the_watchdog_stops_the_commands_descendants_and_group_before_it_searche
     (slow := tmp_path / "grep").write_text(f"#!/bin/sh\nwhile [ -e {slow} ]; do sleep 0.05; done")
     slow.chmod(0o755)
     script = "echo $$ $(trap '' HUP; sleep 100 > /dev/null & echo $!); setsid sh -c 'sleep 100 & echo $$ $!; wait'"
-    holder = loopback.spawn(["unshare", "--mount", "sh", "-c", f'mount --bind {slow} /bin/grep && exec "$@"', "sh",
-                             PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES)
+    holder = loopback.spawn(
+        [
+            "unshare",
+            "--mount",
+            "sh",
+            "-c",
+            f'mount --bind {slow} /bin/grep && exec "$@"',
+            "sh",
+            PROGRAM,
+            "lock",
+            voter.url,
+            "--",
+            "sh",
+            "-c",
+            script,
+        ],
+        **PIPES,
+    )
     processes = [int(word) for _ in range(2) for word in holder.stdout.readline().split()]
     assert len(processes) == 4
     holder.kill()
@@ -290,16 +346,28 @@ def test_a_daemon_is_ended_before_the_release_and_is_named_with_the_option(lock,
     assert re.search(rf"sleep \({daemon}\).*--keep-daemons", holder.stderr.read())
 
 
-@pytest.mark.parametrize("start, status", [("setsid -f {}", 0), ("(setsid {}; true) &", 0), ("setsid -f {}", 124)],
-                         ids=["orphan", "child of a process that is left", "after a timeout"])
-def test_a_daemon_that_refuses_signals_keeps_the_lock_only_if_the_command_was_interrupted(voter, loopback, start, status):
-    script = start.format("setpriv --reuid 65534 sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'") + f"\nread end; exit {status}"
-    holder = loopback.spawn(["setpriv", "--bounding-set", "-kill", PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES)
+@pytest.mark.parametrize(
+    "start, status",
+    [("setsid -f {}", 0), ("(setsid {}; true) &", 0), ("setsid -f {}", 124)],
+    ids=["orphan", "child of a process that is left", "after a timeout"],
+)
+def test_a_daemon_that_refuses_signals_keeps_the_lock_only_if_the_command_was_interrupted(
+    voter, loopback, start, status
+):
+    script = (
+        start.format("setpriv --reuid 65534 sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'")
+        + f"\nread end; exit {status}"
+    )
+    holder = loopback.spawn(
+        ["setpriv", "--bounding-set", "-kill", PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES
+    )
     daemon = int(holder.stdout.readline())
     try:
         print(file=holder.stdin, flush=True)
         if status == 0:
-            assert holder.wait(PATIENCE) == 0 and re.search(rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read())
+            assert holder.wait(PATIENCE) == 0 and re.search(
+                rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read()
+            )
         else:
             assert "sending SIGTERM" in holder.stderr.readline() and "still running" in holder.stderr.readline()
         assert (voter.read().json["value"] == 0) == (status == 0)
@@ -520,7 +588,9 @@ def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp
 def at_a_terminal(script):
     """Runs a script. Yields its shell, and a function that waits for a text and then types."""
     ours, its = pty.openpty()
-    shell = Process(["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], stdin=its, stdout=its, stderr=its)
+    shell = Process(
+        ["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], stdin=its, stdout=its, stderr=its
+    )
     seen = bytearray()
 
     def shows(text):
@@ -541,11 +611,22 @@ def at_a_terminal(script):
         os.close(its)
 
 
-@pytest.mark.parametrize("before, wrapper", [
-    ("", ""), ("< /dev/null", ""), ("", "timeout --foreground 100"), ("set -m;", "timeout 100"), ("set -m;", "env --ignore-signal=TTIN")])
+@pytest.mark.parametrize(
+    "before, wrapper",
+    [
+        ("", ""),
+        ("< /dev/null", ""),
+        ("", "timeout --foreground 100"),
+        ("set -m;", "timeout 100"),
+        ("set -m;", "env --ignore-signal=TTIN"),
+    ],
+)
 def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, before, wrapper):
     asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
-    with at_a_terminal(f"{before} {PROGRAM} lock {voter.url} -- {wrapper} sh -c '{asking}'; read a; echo got $a") as (_, expect):
+    with at_a_terminal(f"{before} {PROGRAM} lock {voter.url} -- {wrapper} sh -c '{asking}'; read a; echo got $a") as (
+        _,
+        expect,
+    ):
         expect(b"first?", b"one\n")
         # This reply begins with Ctrl-Z.
         expect(b"got one", b"\x1atwo\n")
@@ -563,7 +644,10 @@ def test_the_rest_of_a_pipeline_has_the_terminal(voter, script, first):
 
 @pytest.mark.parametrize("first", ["true", "read a"], ids=["plain", "with the terminal"])
 def test_ctrl_c_ends_the_script_around_it_too(voter, first):
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{first}; echo runs; exec sleep 100'; exit 0") as (shell, expect):
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{first}; echo runs; exec sleep 100'; exit 0") as (
+        shell,
+        expect,
+    ):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
         assert (shell.wait(PATIENCE), voter.read().json["value"]) == (-signal.SIGINT, 0)
@@ -580,7 +664,8 @@ def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first,
 
 def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
     (script := tmp_path / "script").write_text(
-        f"trap 'exit 0' INT; read a; ({DAEMON}) | cat > {tmp_path}/daemon; echo runs; while :; do sleep 0.05; done")
+        f"trap 'exit 0' INT; read a; ({DAEMON}) | cat > {tmp_path}/daemon; echo runs; while :; do sleep 0.05; done"
+    )
     with at_a_terminal(f"{PROGRAM} lock --keep-daemons {voter.url} -- sh {script}; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
@@ -615,24 +700,54 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     lease = 5
     # A sync outlasts a round of copies, which is a tenth of the lease. A renewal may wait for two, as the copies of the one before
     # it get a sync too. So longer syncs would leave the promise, which is for writes that take a fifth of the lease.
-    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "disk.so", "-xc", "-"], input=f"""#include <unistd.h>
+    run(
+        ["cc", "-shared", "-fPIC", "-o", tmp_path / "disk.so", "-xc", "-"],
+        input=f"""#include <unistd.h>
         int fsync(int file) {{ if (!access("{tmp_path}/slow", F_OK)) usleep({lease * 100_000}); return 0; }}
-        int fdatasync(int file) {{ return fsync(file); }}""")
-    addresses, servers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"], [network.host(f"10.0.0.{number}/24") for number in (53, 54)]
+        int fdatasync(int file) {{ return fsync(file); }}""",
+    )
+    addresses, servers = (
+        ["10.0.0.1", "10.0.0.2", "10.0.0.3"],
+        [network.host(f"10.0.0.{number}/24") for number in (53, 54)],
+    )
     zones = [server.serve_names({"nodes": addresses}) for server in servers]
     nodes = [network.host(f"{address}/24") for address in addresses]
     for host in nodes:
         host.resolver.write_text("nameserver 10.0.0.54\n")
-    nodes = [host.start("--join", "nodes", "--voters", "h3,h4,h5", "--initial", "0", "--data", tmp_path / host.name,
-                        LD_PRELOAD=tmp_path / "disk.so") for host in nodes]
+    nodes = [
+        host.start(
+            "--join",
+            "nodes",
+            "--voters",
+            "h3,h4,h5",
+            "--initial",
+            "0",
+            "--data",
+            tmp_path / host.name,
+            LD_PRELOAD=tmp_path / "disk.so",
+        )
+        for host in nodes
+    ]
     hosts = [network.host(f"10.0.0.{number}/24") for number in range(11, 16)]
     (file := tmp_path / "turns").touch()
     # A child writes, and ignores SIGTERM. It goes on until the test asks for a clean end.
     append = f"echo $UNUM_FENCING_TOKEN $0 $SUPERVISOR >> {file}"
-    script = f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait; kill $WRAPPER"
+    script = (
+        f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait; kill $WRAPPER"
+    )
     for index, (host, wrapper) in enumerate(zip(hosts, [[], *wrappers("nodes").values()])):
         host.resolver.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
-        command = ["sh", "-c", 'export SUPERVISOR=$PPID WRAPPER=$$; exec "$@"', "sh", *wrapper, "sh", "-c", script, str(index)]
+        command = [
+            "sh",
+            "-c",
+            'export SUPERVISOR=$PPID WRAPPER=$$; exec "$@"',
+            "sh",
+            *wrapper,
+            "sh",
+            "-c",
+            script,
+            str(index),
+        ]
         line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", *command])
         host.spawn(["sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
 
@@ -697,13 +812,19 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
 
 def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothing(network, tmp_path):
     line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "deploy/docs/Locks.md").read_text(), re.M)[1]
-    nodes = network.cluster(3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True)
+    nodes = network.cluster(
+        3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True
+    )
     until(lambda: all(node.try_ask("GET /get?linearizable").status == 200 for node in nodes))
     jobs = []
     for node in nodes:
         script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
         jobs.append(node.host.spawn(["sh", "-c", script], stdout=subprocess.PIPE, text=True))
-    assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [("", 75), ("", 75), ("ran\n", 0)]
+    assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [
+        ("", 75),
+        ("", 75),
+        ("ran\n", 0),
+    ]
 
 
 def test_the_recipes_unit_is_valid(tmp_path):

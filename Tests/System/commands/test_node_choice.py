@@ -25,7 +25,9 @@ def cut_off(network, node, others):
 
 def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, spawn, tmp_path):
     certificate = Certificate("peers", issuer=AUTHORITY)
-    alone, *others = network.cluster(3, "--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text()))
+    alone, *others = network.cluster(
+        3, "--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text())
+    )
     client = network.host("10.0.0.9/24")
     client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
 
@@ -94,7 +96,9 @@ def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network,
 
 def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        value = run([PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT)
+        value = run(
+            [PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT
+        )
     assert value == node.ask("GET /get").text
 
 
@@ -114,7 +118,9 @@ def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is
     assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
 
 
-@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"])
+@pytest.mark.parametrize(
+    "command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"]
+)
 def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
     before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
     assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before

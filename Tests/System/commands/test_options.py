@@ -14,28 +14,69 @@ from unum_harness.waiting import until
 TWICE = "given more than once; give it only once"
 
 
-@pytest.mark.parametrize("line, words", [
-    *((line, "") for line in (
-        "serve --http x", "--name", "--join ''", "--name 'two\nlines' --bind 'x\ny'", "local --nodes 0", "local --nodes 101",
-        "local --nodes many", "local --http-port 65536", "local --log-format xml",
-        "set x", "set", "get 'a b'", "set 5 --wait most", "set 5 --wait=-3", "set 5 --wait 0", "trace --last soon")),
-    *(("--port 8080", ours) for ours in ("--http :<port>", "--bind :<port>", "--join <host>")),
-    ("serve --seeds a", "--join <host[:port],…>"), ("--cluster-addr a", "--join <host[:port],…>"), ("local --port 1", "--http-port <port>"),
-    ("--jion a", "Did you mean '--join'? (see unum help serve)"), ("--loglevel info", "Did you mean '--log-level'?"),
-    ("--name a --name b", f"--name: {TWICE}"), ("serve --size=3 --size 3", f"--size: {TWICE}"), ("--alone --alone", f"--alone: {TWICE}"),
-    ("--log-level info --name a --log-level=debug", TWICE), ("local --nodes 2 --nodes=3", TWICE), ("get --json --json", TWICE),
-    ("set -5 --wait all --wait 1", TWICE), ("watch --json --json", TWICE), ("health --http=:1 --http=:2", TWICE),
-    ("--join none --join a", "'none' cannot be used with hosts"), ("--notify=a,None", "'none' cannot be used with hosts"),
-    ("--join a --join ''", "names no host"), ("--allowed-host a:1 --allowed-host b", "is not a plain host name"),
-    ("trace --last 1h", "--last 1h: not a time from 1ms to 10m; "), ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
-    ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"), ("watch --bit=-1", "not a bit"),
-    ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag: cannot be used with --json"),
-    ("add 1 --etag --json", "--etag: cannot be used with --json"), ("add 1 --timeout 3m", "from 1ms to 2m"),
-    ("set 1 --timeout 0", "--timeout 0: "),
-    ("get --timeout 1s", "add --linearizable"), ("health :1 --http :2", "cannot be used with an address"),
-    ("--name a --voters a,b,c", "--data"),
-    ("local --voters a,b,c", "give 1, 3 or 5"), ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", TWICE),
-    ("local --nodes 2 --voters 3", "more voters than nodes"), ("--name a --voters a,b,a", "--voters")])
+@pytest.mark.parametrize(
+    "line, words",
+    [
+        *(
+            (line, "")
+            for line in (
+                "serve --http x",
+                "--name",
+                "--join ''",
+                "--name 'two\nlines' --bind 'x\ny'",
+                "local --nodes 0",
+                "local --nodes 101",
+                "local --nodes many",
+                "local --http-port 65536",
+                "local --log-format xml",
+                "set x",
+                "set",
+                "get 'a b'",
+                "set 5 --wait most",
+                "set 5 --wait=-3",
+                "set 5 --wait 0",
+                "trace --last soon",
+            )
+        ),
+        *(("--port 8080", ours) for ours in ("--http :<port>", "--bind :<port>", "--join <host>")),
+        ("serve --seeds a", "--join <host[:port],…>"),
+        ("--cluster-addr a", "--join <host[:port],…>"),
+        ("local --port 1", "--http-port <port>"),
+        ("--jion a", "Did you mean '--join'? (see unum help serve)"),
+        ("--loglevel info", "Did you mean '--log-level'?"),
+        ("--name a --name b", f"--name: {TWICE}"),
+        ("serve --size=3 --size 3", f"--size: {TWICE}"),
+        ("--alone --alone", f"--alone: {TWICE}"),
+        ("--log-level info --name a --log-level=debug", TWICE),
+        ("local --nodes 2 --nodes=3", TWICE),
+        ("get --json --json", TWICE),
+        ("set -5 --wait all --wait 1", TWICE),
+        ("watch --json --json", TWICE),
+        ("health --http=:1 --http=:2", TWICE),
+        ("--join none --join a", "'none' cannot be used with hosts"),
+        ("--notify=a,None", "'none' cannot be used with hosts"),
+        ("--join a --join ''", "names no host"),
+        ("--allowed-host a:1 --allowed-host b", "is not a plain host name"),
+        ("trace --last 1h", "--last 1h: not a time from 1ms to 10m; "),
+        ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
+        ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"),
+        ("watch --bit=-1", "not a bit"),
+        ("add x", "as in unum add 5"),
+        ("set 5 --if 5", "--if 5: not a stamp"),
+        ("get --etag --json", "--etag: cannot be used with --json"),
+        ("add 1 --etag --json", "--etag: cannot be used with --json"),
+        ("add 1 --timeout 3m", "from 1ms to 2m"),
+        ("set 1 --timeout 0", "--timeout 0: "),
+        ("get --timeout 1s", "add --linearizable"),
+        ("health :1 --http :2", "cannot be used with an address"),
+        ("--name a --voters a,b,c", "--data"),
+        ("local --voters a,b,c", "give 1, 3 or 5"),
+        ("local --voters 2", "give 1, 3 or 5"),
+        ("local --voters 3 --voters 1", TWICE),
+        ("local --nodes 2 --voters 3", "more voters than nodes"),
+        ("--name a --voters a,b,a", "--voters"),
+    ],
+)
 def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
     assert words in complaint(unum(shlex.split(line)), 64)
 
@@ -56,12 +97,16 @@ def test_the_value_of_every_option_is_read():
         assert complaint(unum([flag, "\1"]), 64).startswith(f"unum: {flag} ")
 
 
-@pytest.mark.parametrize("option, change, words", [
-    ("--token-file", "rm secret", "cannot be read (No such file or directory)"),
-    ("--token-file", "chmod 644 secret", "every user of this machine may read or change it"),
-    ("--token-file", "rm secret; mkfifo -m 600 secret", "is not a regular file"),
-    ("--token-file", "echo write short > secret", "the token in line 1 has 5 characters"),
-    ("--key-file", '"$1" keygen > secret; chmod 644 secret', "may read or change it; run chmod o= on it, and make")])
+@pytest.mark.parametrize(
+    "option, change, words",
+    [
+        ("--token-file", "rm secret", "cannot be read (No such file or directory)"),
+        ("--token-file", "chmod 644 secret", "every user of this machine may read or change it"),
+        ("--token-file", "rm secret; mkfifo -m 600 secret", "is not a regular file"),
+        ("--token-file", "echo write short > secret", "the token in line 1 has 5 characters"),
+        ("--key-file", '"$1" keygen > secret; chmod 644 secret', "may read or change it; run chmod o= on it, and make"),
+    ],
+)
 def test_a_wrong_file_of_secrets_is_refused(tmp_path, option, change, words):
     write_secret(tmp_path / "secret", "write abcdefghijklmnopqrstuvwxyz\n")
     line = complaint(unum(f"{option} secret", tmp_path, shell(f'{change}; exec "$@"')), 64)
@@ -91,7 +136,10 @@ def test_the_help_names_the_commands_own_log_level(command, level):
 def test_the_help_lists_every_command(line):
     done = unum(line, COLUMNS="80")
     assert (done.returncode, done.stderr) == (0, "")
-    commands = {command["commandName"] for command in json.loads(unum("--experimental-dump-help").stdout)["command"]["subcommands"]}
+    commands = {
+        command["commandName"]
+        for command in json.loads(unum("--experimental-dump-help").stdout)["command"]["subcommands"]
+    }
     assert all(f"\n  {name} " in done.stdout for name in commands - {"help"})
 
 
@@ -100,9 +148,13 @@ def test_the_help_of_serve_has_every_option_in_a_titled_group():
     assert "[CLUSTER_ADDR;" in groups and set(re.findall(r"--[a-z-]+", rest)) <= {"--help", "--version"}
 
 
-@pytest.mark.parametrize("redirection, reason", [("> /dev/full", "No space left on device"), ("<&- >&-", "Bad file descriptor")])
+@pytest.mark.parametrize(
+    "redirection, reason", [("> /dev/full", "No space left on device"), ("<&- >&-", "Bad file descriptor")]
+)
 def test_output_that_cannot_be_written_is_a_failure(redirection, reason):
-    assert f"standard output: cannot be written: {reason}" in complaint(unum("keygen", before=shell(f'exec "$@" {redirection}')), 1)
+    assert f"standard output: cannot be written: {reason}" in complaint(
+        unum("keygen", before=shell(f'exec "$@" {redirection}')), 1
+    )
 
 
 def test_a_reader_of_the_help_that_went_away_is_no_crash(tmp_path):
@@ -143,16 +195,31 @@ SHELLS = {
         $argv[1] --generate-completion-script fish | source
         for line in $argv[2..]
           string join -- ' ' (complete --do-complete $line | string replace --regex '\t.*' '')
-        end"""}
+        end""",
+}
 COMPLETIONS = {
-    "unum me": "members", "unum members --al": "--all", "unum set 5 --wai": "--wait", "unum get --lin": "--linearizable",
-    "unum add 1 --i": "--if", "unum local --vo": "--voters", "unum --jo": "--join", "unum --name a --dr": "--drain",
-    "unum serve --jo": "--join", "unum --log-level w": "warning", "unum local --log-format j": "json", "unum --trace-from a": "any",
-    "unum set 5 --wait m": "majority", "unum --data /pro": "/proc", "unum get --ca-file /proc/upt": "/proc/uptime"}
+    "unum me": "members",
+    "unum members --al": "--all",
+    "unum set 5 --wai": "--wait",
+    "unum get --lin": "--linearizable",
+    "unum add 1 --i": "--if",
+    "unum local --vo": "--voters",
+    "unum --jo": "--join",
+    "unum --name a --dr": "--drain",
+    "unum serve --jo": "--join",
+    "unum --log-level w": "warning",
+    "unum local --log-format j": "json",
+    "unum --trace-from a": "any",
+    "unum set 5 --wait m": "majority",
+    "unum --data /pro": "/proc",
+    "unum get --ca-file /proc/upt": "/proc/uptime",
+}
 
 
 @pytest.mark.parametrize("name", SHELLS)
 def test_a_shell_completes(name):
     command = [tool(name), *(["--no-config"] if name == "fish" else []), "-c", SHELLS[name], PROGRAM, *COMPLETIONS]
-    done = subprocess.run(command, env=ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(
+        command, env=ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}, capture_output=True, text=True, timeout=120
+    )
     assert [word.rstrip("/") for word in done.stdout.splitlines()] == list(COMPLETIONS.values()), done.stderr

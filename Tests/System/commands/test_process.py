@@ -65,7 +65,9 @@ def test_a_node_leaves_when_its_terminal_closes(start, redirection):
     stays = start()
     ours, its = pty.openpty()
     # The first terminal that the leader of a session opens becomes its own.
-    goes = start("--join", stays.address, wrapper=["setsid", *shell(f'exec <> {os.ttyname(its)}; exec "$@" {redirection}')])
+    goes = start(
+        "--join", stays.address, wrapper=["setsid", *shell(f'exec <> {os.ttyname(its)}; exec "$@" {redirection}')]
+    )
     until(lambda: stays.statuses().get("n2") == "alive")
     os.close(ours)
     assert goes.process.wait(PATIENCE) == 0
@@ -73,14 +75,32 @@ def test_a_node_leaves_when_its_terminal_closes(start, redirection):
 
 
 def test_a_preloaded_library_that_adds_a_variable_hides_no_argument(node, tmp_path):
-    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "agent.so", "-xc", "-"], input="""#include <stdlib.h>
-        __attribute__((constructor)) static void announce(void) { setenv("AGENT_OPTIONS", "on", 0); }""")
-    for line in ["--version"], ["help", "get"], ["get", node.url], ["get", "--cluster", "", node.url], ["get", "--no-such-option"]:
+    run(
+        ["cc", "-shared", "-fPIC", "-o", tmp_path / "agent.so", "-xc", "-"],
+        input="""#include <stdlib.h>
+        __attribute__((constructor)) static void announce(void) { setenv("AGENT_OPTIONS", "on", 0); }""",
+    )
+    for line in (
+        ["--version"],
+        ["help", "get"],
+        ["get", node.url],
+        ["get", "--cluster", "", node.url],
+        ["get", "--no-such-option"],
+    ):
         plain, preloaded = unum(line), unum(line, LD_PRELOAD=str(tmp_path / "agent.so"))
-        assert (preloaded.returncode, preloaded.stdout, preloaded.stderr) == (plain.returncode, plain.stdout, plain.stderr)
+        assert (preloaded.returncode, preloaded.stdout, preloaded.stderr) == (
+            plain.returncode,
+            plain.stdout,
+            plain.stderr,
+        )
     script = "echo $# $AGENT_OPTIONS; kill $PPID"
-    assert unum(["watch", node.url, "--exec", "sh", "-c", script, "sh", "", "x" * 100_000, ""],
-                LD_PRELOAD=str(tmp_path / "agent.so")).stdout == "3 on\n"
+    assert (
+        unum(
+            ["watch", node.url, "--exec", "sh", "-c", script, "sh", "", "x" * 100_000, ""],
+            LD_PRELOAD=str(tmp_path / "agent.so"),
+        ).stdout
+        == "3 on\n"
+    )
 
 
 def test_a_local_cluster_shares_a_value_and_ends_cleanly(spawn):
@@ -94,9 +114,16 @@ def test_a_local_cluster_shares_a_value_and_ends_cleanly(spawn):
 
 
 @pytest.mark.parametrize("is_blocking", [True, False])
-@pytest.mark.parametrize("line, signals, statuses", [
-    ("serve", [signal.SIGTERM], {0}), ("--drain 600", [signal.SIGTERM, signal.SIGINT], {130, 143}), ("--bind x", [], {64}),
-    ("local --nodes 2 --log-level info", [signal.SIGTERM], {0}), ("local --nodes 2 --log-level info", [signal.SIGTERM] * 2, {0, 143})])
+@pytest.mark.parametrize(
+    "line, signals, statuses",
+    [
+        ("serve", [signal.SIGTERM], {0}),
+        ("--drain 600", [signal.SIGTERM, signal.SIGINT], {130, 143}),
+        ("--bind x", [], {64}),
+        ("local --nodes 2 --log-level info", [signal.SIGTERM], {0}),
+        ("local --nodes 2 --log-level info", [signal.SIGTERM] * 2, {0, 143}),
+    ],
+)
 def test_a_process_ends_although_nobody_reads_its_log(network, is_blocking, line, signals, statuses):
     reader, writer = os.pipe2(os.O_NONBLOCK)
     with open(reader), open(writer):
@@ -120,9 +147,17 @@ def test_lines_of_the_log_that_get_lost_are_counted(start):
 OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
 
 
-@pytest.mark.parametrize("stream, options, form", [
-    (OWN_STREAM, "", r"<6>info .*|<5>notice .*|<4>warning .*"), (OWN_STREAM, "--log-format json", "{.*"),
-    (OWN_STREAM, "--size x", "<3>unum: .*"), ("1:2", "", r"\d.*"), ("", "", r"\d.*"), ("x", "", r"\d.*")])
+@pytest.mark.parametrize(
+    "stream, options, form",
+    [
+        (OWN_STREAM, "", r"<6>info .*|<5>notice .*|<4>warning .*"),
+        (OWN_STREAM, "--log-format json", "{.*"),
+        (OWN_STREAM, "--size x", "<3>unum: .*"),
+        ("1:2", "", r"\d.*"),
+        ("", "", r"\d.*"),
+        ("x", "", r"\d.*"),
+    ],
+)
 def test_only_the_journal_gets_priorities(spawn, stream, options, form):
     node = spawn(f"{ANY_PORTS} {options}", shell(f'JOURNAL_STREAM={stream} exec "$@"'))
     until(lambda: "Ready: " in node.output() or node.poll())
@@ -147,8 +182,10 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
         hears("STATUS=Value 5, generation 1; 2 of 2 members active")
         other.kill()
         until(lambda: b"1 of 1 members active; down or unreachable: n2" in manager.recv(4096))
-        hears("STATUS=Value 5, generation 1; 1 of 1 members active. "
-              f"Alarm cut_off: {node.name} cannot reach n2, so its value may be out of date")
+        hears(
+            "STATUS=Value 5, generation 1; 1 of 1 members active. "
+            f"Alarm cut_off: {node.name} cannot reach n2, so its value may be out of date"
+        )
         node.process.terminate()
         hears("STOPPING=1 STATUS= EXTEND_TIMEOUT_USEC=11000000")
         hears("WATCHDOG=1")
@@ -167,17 +204,25 @@ def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
     until(lambda: "Cannot tell the service manager at /nowhere/socket: No such file or directory\n" in node.log())
 
 
-@pytest.mark.parametrize("bind, http, has_tokens, advice", [
-    ("0.0.0.0", "0.0.0.0", False, "UDP.* or HTTP.* require a key and a token"),
-    ("127.0.0.1", "0.0.0.0", False, "HTTP.* require a token"),
-    ("0.0.0.0", "127.0.0.1", False, "UDP.* require a key"), ("0.0.0.0", "0.0.0.0", True, "UDP.* require a key"),
-    ("127.0.0.1", "0.0.0.0", True, None), ("127.0.0.1", "127.0.0.1", False, None)])
+@pytest.mark.parametrize(
+    "bind, http, has_tokens, advice",
+    [
+        ("0.0.0.0", "0.0.0.0", False, "UDP.* or HTTP.* require a key and a token"),
+        ("127.0.0.1", "0.0.0.0", False, "HTTP.* require a token"),
+        ("0.0.0.0", "127.0.0.1", False, "UDP.* require a key"),
+        ("0.0.0.0", "0.0.0.0", True, "UDP.* require a key"),
+        ("127.0.0.1", "0.0.0.0", True, None),
+        ("127.0.0.1", "127.0.0.1", False, None),
+    ],
+)
 def test_the_start_says_what_keys_and_tokens_do_not_cover(network, bind, http, has_tokens, advice):
     tokens = f"write {'w' * 24}\n" if has_tokens else None
     node = network.host("10.0.0.1/24").start("--bind", bind, "--http", f"{http}:8080", "--join", "none", tokens=tokens)
     until(lambda: " Ready: " in node.log())
     said = re.findall("Anyone who can reach (.*)", node.log())
-    assert len(said) == bool(advice) and all(re.match(rf"{advice}, or keep.*; see --(key|token)-file", line) for line in said)
+    assert len(said) == bool(advice) and all(
+        re.match(rf"{advice}, or keep.*; see --(key|token)-file", line) for line in said
+    )
 
 
 def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):
@@ -185,7 +230,10 @@ def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):
     for line in "serve", "local --nodes 2":
         for files in 12, 20, 63:
             done = unum(line, before=["prlimit", f"--nofile={files}"])
-            assert done.returncode == 1 and f"may open {files} files, and a node needs at least 64; raise the limit" in done.stderr
+            assert (
+                done.returncode == 1
+                and f"may open {files} files, and a node needs at least 64; raise the limit" in done.stderr
+            )
 
 
 def test_a_node_without_a_free_file_idles_until_it_has_one(start):
@@ -219,9 +267,16 @@ def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
     assert first.rest() == b""
 
 
-@pytest.mark.parametrize("variables, has_more", [
-    ({}, False), ({"GLIBC_TUNABLES": "glibc.malloc.tcache_count=7"}, False),
-    ({"MALLOC_ARENA_MAX": "4"}, True), ({"GLIBC_TUNABLES": "glibc.malloc.arena_max=4"}, True)], ids=str)
+@pytest.mark.parametrize(
+    "variables, has_more",
+    [
+        ({}, False),
+        ({"GLIBC_TUNABLES": "glibc.malloc.tcache_count=7"}, False),
+        ({"MALLOC_ARENA_MAX": "4"}, True),
+        ({"GLIBC_TUNABLES": "glibc.malloc.arena_max=4"}, True),
+    ],
+    ids=str,
+)
 def test_all_threads_share_one_memory_arena_unless_the_operator_wants_more(start, variables, has_more):
     node = start(**variables).writable()
     # Each further arena reserves an aligned block of 64 MiB, and most of that block stays inaccessible.

@@ -78,7 +78,11 @@ def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_pat
     until(lambda: "key_change_unfinished" in node.log() and unum(line).returncode == status)
     for done in unum(f"{line} --token-file {file}"), unum(line, UNUM_TOKEN_FILE=file):
         assert done.returncode == status and f"\nAlarm key_change_unfinished: {node.name} accepts" in done.stdout
-    for done in unum(line), unum(line, UNUM_TOKEN_FILE="/missing"), unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"):
+    for done in (
+        unum(line),
+        unum(line, UNUM_TOKEN_FILE="/missing"),
+        unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"),
+    ):
         assert (done.returncode, done.stdout.count("\n"), done.stderr) == (status, 1, "")
 
 
@@ -200,5 +204,9 @@ def test_the_origin_of_a_value_is_the_member_that_brought_it(start):
 @pytest.mark.skipif(not clock.library(), reason="it needs libfaketime")
 def test_a_clock_that_is_days_ahead_is_a_note(start, tmp_path):
     node = start()
-    start("--join", node.address, **clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "faketime.so"), FAKETIME="+3d"))
+    start(
+        "--join",
+        node.address,
+        **clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "faketime.so"), FAKETIME="+3d"),
+    )
     until(lambda: "\nNote: A member's clock is or was days ahead" in node.ask("GET /status").text)

@@ -29,7 +29,9 @@ class Watch(Process):
 
     def __init__(self, command, directory):
         self.directory, self.lines, self.successes = directory, queue.Queue(), queue.Queue()
-        super().__init__(command, {"INHERITED": "yes"}, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        super().__init__(
+            command, {"INHERITED": "yes"}, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):
@@ -82,11 +84,15 @@ def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_h
         assert os.path.samestat(os.fstat(first.fileno()), (tmp_path / "value").stat())
     changed = node.ask("POST /set/-2").stamp
     assert one.line() == f"{changed} [1] -2 yes"
-    assert [one.successes.get(timeout=PATIENCE) for _ in "12"] == [f"unum: sh succeeded, for the value {value}" for value in (1, -2)]
+    assert [one.successes.get(timeout=PATIENCE) for _ in "12"] == [
+        f"unum: sh succeeded, for the value {value}" for value in (1, -2)
+    ]
 
 
-@pytest.mark.parametrize("script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"])
-@pytest.mark.parametrize("bit, on", [(3, 8), (63, -2**63)])
+@pytest.mark.parametrize(
+    "script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"]
+)
+@pytest.mark.parametrize("bit, on", [(3, 8), (63, -(2**63))])
 def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, watch, tmp_path, script, bit, on):
     one = watch("--bit", str(bit), *(["--file", "value"] if script else []), script=script)
     assert one.line() == ("0 [] 0" if script else "0")
@@ -117,7 +123,10 @@ def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_s
         manager.bind(f"\0unum-test-{os.getpid()}")
         manager.settimeout(PATIENCE)
         one = watch("--file", "value", script=script, before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
-        for status, messages in [(3, {b"STATUS=sh failed with status 3, for the value 1"}), (0, {b"READY=1", b"STATUS="})] * bool(script):
+        for status, messages in [
+            (3, {b"STATUS=sh failed with status 3, for the value 1"}),
+            (0, {b"READY=1", b"STATUS="}),
+        ] * bool(script):
             until(lambda: one.line() == "1 after []")
             assert not select.select([manager], [], [], 0)[0]
             one.end_run(status)
@@ -131,7 +140,12 @@ def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
     assert one.line() == "1 after []"
     until(lambda: "watch_failing" not in alarms.raised(node))
     one.end_run(3)
-    until(lambda: f'the watch "sh on {socket.gethostname()}, process {one.pid}" at 127.0.0.1 cannot' in node.ask("GET /status").text)
+    until(
+        lambda: (
+            f'the watch "sh on {socket.gethostname()}, process {one.pid}" at 127.0.0.1 cannot'
+            in node.ask("GET /status").text
+        )
+    )
     ends = node.log().count("Alarm watch_failing has ended")
     until(lambda: one.line() == "1 after []")
     # The retry runs throughout this long poll.
@@ -169,7 +183,9 @@ def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
     assert node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site").status == 403
     for query in "", "?failing=a%0A%1B%22" + "x" * 900, "?failing=b":
         node.watch(query)
-    detail = r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + f'…" at 127.0.0.1 and 1 more cannot apply the value from {node.name}'
+    detail = (
+        r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + f'…" at 127.0.0.1 and 1 more cannot apply the value from {node.name}'
+    )
     until(lambda: [alarm["detail"] for alarm in node.ask("GET /status?format=json").json["alarms"]] == [detail])
     node.disconnect()
     until(lambda: "watch_failing" not in alarms.raised(node))
@@ -213,7 +229,11 @@ def test_a_run_that_fails_is_tried_again_later_and_even_the_previous_value_then_
 
 
 def test_a_run_that_takes_too_long_is_killed_with_its_children_even_if_it_ignores_the_signal(watch):
-    one = watch("--timeout", "1s", script="[ -e tried ] && exec echo again; trap '' TERM; touch tried; sleep 100 & echo $$ $!; wait")
+    one = watch(
+        "--timeout",
+        "1s",
+        script="[ -e tried ] && exec echo again; trap '' TERM; touch tried; sleep 100 & echo $$ $!; wait",
+    )
     processes = one.line().split()
     assert one.line() == "unum: killed sh ({}), sleep ({}), still running 5 s after SIGTERM".format(*processes)
     assert one.line() == "unum: sh took longer than 1 s (--timeout), for the value 1; trying again within 1 s"
@@ -234,7 +254,9 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
 
 
 def test_a_run_that_is_stopped_can_still_clean_up_at_its_timeout(watch):
-    one = watch("--timeout", "1s", script="[ -e tried ] && exit; trap 'echo cleaned up; exit' TERM; : > tried; kill -STOP $$")
+    one = watch(
+        "--timeout", "1s", script="[ -e tried ] && exit; trap 'echo cleaned up; exit' TERM; : > tried; kill -STOP $$"
+    )
     assert one.line() == "cleaned up"
 
 
@@ -250,7 +272,7 @@ def test_what_a_run_leaves_gets_notice_and_time_and_does_not_count_against_the_t
 
 def test_a_daemon_that_makes_its_session_after_the_command_has_ended_stays(node, watch):
     late = "while kill -0 $$ 2> /dev/null; do :; done; sleep 0.2; exec setsid sleep 100"
-    one = watch(script=f'[ $UNUM_VALUE = 2 ] && exec echo next; ({late}) & echo $!')
+    one = watch(script=f"[ $UNUM_VALUE = 2 ] && exec echo next; ({late}) & echo $!")
     daemon = one.line()
     node.ask("POST /set/2")
     assert one.line() == "next" and is_running(daemon)
@@ -259,7 +281,11 @@ def test_a_daemon_that_makes_its_session_after_the_command_has_ended_stays(node,
 
 def test_as_a_subreaper_it_collects_orphans_during_a_run_and_still_gets_the_commands_status(watch):
     # 36 is PR_SET_CHILD_SUBREAPER, which outlasts exec.
-    subreaper = [sys.executable, "-c", "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])"]
+    subreaper = [
+        sys.executable,
+        "-c",
+        "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])",
+    ]
     one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", before=subreaper)
     orphan = pathlib.Path("/proc", one.line())
     assert one.line() == "1 after []" and parent_of(orphan.name) == one.pid
@@ -327,7 +353,9 @@ def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_befor
     one = watch("--file", "folder/value", script='echo "$UNUM_VALUE $(cat folder/value 2> /dev/null)"')
     assert one.line() == "1 1"
     (tmp_path / "first").rename(tmp_path / "gone")
-    assert one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere; trying again"
+    assert (
+        one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere; trying again"
+    )
     node.ask("POST /set/2")
     assert one.line() == "2"
     (tmp_path / "gone").rename(tmp_path / "first")
@@ -340,7 +368,10 @@ def test_a_new_value_is_synced_and_a_failure_of_that_is_reported(node, watch, tm
     one.await_file(1)
     with one.traced([*strace("fsync,fdatasync", "error=EIO"), "-P", tmp_path / synced]):
         node.write(2)
-        assert one.line() == "unum: --file value: cannot be synced, so a power cut may empty it: Input/output error; check its disk"
+        assert (
+            one.line()
+            == "unum: --file value: cannot be synced, so a power cut may empty it: Input/output error; check its disk"
+        )
         one.await_file(2)
 
 
@@ -378,11 +409,18 @@ def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_file_once_the
     for number in range(7):
         (small_disk / f"log{number}").touch()
     one = watch("--file", "disk/value", script=script)
-    assert one.line() == "unum: --file disk/value: cannot be written: No space left on device; make room on its disk; trying again"
+    assert (
+        one.line()
+        == "unum: --file disk/value: cannot be written: No space left on device; make room on its disk; trying again"
+    )
     assert not script or one.line() == "ran"
     for log in small_disk.glob("log*"):
         log.unlink()
-    until(lambda: sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["value"])
+    until(
+        lambda: (
+            sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["value"]
+        )
+    )
 
 
 def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(watch, small_disk):
@@ -423,8 +461,13 @@ def test_the_file_keeps_its_owner_and_mode_and_is_put_right_whatever_happens_to_
     assert one.line() == "ran"
     (link := tmp_path / "link").symlink_to(other)
     (private := tmp_path / "private").touch(0o600)
-    for damage in (file.unlink, lambda: os.truncate(file, 1), lambda: link.rename(file), lambda: private.rename(file),
-                   lambda: (tmp_path / "a").rename(tmp_path / "z")):
+    for damage in (
+        file.unlink,
+        lambda: os.truncate(file, 1),
+        lambda: link.rename(file),
+        lambda: private.rename(file),
+        lambda: (tmp_path / "a").rename(tmp_path / "z"),
+    ):
         damage()
         assert one.line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"
         assert (file.read_text(), access(file), other.read_text()) == ("1\n", (33, 44, 0o640), "other")
@@ -452,9 +495,17 @@ ORDINARY = ["setpriv", "--bounding-set=-chown,-dac_override,-fowner"]
 
 
 @needs_root
-@pytest.mark.parametrize("before, cause", [
-    (["unshare", "--mount", "sh", "-c", 'mount --bind value value && exec "$@"', "sh"], "it is a mount; mount its directory instead"),
-    (ORDINARY, "it belongs to another user or group")], ids=["mount", "owner"])
+@pytest.mark.parametrize(
+    "before, cause",
+    [
+        (
+            ["unshare", "--mount", "sh", "-c", 'mount --bind value value && exec "$@"', "sh"],
+            "it is a mount; mount its directory instead",
+        ),
+        (ORDINARY, "it belongs to another user or group"),
+    ],
+    ids=["mount", "owner"],
+)
 def test_a_file_that_cannot_be_replaced_is_written_in_place(node, watch, tmp_path, before, cause):
     (file := tmp_path / "value").write_text("123456789\n")
     os.chown(file, 33, 0)
@@ -471,7 +522,9 @@ def test_a_file_that_cannot_be_replaced_is_written_in_place(node, watch, tmp_pat
 def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_explained(watch, tmp_path):
     (file := tmp_path / "value").touch(0o644)
     os.chown(file, 33, 33)
-    mounted = watch("--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"])
+    mounted = watch(
+        "--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"]
+    )
     assert "it is a mount that this user may not write to" in mounted.line()
     mounted.terminate()
     assert mounted.wait(PATIENCE) == 0
@@ -479,22 +532,38 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
     assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
 
 
-@pytest.mark.parametrize("options, complaint", [
-    (["--exec"], "--exec"), (["--exec", ""], "--exec: names no command"),
-    (["a b", "--file", "value"], "is not the address of a node"), (["--token-file", "", "--file", "value"], "names no file"),
-    (["--timeout", "5s"], "--timeout 5s: there is no command"), (["--timeout", "0", "--exec", "true"], "--timeout 0: "),
-    (["--json", "--file", "value"], "--json: "), (["--file", "gate"], "--file gate: is not a regular file"),
-    (["--file", "."], "--file .: is not a regular file"), (["--file", "a", "--file", "b"], "--file: given more than once")])
+@pytest.mark.parametrize(
+    "options, complaint",
+    [
+        (["--exec"], "--exec"),
+        (["--exec", ""], "--exec: names no command"),
+        (["a b", "--file", "value"], "is not the address of a node"),
+        (["--token-file", "", "--file", "value"], "names no file"),
+        (["--timeout", "5s"], "--timeout 5s: there is no command"),
+        (["--timeout", "0", "--exec", "true"], "--timeout 0: "),
+        (["--json", "--file", "value"], "--json: "),
+        (["--file", "gate"], "--file gate: is not a regular file"),
+        (["--file", "."], "--file .: is not a regular file"),
+        (["--file", "a", "--file", "b"], "--file: given more than once"),
+    ],
+)
 def test_a_mistake_is_one_line(watch, options, complaint):
     one = watch(*options)
     assert complaint in one.line() and one.wait(PATIENCE) == 64 and one.lines.empty()
 
 
-@pytest.mark.parametrize("name, text, mode, complaint", [
-    ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
-    ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
-    ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"), ("./other", "", 0o755, "(there is no such program;")])
-def test_a_script_that_cannot_start_is_told_why_and_raises_the_alarm(node, watch, tmp_path, name, text, mode, complaint):
+@pytest.mark.parametrize(
+    "name, text, mode, complaint",
+    [
+        ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
+        ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
+        ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"),
+        ("./other", "", 0o755, "(there is no such program;"),
+    ],
+)
+def test_a_script_that_cannot_start_is_told_why_and_raises_the_alarm(
+    node, watch, tmp_path, name, text, mode, complaint
+):
     (tmp_path / "job").touch(mode)
     (tmp_path / "job").write_text(text)
     one = watch("--exec", name)

@@ -59,7 +59,9 @@ def compose():
     """Runs commands of compose. The project has a name of its own, because its volumes are removed at the end."""
 
     def command(words, files="--file deploy/compose/compose.yaml", **variables):
-        return run(f"docker compose --project-name unum-test --progress quiet {files} {words}", env=os.environ | variables)
+        return run(
+            f"docker compose --project-name unum-test --progress quiet {files} {words}", env=os.environ | variables
+        )
 
     yield command
     print(command("logs --tail 40"))
@@ -70,7 +72,9 @@ def test_the_image_is_small_and_says_what_it_is():
     built = inspect(run("docker build --quiet --build-arg REVISION=abc --build-arg SOURCE=https://example.org/unum ."))
     # The program may have 34 MB; the C library and the certificates add six.
     assert built["Size"] < 42_000_000 and built["Config"]["User"] == "10001:10001"
-    labels = [built["Config"]["Labels"][f"org.opencontainers.image.{name}"] for name in ("version", "revision", "source")]
+    labels = [
+        built["Config"]["Labels"][f"org.opencontainers.image.{name}"] for name in ("version", "revision", "source")
+    ]
     assert labels == [run("docker run --rm unum --version"), "abc", "https://example.org/unum"]
 
 
@@ -79,9 +83,15 @@ def test_the_image_has_the_manual_page_the_completions_and_certificates(containe
     run(f"docker cp {name}:/usr/share/. . && docker cp {name}:/etc/ssl/certs/ca-certificates.crt .", cwd=tmp_path)
     assert (tmp_path / "man/man1/unum.1").read_text() == (ROOT / "deploy/packaging/unum.1").read_text()
     assert "BEGIN CERTIFICATE" in (tmp_path / "ca-certificates.crt").read_text()
-    files = {"bash": "bash-completion/completions/unum", "zsh": "zsh/site-functions/_unum", "fish": "fish/vendor_completions.d/unum.fish"}
+    files = {
+        "bash": "bash-completion/completions/unum",
+        "zsh": "zsh/site-functions/_unum",
+        "fish": "fish/vendor_completions.d/unum.fish",
+    }
     for shell, file in files.items():
-        assert (tmp_path / file).read_text().strip() == run(f"docker exec {name} unum --generate-completion-script {shell}")
+        assert (tmp_path / file).read_text().strip() == run(
+            f"docker exec {name} unum --generate-completion-script {shell}"
+        )
 
 
 def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
@@ -168,7 +178,9 @@ def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
     for first in 0, len(WITH_VOTERS):
         compose("up --detach --no-build --wait --wait-timeout 120", files)
         until(lambda: all(node.try_ask("GET /get?linearizable").brief == (200, str(first)) for node in WITH_VOTERS))
-        assert [int(node.ask("POST /add/1").text) for node in WITH_VOTERS] == [first + 1 + index for index in range(len(WITH_VOTERS))]
+        assert [int(node.ask("POST /add/1").text) for node in WITH_VOTERS] == [
+            first + 1 + index for index in range(len(WITH_VOTERS))
+        ]
         compose("kill")
 
 
@@ -176,14 +188,18 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
     if compose("--profile monitoring pull --quiet prometheus > /dev/null 2>&1 || echo failed"):
         pytest.skip("no registry has the image of Prometheus for us; test_monitoring.py runs its files all the same")
     compose("--profile monitoring up --detach --wait --wait-timeout 120")
-    until(lambda: '"5"' in Client(("127.0.0.1", 9090)).try_ask("GET /api/v1/query?query=sum(unum_ready)").text, within=60)
+    until(
+        lambda: '"5"' in Client(("127.0.0.1", 9090)).try_ask("GET /api/v1/query?query=sum(unum_ready)").text, within=60
+    )
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give keys to the containers' user")
 def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_crash(compose, tmp_path):
     # Copies, because somebody may have keys beside the originals.
-    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy/compose' / name, tmp_path)}"
-                     for name in ("compose.yaml", "compose.encrypted.yaml"))
+    files = " ".join(
+        f"--file {shutil.copy(ROOT / 'deploy/compose' / name, tmp_path)}"
+        for name in ("compose.yaml", "compose.encrypted.yaml")
+    )
     run("docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin keys/keys", cwd=tmp_path)
     compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
     share(NODES[:3], 18)

@@ -31,8 +31,21 @@ from unum_harness.waiting import meanwhile, until
 
 # Every block of the document that has a `kubectl`, in its order. A new block needs a name here, and a test.
 (
-    (*DEPLOY, PORT_FORWARD), RESTART, DELETE_ALL, SCALE_UP, SCALE_DOWN, REPLACE_DISK, START_OVER,
-    DEPLOY_ENCRYPTED, ADD_KEY, REPAIR_KEY, CHANGE_KEY, DEPLOY_TLS, RENEW, (_, DEPLOY_VOTERS), CHECK_VOTER,
+    (*DEPLOY, PORT_FORWARD),
+    RESTART,
+    DELETE_ALL,
+    SCALE_UP,
+    SCALE_DOWN,
+    REPLACE_DISK,
+    START_OVER,
+    DEPLOY_ENCRYPTED,
+    ADD_KEY,
+    REPAIR_KEY,
+    CHANGE_KEY,
+    DEPLOY_TLS,
+    RENEW,
+    (_, DEPLOY_VOTERS),
+    CHECK_VOTER,
 ) = (block for block in blocks(ROOT / "deploy/README.md") if any("kubectl" in command.line for command in block))
 AWAIT_ROLLOUT = DEPLOY[-1]
 # Longer than the usual 30 s, so that even on a busy machine the new pods start while the cache has the old addresses.
@@ -47,7 +60,9 @@ nightly = pytest.mark.nightly
 def namespace(tmp_path):
     if not KUBECONFIG:
         pytest.skip("UNUM_TEST_KUBECONFIG names no cluster; .ci/kubernetes brings one")
-    assert ":" in (IMAGE or ""), f"UNUM_TEST_IMAGE must name an image that the cluster has, as NAME:TAG, but it is {IMAGE}"
+    assert ":" in (IMAGE or ""), (
+        f"UNUM_TEST_IMAGE must name an image that the cluster has, as NAME:TAG, but it is {IMAGE}"
+    )
     assert os.geteuid() == 0, "only root can enter the network of a pod"
     made = Namespace(tmp_path)
     try:
@@ -73,7 +88,12 @@ def replacing(namespace, kind, count):
 
 
 def patch_pods(namespace, **fields):
-    patch = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "unum"}, "spec": {"template": {"spec": fields}}}
+    patch = {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": "unum"},
+        "spec": {"template": {"spec": fields}},
+    }
     namespace.edit("deploy/kubernetes/base/kustomization.yaml", patches=[{"patch": yaml.safe_dump(patch)}])
 
 
@@ -100,14 +120,18 @@ def test_voters_keep_their_counter_while_each_volume_is_replaced(namespace):
     namespace.follow([DEPLOY_VOTERS, AWAIT_ROLLOUT])
     with CounterClients(namespace) as clients, replacing(namespace, "pvc", 3):
         for pod in namespace.pods():
-            namespace.follow(dataclasses.replace(one, line=one.line.replace("unum-2", pod)) for one in REPLACE_DISK + CHECK_VOTER)
+            namespace.follow(
+                dataclasses.replace(one, line=one.line.replace("unum-2", pod)) for one in REPLACE_DISK + CHECK_VOTER
+            )
             clients.await_writes()
 
 
 def key_of_all(namespace):
     """The one key that is left in the file, which all members must use."""
     (key,) = (namespace.directory / "deploy/kubernetes/encrypted/keys").read_text().split()
-    until(lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum members || true"))
+    until(
+        lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum members || true")
+    )
     return key
 
 
@@ -167,7 +191,9 @@ def start_caching_name_server(namespace):
     times = f"1000 {CACHE_SECONDS} {CACHE_SECONDS}"
     corefile = f". {{\n forward . /etc/resolv.conf\n cache {{\n success {times}\n denial {times}\n }}\n}}\n"
     namespace.run("kubectl create configmap cache --from-file Corefile=/dev/stdin", input=corefile)
-    namespace.run("kubectl create -f -; kubectl wait pod/cache --for condition=Ready --timeout 5m", input="""
+    namespace.run(
+        "kubectl create -f -; kubectl wait pod/cache --for condition=Ready --timeout 5m",
+        input="""
         apiVersion: v1
         kind: Pod
         metadata: {name: cache}
@@ -178,7 +204,8 @@ def start_caching_name_server(namespace):
               image: coredns/coredns:1.8.4
               args: [-conf, /cache/Corefile]
               volumeMounts: [{name: cache, mountPath: /cache}]
-    """)
+    """,
+    )
     return namespace.get("pod/cache")["status"]["podIP"]
 
 
@@ -254,7 +281,9 @@ def test_the_sidecar_follows_the_value_through_a_restart_of_the_nodes(deployed):
 
     def limits():
         """The last line of each pod of the application."""
-        return deployed.run("kubectl logs --selector app.kubernetes.io/name=shop --container shop --tail 1").splitlines()
+        return deployed.run(
+            "kubectl logs --selector app.kubernetes.io/name=shop --container shop --tail 1"
+        ).splitlines()
 
     with ValueClients(deployed) as clients:
         deployed.follow(deploy + RESTART)

@@ -36,7 +36,9 @@ class Objects(dict):
         # Kubernetes rejects these, although its schema allows them.
         assert not [one for one in self.container["env"] if "value" in one and "valueFrom" in one]
         # Each variable's text, or the path of the field if only Kubernetes knows the value.
-        self.variables = {one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in self.container["env"]}
+        self.variables = {
+            one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in self.container["env"]
+        }
 
 
 @pytest.fixture
@@ -60,7 +62,9 @@ def base(build):
 
 @pytest.mark.parametrize("version", ["1.27", "1.32"])
 def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
-    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text, build(TLS).text]))
+    (tmp_path / "all.yaml").write_text(
+        "\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text, build(TLS).text])
+    )
     # Strict, because otherwise a misspelt field passes.
     run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
 
@@ -71,7 +75,10 @@ def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
 
 
 def test_the_policy_the_budget_and_the_spread_select_the_pods(base):
-    selectors = [base["PodDisruptionBudget", "unum"]["spec"]["selector"], base["NetworkPolicy", "unum"]["spec"]["podSelector"]]
+    selectors = [
+        base["PodDisruptionBudget", "unum"]["spec"]["selector"],
+        base["NetworkPolicy", "unum"]["spec"]["podSelector"],
+    ]
     for selector in selectors + [one["labelSelector"] for one in base.pod["topologySpreadConstraints"]]:
         assert selector["matchLabels"].items() <= base.set["template"]["metadata"]["labels"].items()
 
@@ -80,7 +87,11 @@ def test_the_policy_the_budget_and_the_spread_select_the_pods(base):
 def test_the_policy_opens_each_port_of_a_node_by_its_number(build, overlay):
     """Not every network that enforces policies knows the names of ports."""
     objects = build(overlay)
-    opened = {(port["port"], port["protocol"]) for rule in objects["NetworkPolicy", "unum"]["spec"]["ingress"] for port in rule["ports"]}
+    opened = {
+        (port["port"], port["protocol"])
+        for rule in objects["NetworkPolicy", "unum"]["spec"]["ingress"]
+        for port in rule["ports"]
+    }
     assert opened == {(port["containerPort"], port["protocol"]) for port in objects.container["ports"]}
 
 
@@ -101,16 +112,27 @@ def test_the_policy_lets_pods_reach_any_name_server_and_monitoring_reach_pods(ba
 
     def lets_out(address, port, protocol):
         # No pod has the address, so a rule that names pods or namespaces does not help.
-        return any({"port": port, "protocol": protocol} in rule["ports"] and ("to" not in rule or any(
-            ipaddress.ip_address(address) in ipaddress.ip_network(peer["ipBlock"]["cidr"]) for peer in rule["to"] if "ipBlock" in peer)
-        ) for rule in policy["egress"])
+        return any(
+            {"port": port, "protocol": protocol} in rule["ports"]
+            and (
+                "to" not in rule
+                or any(
+                    ipaddress.ip_address(address) in ipaddress.ip_network(peer["ipBlock"]["cidr"])
+                    for peer in rule["to"]
+                    if "ipBlock" in peer
+                )
+            )
+            for rule in policy["egress"]
+        )
 
     # A cache in the machine's own network, and servers outside of the cluster. The other ports are OpenShift's and Gardener's.
     for address in ("169.254.20.10", "10.96.0.10", "fd00::a"):
         assert all(lets_out(address, port, protocol) for port in (53, 5353, 8053) for protocol in ("UDP", "TCP"))
     assert not lets_out("10.96.0.10", 80, "TCP")
     peers = [peer for rule in policy["ingress"] if rule["ports"][0]["port"] == 8080 for peer in rule["from"]]
-    assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [peer.get("namespaceSelector") for peer in peers]
+    assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [
+        peer.get("namespaceSelector") for peer in peers
+    ]
 
 
 def test_the_overlay_of_the_document_works(build, base):
@@ -120,7 +142,11 @@ def test_the_overlay_of_the_document_works(build, base):
     assert built.container["image"] == base.container["image"].replace("unum", overlay["images"][0]["newName"])
     assert built.set["replicas"] == overlay["replicas"][0]["count"]
     # The patch adds a variable, keeps the size true, and takes none away.
-    assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_NAME": "shop", "CLUSTER_SIZE": str(built.set["replicas"])}
+    assert built.variables == base.variables | {
+        "LOG_FORMAT": "json",
+        "CLUSTER_NAME": "shop",
+        "CLUSTER_SIZE": str(built.set["replicas"]),
+    }
     # The service's names follow the namespace, whatever the cluster is called.
     assert "unum.a-namespace.svc" in environment(built, "unum-0", "10.0.0.1")["ALLOWED_HOSTS"].split(",")
 
@@ -143,7 +169,10 @@ def start_pod(host, address, objects):
             (place / name).chmod(volume["secret"]["defaultMode"])
             (place.parent / name).symlink_to(f"..data/{name}")
     (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
-    own = {name: f"{root}{value}" if value[0] == "/" else value for name, value in environment(objects, host.name, address).items()}
+    own = {
+        name: f"{root}{value}" if value[0] == "/" else value
+        for name, value in environment(objects, host.name, address).items()
+    }
     # As in an overlay with two replicas: two of five would never be ready.
     return host.start(**own | {"CLUSTER_SIZE": "2"})
 
@@ -184,12 +213,16 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
 def with_voters():
     """The services of both files, as Compose merges them. This needs no engine."""
     files = "--file compose.yaml --file compose.voters.yaml"
-    return yaml.safe_load(run(f"{tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose"))["services"]
+    return yaml.safe_load(run(f"{tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose"))[
+        "services"
+    ]
 
 
 def test_voters_start_with_a_free_lock(build, with_voters):
     assert build(VOTERS).variables["INITIAL_VALUE"] == "0"
-    assert {service["environment"]["INITIAL_VALUE"] for service in with_voters.values() if service["image"] == "unum"} == {"0"}
+    assert {
+        service["environment"]["INITIAL_VALUE"] for service in with_voters.values() if service["image"] == "unum"
+    } == {"0"}
 
 
 def test_the_voters_of_compose_have_local_ports_of_their_own(services, with_voters):
@@ -201,7 +234,9 @@ def test_the_voters_of_compose_have_local_ports_of_their_own(services, with_vote
 
 def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services, with_voters):
     (voters,) = {service["environment"]["VOTERS"] for service in with_voters.values() if service["image"] == "unum"}
-    assert set(voters.split(",")) <= {service.get("hostname") for service in services.values() if service.get("volumes")}
+    assert set(voters.split(",")) <= {
+        service.get("hostname") for service in services.values() if service.get("volumes")
+    }
 
 
 def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_limits(services):
@@ -212,4 +247,6 @@ def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_li
 
 @pytest.mark.parametrize("path", ["deploy/compose/keys", "deploy/kubernetes/encrypted/keys"])
 def test_keys_are_neither_committed_nor_sent_to_the_builder_of_images(path):
-    assert path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()
+    assert (
+        path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()
+    )

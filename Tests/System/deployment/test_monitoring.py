@@ -21,7 +21,9 @@ from unum_harness.waiting import meanwhile, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
+GRAPHS = [
+    target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]
+]
 
 
 def test_each_alert_fires_and_clears_in_its_own_tests():
@@ -43,9 +45,23 @@ def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
 def check_queries(directory, series, tests, unit="m"):
     """`series` maps each series to its values, one per `unit` of time. `tests` maps each query to its samples after 60 units."""
     rules = {"rule_files": [str(MONITORING / "alerts.yaml")], "evaluation_interval": f"1{unit}"}
-    (directory / "test.yaml").write_text(yaml.dump(rules | {"tests": [{
-        "interval": f"1{unit}", "input_series": [{"series": name, "values": values} for name, values in series.items()],
-        "promql_expr_test": [{"expr": query, "eval_time": f"60{unit}", "exp_samples": samples} for query, samples in tests.items()]}]}))
+    (directory / "test.yaml").write_text(
+        yaml.dump(
+            rules
+            | {
+                "tests": [
+                    {
+                        "interval": f"1{unit}",
+                        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+                        "promql_expr_test": [
+                            {"expr": query, "eval_time": f"60{unit}", "exp_samples": samples}
+                            for query, samples in tests.items()
+                        ],
+                    }
+                ]
+            }
+        )
+    )
     run([tool("promtool"), "test", "rules", directory / "test.yaml"])
 
 
@@ -58,11 +74,20 @@ def test_a_long_rollout_fires_no_alert(tmp_path, are_targets_replaced):
         members = [19 if 10 <= minute < 30 and (minute + node) % 3 == 0 else 20 for minute in range(61)]
         for first, end in [(0, restart + 2), (restart, 61)] if are_targets_replaced else [(0, 61)]:
             target = f'instance="{node}-{first}"'
-            metrics = {f'unum_members{{{target},status="alive"}}': members, f"unum_cluster_size{{{target}}}": [20] * 61,
-                       f'unum_cluster_info{{{target},unum_cluster="shop"}}': [1] * 61}
-            series |= {name: " ".join(["_"] * first + [*map(str, values[first:end]), "stale"]) for name, values in metrics.items()}
-    check_queries(tmp_path, series, {
-        "group by (alertstate) (count_over_time(ALERTS[1h]))": [{"labels": '{alertstate="pending"}', "value": 1}]})
+            metrics = {
+                f'unum_members{{{target},status="alive"}}': members,
+                f"unum_cluster_size{{{target}}}": [20] * 61,
+                f'unum_cluster_info{{{target},unum_cluster="shop"}}': [1] * 61,
+            }
+            series |= {
+                name: " ".join(["_"] * first + [*map(str, values[first:end]), "stale"])
+                for name, values in metrics.items()
+            }
+    check_queries(
+        tmp_path,
+        series,
+        {"group by (alertstate) (count_over_time(ALERTS[1h]))": [{"labels": '{alertstate="pending"}', "value": 1}]},
+    )
 
 
 def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):
@@ -75,12 +100,19 @@ def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
     node = start("--cluster", "rollout", disk=True).writable()
     series = {name: "0+1x60" for name in node.metrics()}
     assert 'unum_cluster_info{unum_cluster="rollout"}' in series
-    check_queries(tmp_path, series, {graph["expr"].replace("$cluster", "shop"): [] for graph in GRAPHS}
-                  | {GRAPHS[0]["expr"].replace("$cluster", "rollout"): [{"labels": "{}", "value": 60}]})
+    check_queries(
+        tmp_path,
+        series,
+        {graph["expr"].replace("$cluster", "shop"): [] for graph in GRAPHS}
+        | {GRAPHS[0]["expr"].replace("$cluster", "rollout"): [{"labels": "{}", "value": 60}]},
+    )
 
 
-@pytest.mark.parametrize("generations, samples", [
-    ("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])], ids=["plain", "forced"])
+@pytest.mark.parametrize(
+    "generations, samples",
+    [("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])],
+    ids=["plain", "forced"],
+)
 def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
     blocks = re.findall(r"```promql\n(.*?)```", (ROOT / "deploy/docs/Monitoring.md").read_text(), re.S)
     # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
@@ -94,7 +126,9 @@ def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
 def faster(text):
     """Divides each time by twenty. That leaves all in proportion, and a scrape still has a quarter of a second."""
     seconds = {"s": 1, "m": 60, "h": 3600}
-    return re.sub(r"(for: |interval: |offset |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
+    return re.sub(
+        r"(for: |interval: |offset |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text
+    )
 
 
 def name_of(alert):
@@ -111,10 +145,14 @@ class Prometheus:
         self.targets = network.directory / "targets.json"
         self.discover(count)
         for name in "prometheus.yaml", "alerts.yaml":
-            text = re.sub(r"static_configs:\n.*", "file_sd_configs: [files: [targets.json]]", (MONITORING / name).read_text())
+            text = re.sub(
+                r"static_configs:\n.*", "file_sd_configs: [files: [targets.json]]", (MONITORING / name).read_text()
+            )
             (network.directory / name).write_text(faster(text))
-        network.spawn([tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
-                      cwd=network.directory)
+        network.spawn(
+            [tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
+            cwd=network.directory,
+        )
         self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
         # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
         self.expected = {"UnumSuspicions"}
@@ -134,7 +172,9 @@ class Prometheus:
         """The labels of each series that a graph would show."""
         # Grafana fills in `$__rate_interval` and the like.
         expression = expression.replace("$cluster", "unum")
-        response = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
+        response = self.client.get(
+            "query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}
+        ).raise_for_status()
         return [series["metric"] for series in response.json()["data"]["result"] if series["value"][1] != "NaN"]
 
     def shows(self, graph):
@@ -228,8 +268,15 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     restart_in_turn(prometheus, nodes)
     break_one_after_the_other(prometheus, nodes, network)
     with broken_all_at_once(nodes):
-        prometheus.expect("UnumDatagramsRefused", "UnumConnectionsNearLimit", "UnumDiskSlow", "UnumDiskFailed", "UnumNotReady",
-                          "UnumSuspicions", "UnumCopiesBehind")
+        prometheus.expect(
+            "UnumDatagramsRefused",
+            "UnumConnectionsNearLimit",
+            "UnumDiskSlow",
+            "UnumDiskFailed",
+            "UnumNotReady",
+            "UnumSuspicions",
+            "UnumCopiesBehind",
+        )
         for graph in GRAPHS:
             print(graph["expr"])
             until(lambda: prometheus.shows(graph), within=60)
@@ -239,8 +286,14 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
     assert ALERTS - prometheus.expected == {
-        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumClusterGone", "UnumVoterCannotVote",
-        "UnumValueLost"}
+        "UnumReplayDiffers",
+        "UnumKeyChangeUnfinished",
+        "UnumAlarm",
+        "UnumSizeTooSmall",
+        "UnumClusterGone",
+        "UnumVoterCannotVote",
+        "UnumValueLost",
+    }
 
 
 @pytest.mark.slow
@@ -270,8 +323,12 @@ def test_an_outgrown_size_a_refused_file_and_a_cluster_without_targets_raise_the
 
 
 @pytest.mark.slow
-def test_voters_and_watches_fire_no_alert_in_a_rolling_restart_but_when_killed_or_back_with_old_disks(network, tmp_path):
-    one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", "--expect-watch", "proxy", disks=True)
+def test_voters_and_watches_fire_no_alert_in_a_rolling_restart_but_when_killed_or_back_with_old_disks(
+    network, tmp_path
+):
+    one, two, three, follower = nodes = network.cluster(
+        4, "--voters", "h1,h2,h3", "--expect-watch", "proxy", disks=True
+    )
     watches = {node: start_watch(node) for node in nodes}
 
     def restart_watch(node):

@@ -51,10 +51,32 @@ def clean_system(made, tmp_path_factory):
     if os.geteuid() != 0:
         pytest.skip("mmdebstrap needs root")
     system, folder = platform.freedesktop_os_release(), tmp_path_factory.mktemp("system")
-    sources = run(["apt-get", "indextargets", "--format", "deb $(REPO_URI) $(RELEASE) main", "Created-By: Packages", "Component: main",
-                   f"Origin: {system['ID'].title()}"])
-    run(["unshare", "--mount", tool("mmdebstrap"), "--variant=apt", "--include=systemd,nginx,curl", "--dpkgopt=force-unsafe-io",
-         system["VERSION_CODENAME"], folder, "-"], input="\n".join(sorted(set(sources.splitlines()))), within=900)
+    sources = run(
+        [
+            "apt-get",
+            "indextargets",
+            "--format",
+            "deb $(REPO_URI) $(RELEASE) main",
+            "Created-By: Packages",
+            "Component: main",
+            f"Origin: {system['ID'].title()}",
+        ]
+    )
+    run(
+        [
+            "unshare",
+            "--mount",
+            tool("mmdebstrap"),
+            "--variant=apt",
+            "--include=systemd,nginx,curl",
+            "--dpkgopt=force-unsafe-io",
+            system["VERSION_CODENAME"],
+            folder,
+            "-",
+        ],
+        input="\n".join(sorted(set(sources.splitlines()))),
+        within=900,
+    )
     yield folder
     shutil.rmtree(folder)
 
@@ -73,9 +95,13 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
     assert len(run("sha256sum --check SHA256SUMS", cwd=made).splitlines()) == len(list(made.iterdir())) - 1 == 3
     run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
     for copy in "usr", "unum-*":
-        run(f"cmp {copy}/bin/unum {PROGRAM} && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path)
+        run(
+            f"cmp {copy}/bin/unum {PROGRAM} && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path
+        )
     depends = run(f"dpkg-deb --field {made}/*.deb Depends")
-    assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g, systemd .*", depends)
+    assert re.fullmatch(
+        r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g, systemd .*", depends
+    )
 
 
 def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path):
@@ -84,7 +110,9 @@ def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path)
         (folder,) = tmp_path.glob(f"{copy}/share/doc/unum/deploy")
         assert sorted(os.listdir(folder / "docs")) == sorted(os.listdir(GUIDE))
         assert [link for page in folder.rglob("*.md") for link in dead_links(page)] == []
-    named = run(["grep", "-aohE", r"[a-z/]*deploy/docs/\w+\.md", PROGRAM, ROOT / "deploy/monitoring/alerts.yaml"]).split()
+    named = run(
+        ["grep", "-aohE", r"[a-z/]*deploy/docs/\w+\.md", PROGRAM, ROOT / "deploy/monitoring/alerts.yaml"]
+    ).split()
     assert [page for page in named if not (tmp_path / page.lstrip("/")).exists()] == []
 
 
@@ -97,11 +125,14 @@ def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
     notices = (image_files / "usr/share/doc/unum/NOTICES.txt").read_text()
     sections = dict(re.findall(r"(?ms)^>>> ([^\n]+)\n(.*?)(?=^>>> |\Z)", notices))
     direct = re.findall(r'\.package\(url: ".*/([\w-]+)"', (ROOT / "Package.swift").read_text())
-    expected = {rf"{name} \d+\.\d+\.\d+": "Apache License" for name in {*direct, "swift-collections"} - {"hummingbird"}} | {
+    expected = {
+        rf"{name} \d+\.\d+\.\d+": "Apache License" for name in {*direct, "swift-collections"} - {"hummingbird"}
+    } | {
         r"Swift runtime 6\.\d.*": "Runtime Library Exception",
         r"CNIOBoringSSL in swift-nio-ssl: revision \w{40}": "The OpenSSL Project Authors",
         r"CCryptoBoringSSL in swift-crypto: revision \w{40}": "The BoringSSL Authors",
-        r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+": "MIT License"}
+        r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+": "MIT License",
+    }
     for heading, words in expected.items():
         assert any(re.fullmatch(heading, title) and words in text for title, text in sections.items()), heading
     # The package manager resolves these, but no module of the program needs them.
@@ -113,7 +144,8 @@ def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
     files = {
         "release/unum.product/Objects.LinkFileList": f"{tmp_path}/release/Secret.build/Secret.swift.o\n",
         "release/Secret.build/sources": f"{tmp_path}/checkouts/secret/Sources/Secret/Secret.swift\n",
-        "checkouts/secret/README.md": ""}
+        "checkouts/secret/README.md": "",
+    }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
@@ -121,20 +153,32 @@ def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
     assert (done.returncode, done.stdout) == (1, "") and "secret is linked in, but has no licence file" in done.stderr
 
 
-@pytest.mark.parametrize("call, flags, words", [
-    ("arc4random()", "", "needs GLIBC_2.36"), ("0", "-Wl,-z,pack-relative-relocs", "needs GLIBC_ABI_DT_RELR"),
-    ("0", "-Wl,--no-as-needed -lresolv", "needs libresolv.so.2")])
+@pytest.mark.parametrize(
+    "call, flags, words",
+    [
+        ("arc4random()", "", "needs GLIBC_2.36"),
+        ("0", "-Wl,-z,pack-relative-relocs", "needs GLIBC_ABI_DT_RELR"),
+        ("0", "-Wl,--no-as-needed -lresolv", "needs libresolv.so.2"),
+    ],
+)
 def test_a_program_that_needs_more_than_we_promise_is_not_packaged(tmp_path, call, flags, words):
     if "relocs" in flags and platform.machine() != "x86_64":
         pytest.skip("older linkers pack relocations only for x86-64")
     (tmp_path / "usr/bin").mkdir(parents=True)
-    run(f"{tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum", input=f"#include <stdlib.h>\nint main() {{ return {call}; }}")
-    done = subprocess.run([ROOT / "deploy/package", "--from", tmp_path, "--output", tmp_path / "made"], capture_output=True, text=True)
+    run(
+        f"{tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum",
+        input=f"#include <stdlib.h>\nint main() {{ return {call}; }}",
+    )
+    done = subprocess.run(
+        [ROOT / "deploy/package", "--from", tmp_path, "--output", tmp_path / "made"], capture_output=True, text=True
+    )
     assert done.returncode == 1 and words in done.stderr and not (tmp_path / "made").exists(), done.stderr
 
 
 def apt(machine, command):
-    return machine.run(f"echo 'APT::Get::Assume-Yes true;' > /etc/apt/apt.conf.d/yes; DEBIAN_FRONTEND=noninteractive {command}")
+    return machine.run(
+        f"echo 'APT::Get::Assume-Yes true;' > /etc/apt/apt.conf.d/yes; DEBIAN_FRONTEND=noninteractive {command}"
+    )
 
 
 def install(machine):
@@ -143,21 +187,33 @@ def install(machine):
 
 def upgrade(machine):
     """Installs the same files as a later version."""
-    machine.run("dpkg-deb --raw-extract /.build-package/*.deb /tmp/later; sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control")
+    machine.run(
+        "dpkg-deb --raw-extract /.build-package/*.deb /tmp/later; sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control"
+    )
     machine.run("dpkg-deb --build -Znone /tmp/later")
     apt(machine, "apt-get install /tmp/later.deb")
 
 
 def start_cluster(machine):
-    machine.run("echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts; echo ADVERTISE_ADDR=127.0.0.1 >> /etc/default/unum")
+    machine.run(
+        "echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts; echo ADVERTISE_ADDR=127.0.0.1 >> /etc/default/unum"
+    )
     machine.run("printf '%s\\n' CLUSTER_NAME=limits CLUSTER_SIZE=3 CLUSTER_ADDR=node1,node2,node3 >> /etc/default/unum")
     for name, (gossip, http) in INSTANCES.items():
-        machine.run(f"cat /etc/default/unum - > /etc/default/unum@{name}", f"BIND_ADDR=0.0.0.0:{gossip}\nHTTP_ADDR=0.0.0.0:{http}\n")
+        machine.run(
+            f"cat /etc/default/unum - > /etc/default/unum@{name}",
+            f"BIND_ADDR=0.0.0.0:{gossip}\nHTTP_ADDR=0.0.0.0:{http}\n",
+        )
     machine.run(f"systemctl enable --now {UNITS}")
 
 
 def await_value(machine, value):
-    until(lambda: machine.run("for port in 8080 8081 8082; do unum get localhost:$port || true; done").split() == [str(value)] * 3)
+    until(
+        lambda: (
+            machine.run("for port in 8080 8081 8082; do unum get localhost:$port || true; done").split()
+            == [str(value)] * 3
+        )
+    )
 
 
 def processes(machine):
@@ -168,7 +224,9 @@ def processes(machine):
 def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
     assert "systemctl enable --now unum" in install(machine)
     assert processes(machine) == [0, 0, 0] and not machine.can("systemctl is-enabled unum")
-    machine.run("cd /usr/share; ls man/man1/unum.1.gz bash-completion/*/unum zsh/vendor-completions/_unum fish/*/unum.fish")
+    machine.run(
+        "cd /usr/share; ls man/man1/unum.1.gz bash-completion/*/unum zsh/vendor-completions/_unum fish/*/unum.fish"
+    )
     start_cluster(machine)
     await_value(machine, 42)
     assert machine.run("unum set 7 --wait 3") == "7"
@@ -189,14 +247,19 @@ def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
     await_value(machine, 7)
 
     apt(machine, "apt-get purge unum")
-    assert machine.run("find /etc /usr /var/lib -name '*unum*' | sort").split() == ["/etc/default/unum@b", "/etc/default/unum@c"]
+    assert machine.run("find /etc /usr /var/lib -name '*unum*' | sort").split() == [
+        "/etc/default/unum@b",
+        "/etc/default/unum@c",
+    ]
     install(machine)
     start_cluster(machine)
     await_value(machine, 42)
 
 
 def test_the_archive_brings_a_unit_that_runs(machine):
-    machine.run(documented("deploy/README.md", "tar -xf .build") + "; " + documented("deploy/README.md", "systemd-sysusers"))
+    machine.run(
+        documented("deploy/README.md", "tar -xf .build") + "; " + documented("deploy/README.md", "systemd-sysusers")
+    )
     machine.run("cp /usr/local/share/doc/unum/unum.default /etc/default/unum")
     start_cluster(machine)
     await_value(machine, 42)
@@ -210,6 +273,7 @@ def test_the_archive_brings_a_unit_that_runs(machine):
 def add_host(network, clean_system):
     """Boots one of the guide's hosts."""
     with contextlib.ExitStack() as stack:
+
         def add(number):
             machine = stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24"))
             machine.take_name(number)
@@ -265,9 +329,13 @@ def add_rollout_with_a_watch(hosts):
     follow(hosts[0], add_cluster(hosts, "rollout"))
     hosts[1].run("printf '%s\\n' CLUSTER_NAME=rollout OPTIONS= > /etc/default/unum-watch@rollout")
     hosts[1].run("systemctl start unum-watch@rollout")
-    assert "is only for the user root and the group unum-rollout" in hosts[1].run("systemctl show -p StatusText unum-watch@rollout")
-    hosts[1].run("install -D -m 644 /dev/stdin /etc/systemd/system/unum-watch@rollout.service.d/override.conf",
-                 "[Service]\nSupplementaryGroups=unum-rollout\n")
+    assert "is only for the user root and the group unum-rollout" in hosts[1].run(
+        "systemctl show -p StatusText unum-watch@rollout"
+    )
+    hosts[1].run(
+        "install -D -m 644 /dev/stdin /etc/systemd/system/unum-watch@rollout.service.d/override.conf",
+        "[Service]\nSupplementaryGroups=unum-rollout\n",
+    )
     hosts[1].run("systemctl daemon-reload; systemctl restart unum-watch@rollout")
     until(lambda: hosts[1].run("cat /var/lib/unum-watch/rollout/value") == "10")
     assert "written by 127.0.0.1 as admin" in hosts[2].run("unum history --cluster rollout")
@@ -280,12 +348,18 @@ def add_cron_lock(hosts):
         machine.run("install /dev/stdin /usr/local/bin/report", "#!/bin/sh\necho ran\n")
         until(lambda machine=machine: machine.can("unum get --linearizable --cluster reports"))
     # With the environment that cron gives.
-    assert [machine.run(f"env -i PATH=/usr/bin:/bin {line} 2>&1 || echo $?") for machine in hosts] == ["ran", "75", "75"]
+    assert [machine.run(f"env -i PATH=/usr/bin:/bin {line} 2>&1 || echo $?") for machine in hosts] == [
+        "ran",
+        "75",
+        "75",
+    ]
 
 
 def forget_the_port(machine):
     """Means to roll out to 1 %, with a command whose default address is the switch's."""
-    assert "--cluster reports or --cluster rollout or --cluster shop" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout 2>&1")
+    assert "--cluster reports or --cluster rollout or --cluster shop" in machine.run(
+        "! unum set 1 --secrets-dir /etc/unum@rollout 2>&1"
+    )
     assert "refused the token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
     assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
 
@@ -297,7 +371,9 @@ def restore_backup(machine):
 
 def extend_rollout(old, new):
     """Types the commands in the last step of "Add a fourth host"."""
-    pack, *start = re.findall("`(.+?)`", re.search(r"(?s)For each further cluster.*?\n\n", (GUIDE / "Production.md").read_text())[0])
+    pack, *start = re.findall(
+        "`(.+?)`", re.search(r"(?s)For each further cluster.*?\n\n", (GUIDE / "Production.md").read_text())[0]
+    )
     archive = old.run(f"cd /root; {pack}; base64 rollout.tar")
     new.run("; ".join(["cd /root", "base64 --decode > rollout.tar", *start]), archive)
     until(lambda: old.can("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
@@ -317,24 +393,39 @@ def scrape(network, host, token, folder):
     client = network.host("10.0.0.9/24")
     client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
     (folder / "prometheus.yaml").write_text(
-        "global: {scrape_interval: 1s}\n" + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1])
+        "global: {scrape_interval: 1s}\n"
+        + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1]
+    )
     (folder / "unum.token").write_text(host.run(token[0].line))
     run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
     client.spawn([tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"])
     query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
-    until(lambda: len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", [])) == 3, 60)
+    until(
+        lambda: (
+            len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", []))
+            == 3
+        ),
+        60,
+    )
 
 
-def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
-    prepare, start, members, switch, trial, hand_out, revoke, _, token, backup, lose, restored, status = blocks(GUIDE / "Production.md")
+def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(
+    network, add_host, made, tmp_path
+):
+    prepare, start, members, switch, trial, hand_out, revoke, _, token, backup, lose, restored, status = blocks(
+        GUIDE / "Production.md"
+    )
     assert (len(start), len(switch)) == (4, 5)
     hosts = [add_host(number) for number in (1, 2, 3)]
 
     # `deploy/package` has run.
     clone, folder = tmp_path / "clone", tmp_path / "shop"
     (clone / ".build-package").mkdir(parents=True)
-    run(f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]),
-        cwd=clone, env=os.environ | {"HOME": str(tmp_path)})
+    run(
+        f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]),
+        cwd=clone,
+        env=os.environ | {"HOME": str(tmp_path)},
+    )
     assert sorted(path.name for path in clone.iterdir()) == [".build-package", "deploy"]
     for machine in hosts:
         copy_setup(folder, machine)
@@ -347,7 +438,13 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     until(lambda: "watch_missing" in hosts[0].run(f"{status[0].line} || true"))
     hosts[1].run("systemctl start unum-watch@maintenance")
     type_on(hosts, revoke)
-    until(lambda: not any(hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)))
+    until(
+        lambda: (
+            not any(
+                hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)
+            )
+        )
+    )
     assert "refused the token" in hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true")
     scrape(network, hosts[0], token, folder)
 

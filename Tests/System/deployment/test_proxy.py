@@ -23,11 +23,16 @@ ADMIN = f"Authorization: Bearer {TOKEN}"
 @pytest.fixture
 def nodes(network, tmp_path):
     # One certificate serves as the CA's, the nodes' and the proxy's.
-    run(f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
-        "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout tls.key -out ca.crt", cwd=tmp_path)
+    run(
+        f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
+        "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout tls.key -out ca.crt",
+        cwd=tmp_path,
+    )
     run("cat ca.crt tls.key > unum.pem", cwd=tmp_path)
     tls = "--https", ":8443", "--tls-cert-file", tmp_path / "ca.crt", "--tls-key-file", tmp_path / "tls.key"
-    nodes = network.cluster(3, "--size", 3, *tls, "--allowed-host", NAME, "--trace-from", "any", tokens=f"admin {TOKEN}\n", disks=True)
+    nodes = network.cluster(
+        3, "--size", 3, *tls, "--allowed-host", NAME, "--trace-from", "any", tokens=f"admin {TOKEN}\n", disks=True
+    )
     until(lambda: nodes[0].ask("GET /set/0?wait=3", ADMIN).status == 200 and all(node.is_ready() for node in nodes))
     return nodes
 
@@ -42,8 +47,12 @@ def client(network, nodes, tmp_path):
     host.spawn([tool("haproxy"), "-db", "-f", tmp_path / "haproxy.cfg"], log=tmp_path / "haproxy.log")
     until(lambda: ":443 " in host.run("ss -tln"))
     with httpx.Client(
-            base_url="https://127.0.0.1", headers={"Host": NAME, "Authorization": f"Bearer {TOKEN}"}, timeout=20, trust_env=False,
-            verify=ssl.create_default_context(cafile=tmp_path / "ca.crt")) as client:
+        base_url="https://127.0.0.1",
+        headers={"Host": NAME, "Authorization": f"Bearer {TOKEN}"},
+        timeout=20,
+        trust_env=False,
+        verify=ssl.create_default_context(cafile=tmp_path / "ca.crt"),
+    ) as client:
         until(lambda: client.get("/readyz").status_code == 200)
         yield client
 
@@ -60,7 +69,9 @@ def said(response):
 
 def serving(client, nodes):
     """The node that responds to this client."""
-    return nodes[next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])]
+    return nodes[
+        next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])
+    ]
 
 
 def test_a_client_stays_with_one_node_which_checks_its_token_and_origin(client, nodes):

@@ -44,7 +44,9 @@ class Terminal:
     def type(self, commands, **choices):
         """`choices` replace the page's examples in assignments."""
         for command in commands:
-            self.run(re.sub(r"\b(\w+)=(\w+)", lambda found: f"{found[1]}={choices.get(found[1], found[2])}", command.line))
+            self.run(
+                re.sub(r"\b(\w+)=(\w+)", lambda found: f"{found[1]}={choices.get(found[1], found[2])}", command.line)
+            )
 
     def follow(self, heading, **choices):
         (commands,) = blocks(PAGE, heading)
@@ -65,8 +67,11 @@ def start_cluster(network, unit):
     """Starts the cluster `shop`, with secrets and these variables, and returns a terminal on each host."""
     tool("systemctl")
     with contextlib.ExitStack() as stack:
+
         def start(*variables):
-            hosts = [Terminal(stack.enter_context(booted(network, "/", f"10.0.0.{number}/24")), unit) for number in (1, 2, 3)]
+            hosts = [
+                Terminal(stack.enter_context(booted(network, "/", f"10.0.0.{number}/24")), unit) for number in (1, 2, 3)
+            ]
             for number, host in enumerate(hosts, 1):
                 host.machine.take_name(number)
                 host.machine.install()
@@ -84,8 +89,12 @@ def configure(host, unit, variables):
     """Starts the unit. An instance takes the cluster's name from its own, and needs a static user for its secrets."""
     user = unit.replace("@", "-")
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum" if unit == "unum" else f"useradd --system {user}")
-    host.run(f"install -D -m 640 -g {user} -t /etc/$unit secrets/*; cat >> /etc/default/$unit; systemctl enable --now --no-block $unit",
-             "\n".join([f"CLUSTER_ADDR={ALL}", "CLUSTER_SIZE=3", "INITIAL_VALUE=0", f"SECRETS_DIR=/etc/{unit}", *variables, ""]))
+    host.run(
+        f"install -D -m 640 -g {user} -t /etc/$unit secrets/*; cat >> /etc/default/$unit; systemctl enable --now --no-block $unit",
+        "\n".join(
+            [f"CLUSTER_ADDR={ALL}", "CLUSTER_SIZE=3", "INITIAL_VALUE=0", f"SECRETS_DIR=/etc/{unit}", *variables, ""]
+        ),
+    )
 
 
 def await_healthy(hosts):
@@ -96,7 +105,11 @@ def await_healthy(hosts):
 def await_alarm(hosts, name):
     """Waits until each host has the alarm itself, with a remedy that leads to the page."""
     for host in hosts:
-        until(lambda: re.search(rf"Alarm {name}: .*Runbooks.md", host.output("unum status --cluster $cluster")), 40, pause=0.5)
+        until(
+            lambda: re.search(rf"Alarm {name}: .*Runbooks.md", host.output("unum status --cluster $cluster")),
+            40,
+            pause=0.5,
+        )
 
 
 def found_cluster(hosts, name="shop2", prepare=PREPARE, **choices):
@@ -224,7 +237,9 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     *present, away = hosts = start_cluster()
     first = present[0]
     token = first.run("awk '$1 == \"write\" { print $2 }' secrets/tokens")
-    first.run(f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/5/$(date -d '10 years' +%s)000")
+    first.run(
+        f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/5/$(date -d '10 years' +%s)000"
+    )
     await_alarm(hosts, "cannot_force")
     if unit == "unum":
         first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
@@ -303,7 +318,9 @@ def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
         host.type(turn_on)
         await_healthy(hosts)
         if host is first:
-            assert "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
+            assert (
+                "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
+            )
         client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
     assert first.succeeds(check.line)
     ((ask_other_host,),) = blocks(GUIDE / "Troubleshooting.md", "Troubleshooting")

@@ -30,8 +30,10 @@ def installed(network):
 def machine(installed):
     """A machine on which the unit has started."""
     # The last one is what a machine with 64 processors does by itself.
-    installed.run("cat > /etc/default/unum; systemctl enable --now unum",
-                  "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\nNIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64\n")
+    installed.run(
+        "cat > /etc/default/unum; systemctl enable --now unum",
+        "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\nNIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64\n",
+    )
     return installed
 
 
@@ -89,16 +91,28 @@ def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
 
 
 def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance():
-    unit, template = ({line for line in path.read_text().splitlines() if not line.startswith("#")} for path in (UNIT, TEMPLATE))
+    unit, template = (
+        {line for line in path.read_text().splitlines() if not line.startswith("#")} for path in (UNIT, TEMPLATE)
+    )
     assert all("%i" in line for line in template - unit - {"DynamicUser=yes"})
-    assert {line.split("=")[0] for line in unit - template} == {"Description", "Environment", "EnvironmentFile", "StateDirectory", "User"}
+    assert {line.split("=")[0] for line in unit - template} == {
+        "Description",
+        "Environment",
+        "EnvironmentFile",
+        "StateDirectory",
+        "User",
+    }
 
 
 def test_the_guides_instances_have_their_own_cluster_value_user_and_secrets(installed):
     machine = installed
-    machine.run("ip link add eth0 up type veth peer name eth1; ip link set eth1 up; ip address add 10.0.0.1/24 dev eth0")
+    machine.run(
+        "ip link add eth0 up type veth peer name eth1; ip link set eth1 up; ip address add 10.0.0.1/24 dev eth0"
+    )
     machine.run("cat > /etc/hosts", "127.0.0.1 localhost\n10.0.0.1 node1\n")
-    machine.run("mkdir -p /etc/unum; cd /etc/unum; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt")
+    machine.run(
+        "mkdir -p /etc/unum; cd /etc/unum; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt"
+    )
     machine.run("cp /etc/unum/tls.crt /etc/unum/ca.crt")
     assert not machine.can("systemctl start unum@limits")
     for name, number in ("rollout", 0), ("limits", 1):

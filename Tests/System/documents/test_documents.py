@@ -16,8 +16,11 @@ from unum_harness.documents import GUIDE, Reader, blocks, dead_links, parse, spa
 from unum_harness.project import PROGRAM, ROOT
 
 DOCUMENTS = sorted(
-    path for pattern in ("*.md", ".github/*.md", "deploy/**/*.md", "findings/*.md", "Sources/**/*.md", "Tests/**/*.md")
-    for path in ROOT.glob(pattern) if not {".pytest_cache", ".build"} & set(path.relative_to(ROOT).parts))
+    path
+    for pattern in ("*.md", ".github/*.md", "deploy/**/*.md", "findings/*.md", "Sources/**/*.md", "Tests/**/*.md")
+    for path in ROOT.glob(pattern)
+    if not {".pytest_cache", ".build"} & set(path.relative_to(ROOT).parts)
+)
 each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 
 # The commands that do not run here, and who runs them, or their like. Every other command runs here.
@@ -82,7 +85,9 @@ def test_commands_that_run_elsewhere_name_what_exists(path):
         assert all((ROOT / file).exists() for file in files), line
         if "swift test" in line:
             wanted = [f'"{name}"' for name in re.findall(r"([A-Z_]+)=", line)]
-            wanted += [f"struct {name}" for name in re.findall(r"\w+Tests", line) if not (ROOT / "Tests" / name).is_dir()]
+            wanted += [
+                f"struct {name}" for name in re.findall(r"\w+Tests", line) if not (ROOT / "Tests" / name).is_dir()
+            ]
             assert all(text in swift("Tests") for text in wanted), line
         elif words[0] in files:
             scripts = "".join(file.read_text() for file in [ROOT / words[0], *(ROOT / words[0]).parent.glob("*.py")])
@@ -135,7 +140,9 @@ def test_pages_that_are_named_where_no_link_works_exist():
 
 
 def test_the_guide_has_every_option_with_its_variable_and_default():
-    entries = "\n".join(" ".join(entry.split()) for entry in re.split(r"\n(?=  -)", run([PROGRAM, "serve", "--help"]))[1:])
+    entries = "\n".join(
+        " ".join(entry.split()) for entry in re.split(r"\n(?=  -)", run([PROGRAM, "serve", "--help"]))[1:]
+    )
     options = re.findall(r"^(--[\w-]+) .*\[([A-Z_]+); default: (.*?)\]", entries, re.M)
     assert {tuple(cell.strip("`") for cell in row[:3]) for row in rows("Options.md", "option")} == set(options)
 
@@ -146,18 +153,24 @@ def test_the_guide_has_every_command_and_invents_no_option():
     helps = "\n".join(run([PROGRAM, "help", command]) for command in commands)
     known = set(re.findall(r"--[\w-]+", helps)) | {"--generate-completion-script"}
     code = [span.content for path in GUIDE.glob("*.md") for span in spans(path, "code_inline")]
-    assert {option for text in code if text.startswith(("--", "unum ")) for option in re.findall(r"--[\w-]+", text)} <= known
+    assert {
+        option for text in code if text.startswith(("--", "unum ")) for option in re.findall(r"--[\w-]+", text)
+    } <= known
 
 
 def test_the_guide_has_every_route_and_status(node):
     paths = node.ask("GET /openapi.json").json["paths"]
-    assert {request.split()[1].replace("<", "{").replace(">", "}") for request in listed("HTTP.md", "request")} == set(paths)
+    assert {request.split()[1].replace("<", "{").replace(">", "}") for request in listed("HTTP.md", "request")} == set(
+        paths
+    )
     assert set(re.findall(r'"(\d{3})":', json.dumps(paths))) <= listed("HTTP.md", "code")
 
 
 def test_the_guide_has_every_reason_for_a_drop(start):
     page = start().ask("GET /metrics").text
-    assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', page, re.M))
+    assert listed("Troubleshooting.md", "reason") == set(
+        re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', page, re.M)
+    )
 
 
 def test_the_guide_promises_exactly_the_metrics_that_alerts_panels_and_procedures_use():

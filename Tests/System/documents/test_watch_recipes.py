@@ -20,7 +20,9 @@ MANIFEST = SIDECAR / "deployment.yaml"
 
 def install(host):
     """Gives a host a /run of its own, with the program in /run/bin, where any user may run it."""
-    host.run(f"mount -t tmpfs -o mode=755 tmpfs /run; mkdir /run/bin; touch /run/bin/unum; mount --bind {PROGRAM} /run/bin/unum")
+    host.run(
+        f"mount -t tmpfs -o mode=755 tmpfs /run; mkdir /run/bin; touch /run/bin/unum; mount --bind {PROGRAM} /run/bin/unum"
+    )
 
 
 def typed(line):
@@ -29,7 +31,15 @@ def typed(line):
 
 @pytest.mark.parametrize("version", ["1.29", "1.32"])
 def test_the_recipes_manifests_are_valid(version):
-    run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, *SIDECAR.parent.glob("*/deployment.yaml")])
+    run(
+        [
+            tool("kubernetes-validate"),
+            "--strict",
+            "--kubernetes-version",
+            version,
+            *SIDECAR.parent.glob("*/deployment.yaml"),
+        ]
+    )
 
 
 def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_path):

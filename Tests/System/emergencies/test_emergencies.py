@@ -37,6 +37,7 @@ class Transcript:
 
     def status(self, node, **facts):
         """Runs `unum status` once the node `sees` the facts. It must print the same twice, because a busy member may miss one round."""
+
         def steady():
             first, second = (sees(node, **facts) and self._run(node, "unum status") for _ in range(2))
             return first == second and first
@@ -55,7 +56,9 @@ class Transcript:
 
     def _run(self, node, line):
         program, *words = line.split()
-        done = attempt(*node.host.enter, PROGRAM if program == "unum" else tool(program), *words, env=ENVIRONMENT, timeout=PATIENCE)
+        done = attempt(
+            *node.host.enter, PROGRAM if program == "unum" else tool(program), *words, env=ENVIRONMENT, timeout=PATIENCE
+        )
         output = normalise(done.stdout.rstrip("\n"))
         output = re.sub(rf"{re.escape(str(self.directory))}/[\w-]+", "<directory>", output)
         if alarms.raised(node) & {"seed_incompatible", "address_unreachable"} and node.name == "node3":
@@ -80,25 +83,34 @@ def with_first_peer(text):
 
 def sees(node, alive, unheard=(), **raised):
     """Whether the node lists these members so, and no others but dead ones. `raised` has the members with each alarm."""
+
     def expected(other):
         return "alive", other in unheard, {alarm for alarm, members in raised.items() if other in members}
 
-    found = {member["name"]: (member["status"], member["convergence"] == "unheard", set(member.get("alarms", [])))
-             for member in node.ask("GET /status", JSON).json["members"] if member["status"] != "dead"}
+    found = {
+        member["name"]: (member["status"], member["convergence"] == "unheard", set(member.get("alarms", [])))
+        for member in node.ask("GET /status", JSON).json["members"]
+        if member["status"] != "dead"
+    }
     return found == {other.name: expected(other) for other in [*alive, *unheard]}
 
 
 @pytest.fixture
 def transcript(request, tmp_path):
-    return Transcript(tmp_path, pathlib.Path(__file__).with_name(request.node.name.removeprefix("test_").replace("_", "-") + ".txt"))
+    return Transcript(
+        tmp_path, pathlib.Path(__file__).with_name(request.node.name.removeprefix("test_").replace("_", "-") + ".txt")
+    )
 
 
 def three_nodes(network, **settings):
     """Each has the value 0, and the addresses of the others, on its disk."""
+
     def launch(_, name):
         host = network.host(f"{ADDRESSES[name]}/24")
         host.names({other: [address] for other, address in ADDRESSES.items()})
-        return host.start("--cluster", "shop", "--size", 3, "--join", ",".join(ADDRESSES), name=name, disk=True, **settings)
+        return host.start(
+            "--cluster", "shop", "--size", 3, "--join", ",".join(ADDRESSES), name=name, disk=True, **settings
+        )
 
     def remembers_the_others(node):
         file = node.directory / "data/members"

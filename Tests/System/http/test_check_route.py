@@ -13,12 +13,30 @@ from unum_harness.waiting import until
 
 def test_the_status_says_whether_the_value_is_so(node):
     node.ask("POST /set/-3")
-    expected = {"-3": 200, "0xfffffffffffffffd": 200, "3": 503, "bit-0/on": 200, "bit-1/on": 503, "bit-1/off": 200, "bit-63/off": 503,
-                "-3?else=403": 200, "3?else=403": 403, "3?else=499": 499, "3?else=200": 400, "3?else=500": 400, "": 400, "bit-64/on": 400}
+    expected = {
+        "-3": 200,
+        "0xfffffffffffffffd": 200,
+        "3": 503,
+        "bit-0/on": 200,
+        "bit-1/on": 503,
+        "bit-1/off": 200,
+        "bit-63/off": 503,
+        "-3?else=403": 200,
+        "3?else=403": 403,
+        "3?else=499": 499,
+        "3?else=200": 400,
+        "3?else=500": 400,
+        "": 400,
+        "bit-64/on": 400,
+    }
     for method in "GET", "HEAD", "OPTIONS":
         assert {path: node.ask(f"{method} /check/{path}", "If-None-Match: *").status for path in expected} == expected
     response = node.ask("GET /check/4", JSON)
-    assert response.problem == (503, "check_failed") and response.fields["cache-control"] == "no-store" and "-3" not in response.text
+    assert (
+        response.problem == (503, "check_failed")
+        and response.fields["cache-control"] == "no-store"
+        and "-3" not in response.text
+    )
     assert node.ask("POST /check/4").status == 405 and node.ask("GET /get").text == "-3"
 
 

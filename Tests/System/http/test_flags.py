@@ -54,7 +54,9 @@ def assert_views(client, value):
     assert value_of(client.get_string_details("text", "")) == str(value)
     assert value_of(client.get_boolean_details("on", False)) == (value != 0)
     assert sum(value_of(client.get_boolean_details(f"bit-{bit}", False)) << bit for bit in range(64)) == value % 2**64
-    assert value_of(client.get_boolean_details("rollout", False, EvaluationContext("alice"))) == (number("alice") < value)
+    assert value_of(client.get_boolean_details("rollout", False, EvaluationContext("alice"))) == (
+        number("alice") < value
+    )
 
 
 def context(user):
@@ -77,8 +79,20 @@ def test_the_sdk_evaluates_every_view_across_writes_and_a_killed_node(start, sdk
 
 
 def test_a_user_is_in_a_rollout_from_the_value_above_their_number_on(node):
-    for user in ["alice", "bob", "Zoë 🙂", "0", *(next(f"u{n}" for n in range(9999) if number(f"u{n}") == edge) for edge in (0, 99))]:
-        for value, is_in in (-1, False), (number(user), False), (number(user) + 1, True), (100, True), (2**63 - 1, True):
+    for user in [
+        "alice",
+        "bob",
+        "Zoë 🙂",
+        "0",
+        *(next(f"u{n}" for n in range(9999) if number(f"u{n}") == edge) for edge in (0, 99)),
+    ]:
+        for value, is_in in (
+            (-1, False),
+            (number(user), False),
+            (number(user) + 1, True),
+            (100, True),
+            (2**63 - 1, True),
+        ):
             node.ask(f"POST /set/{value}")
             assert node.ask(f"POST {FLAGS}/rollout", body=context(user)).json["value"] is is_in, (user, value)
 
@@ -86,12 +100,17 @@ def test_a_user_is_in_a_rollout_from_the_value_above_their_number_on(node):
 def test_the_sdk_gets_its_default_and_the_reason_for_it(node, sdk):
     client = sdk(node)
     node.ask("POST /set/50")
-    for key, code in ("rollout", "TARGETING_KEY_MISSING"), ("value", "TYPE_MISMATCH"), *(
-            (key, "FLAG_NOT_FOUND") for key in ("nothing", "bit-64", "bit-01", "bit--1", "on/off")):
+    for key, code in (
+        ("rollout", "TARGETING_KEY_MISSING"),
+        ("value", "TYPE_MISMATCH"),
+        *((key, "FLAG_NOT_FOUND") for key in ("nothing", "bit-64", "bit-01", "bit--1", "on/off")),
+    ):
         details = client.get_boolean_details(key, True)
         assert (details.value, details.error_code) == (True, ErrorCode(code)), key
-    for body, code, words in ("on", "PARSE_ERROR", "must be JSON"), *(
-            (body, "INVALID_CONTEXT", "targetingKey a string") for body in ("[]", '{"context":5}', context(5))):
+    for body, code, words in (
+        ("on", "PARSE_ERROR", "must be JSON"),
+        *((body, "INVALID_CONTEXT", "targetingKey a string") for body in ("[]", '{"context":5}', context(5))),
+    ):
         response = node.ask(f"POST {FLAGS}/rollout", body=body)
         assert (response.status, response.json["key"], response.json["errorCode"]) == (400, "rollout", code), body
         assert words in response.json["errorDetails"]
@@ -110,12 +129,25 @@ def test_nothing_that_a_flag_does_not_read_can_fail_it(node, sdk):
         assert node.ask(f"POST {FLAGS}/on", body=body).json["value"] is True, body[:50]
         flags = node.ask(f"POST {FLAGS}", body=body).json["flags"]
         assert [flag["key"] for flag in flags if "value" not in flag] == ["rollout"], body[:50]
-    odd = {"groups": ["x" * 60] * 1000, "cut": "\ud83d", "nul": "\0", "": None, "huge": 10**400, "deep": [[{"\ud83d": 1e308}]]}
+    odd = {
+        "groups": ["x" * 60] * 1000,
+        "cut": "\ud83d",
+        "nul": "\0",
+        "": None,
+        "huge": 10**400,
+        "deep": [[{"\ud83d": 1e308}]],
+    }
     assert value_of(sdk(node).get_boolean_details("rollout", False, EvaluationContext("alice", odd))) is True
     for size, status in (65_536, 200), (65_537, 413):
         body = context("alice").ljust(size)
-        chunks = request(f"POST {FLAGS}/rollout", "Transfer-Encoding: chunked") + f"{size:x}\r\n{body}\r\n0\r\n\r\n".encode()
-        assert node.ask(f"POST {FLAGS}/rollout", body=body).status == node.connect().write(chunks).response().status == status
+        chunks = (
+            request(f"POST {FLAGS}/rollout", "Transfer-Encoding: chunked") + f"{size:x}\r\n{body}\r\n0\r\n\r\n".encode()
+        )
+        assert (
+            node.ask(f"POST {FLAGS}/rollout", body=body).status
+            == node.connect().write(chunks).response().status
+            == status
+        )
 
 
 def test_providers_learn_that_their_node_is_cut_off(start, sdk):
@@ -131,7 +163,9 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
     alone = {"state": "alone", "generation": 1}
     assert client.get_boolean_details("on", False).flag_metadata == alone
     response = node.ask(f"POST {FLAGS}", known)
-    assert response.status == 200 and all(part["metadata"] == alone for part in [response.json, *response.json["flags"]])
+    assert response.status == 200 and all(
+        part["metadata"] == alone for part in [response.json, *response.json["flags"]]
+    )
 
 
 def test_a_node_without_a_value_gives_no_flags_and_one_that_drains_still_does(start, sdk):
@@ -162,12 +196,18 @@ def test_all_flags_at_once_are_the_single_ones_and_their_tag_covers_the_user(nod
         flags = node.ask(f"POST {FLAGS}", body=body).json["flags"]
         assert len(flags) == 68 and flags == [node.ask(f"POST {FLAGS}/{flag['key']}", body=body).json for flag in flags]
     known = "If-None-Match: " + node.ask(f"POST {FLAGS}", body=context(early)).fields["etag"]
-    assert [node.ask(f"POST {FLAGS}", known, body=body).status for body in (context(early), context(late), "{}")] == [304, 200, 200]
+    assert [node.ask(f"POST {FLAGS}", known, body=body).status for body in (context(early), context(late), "{}")] == [
+        304,
+        200,
+        200,
+    ]
     node.ask("POST /set/100")
     assert node.ask(f"POST {FLAGS}", known, body=context(early)).status == 200
 
 
-@pytest.mark.parametrize("field", [None, "Last-Event-ID: 999999.5"], ids=["new", "from a cluster that has started over"])
+@pytest.mark.parametrize(
+    "field", [None, "Last-Event-ID: 999999.5"], ids=["new", "from a cluster that has started over"]
+)
 def test_the_stream_that_the_flags_name_asks_for_a_refetch_after_each_write(node, field):
     [stream] = node.ask(f"POST {FLAGS}").json["eventStreams"]
     assert stream["type"] == "sse"

@@ -39,8 +39,10 @@ def fill(node, begun=b"", machines=range(2, 200), spare=SPARE):
 
 def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
     node = start()
-    dripping = [node.connect().write(begun) for begun in (
-        b"GET /", b"GET /get HTTP/1.1\r\nX: ", request("POST /set", "Content-Length: 1000"))]
+    dripping = [
+        node.connect().write(begun)
+        for begun in (b"GET /", b"GET /get HTTP/1.1\r\nX: ", request("POST /set", "Content-Length: 1000"))
+    ]
     silent = node.connect().send("POST /set/5", "Content-Length: 1")
     busy, idle, poll, stream = node.connect(), node.connect(), node.connect().send(POLL), node.watch("?after=99.9")
     assert idle.ask("GET /get").status == 200
@@ -57,7 +59,13 @@ def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
         time.sleep(0.25)
     # The deadline is for each request, and not for those who wait for the node.
     node.ask("POST /notify/5/100")
-    assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.response().text == next(stream)["data"]["text"] == "5"
+    assert (
+        busy.ask("GET /get").text
+        == idle.ask("GET /get").text
+        == poll.response().text
+        == next(stream)["data"]["text"]
+        == "5"
+    )
 
 
 def test_a_connection_is_closed_silently_after_75_seconds_of_silence(start):
@@ -149,8 +157,11 @@ def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start
     node.await_watchers(limit)
 
 
-@pytest.mark.parametrize("data", [request("GET /get"), request("GET /metrics"), request(POLL)],
-                         ids=["on the event loop", "long responses", "behind a poll"])
+@pytest.mark.parametrize(
+    "data",
+    [request("GET /get"), request("GET /metrics"), request(POLL)],
+    ids=["on the event loop", "long responses", "behind a poll"],
+)
 def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
     node = start()
     before = node.process.mebibytes("RssAnon")
@@ -186,14 +197,22 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
 @pytest.mark.parametrize("count", [100, 1500])
 def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_response(start, count):
     node = start().writable()
-    connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * count).finish()
+    connection = (
+        node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * count).finish()
+    )
     assert [connection.response().status for _ in range(1 + count)] == [504] + [200] * count
     assert connection.rest() == b"" and node.stamp() == f"{2 + count}.1"
 
 
 def test_connections_are_given_back_however_they_end(start):
     node = start()
-    for data in b"", b"GET /g", b"hello\r\n\r\n", request("POST /set", "Content-Length: 5"), request("GET /metrics") * 50:
+    for data in (
+        b"",
+        b"GET /g",
+        b"hello\r\n\r\n",
+        request("POST /set", "Content-Length: 5"),
+        request("GET /metrics") * 50,
+    ):
         node.connect().write(data).close()
     until(lambda: node.metrics()["unum_http_connections"] == 1)
 

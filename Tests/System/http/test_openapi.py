@@ -41,7 +41,9 @@ def content_type(path):
 def operations(document):
     for path, item in document["paths"].items():
         for method in METHODS & item.keys():
-            parameters = [resolved(document, one) for one in item.get("parameters", []) + item[method].get("parameters", [])]
+            parameters = [
+                resolved(document, one) for one in item.get("parameters", []) + item[method].get("parameters", [])
+            ]
             yield method.upper(), path, parameters, item[method]["responses"]
 
 
@@ -68,49 +70,89 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_respo
     timed = start().writable()
     assert timed.ask("POST /set/1?for=1h").status == 200
     circumstances = [
-        (timed, "?for=1h&then=0", []), (timed, "?for=1h&wait=1", []), (timed, "?for=1h&wait=2&timeout=1ms", []),
-        (node, "", []), (node, "?x=1", []), (node, "?cluster=other", []), (node, "?wait=1", []), (node, "?wait=2&timeout=1ms", []),
-        (node, "?after=99999999.1&wait=1ms", []), (node, "", ["If-None-Match: *"]), (node, "", ["Sec-Fetch-Site: cross-site"]),
-        (node, "?last=1s", ["Via: 1.1 proxy"]), (start(tokens="read " + "r" * 24), "", []), (start("--trace-memory", "0"), "", [])]
+        (timed, "?for=1h&then=0", []),
+        (timed, "?for=1h&wait=1", []),
+        (timed, "?for=1h&wait=2&timeout=1ms", []),
+        (node, "", []),
+        (node, "?x=1", []),
+        (node, "?cluster=other", []),
+        (node, "?wait=1", []),
+        (node, "?wait=2&timeout=1ms", []),
+        (node, "?after=99999999.1&wait=1ms", []),
+        (node, "", ["If-None-Match: *"]),
+        (node, "", ["Sec-Fetch-Site: cross-site"]),
+        (node, "?last=1s", ["Via: 1.1 proxy"]),
+        (start(tokens="read " + "r" * 24), "", []),
+        (start("--trace-memory", "0"), "", []),
+    ]
     for method, path, _, responses in operations(document):
         for server, query, fields in circumstances if path != "/watch" else []:
             # The writes on that node keep its timer running, and the other requests meet it.
-            line = f"{method} {filled(path)}" + ("" if server is timed and path not in ("/set", "/set/{value}") else query)
+            line = f"{method} {filled(path)}" + (
+                "" if server is timed and path not in ("/set", "/set/{value}") else query
+            )
             response = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
             documented = resolved(document, responses.get(str(response.status), responses["default"]))
-            assert str(response.status) in responses or str(response.status) in documented["description"], (line, response)
+            assert str(response.status) in responses or str(response.status) in documented["description"], (
+                line,
+                response,
+            )
             # The document says once which responses have Unum-State.
-            telling = {name for name in document["components"]["headers"] if name.lower() in response.fields} - {"Unum-State"}
+            telling = {name for name in document["components"]["headers"] if name.lower() in response.fields} - {
+                "Unum-State"
+            }
             assert telling <= documented.get("headers", {}).keys(), (line, response)
             if "json" in (kind := response.fields.get("content-type", "")) and response.text:
                 schema = documented["content"][kind.split(";")[0]]["schema"]
                 jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(response.json)
 
 
-@pytest.mark.parametrize("line, name, texts", [
-    ("GET /get?", "seen", ["0.-9223372036854775808", "1.9223372036854775807", "01.+5", '"1.5"', 'W/"1.5"', '"1.-5-gzip"']),
-    ("GET /get?", "after", ["1.5.1000.-7", 'W/"1.5.2592000000.0"']),
-    ("GET /get?after=0.1&", "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
-    ("POST /set/{value}?wait=1&", "timeout", ["120s", "2m", "1500ms", "3"]),
-    ("POST /set/{value}?timeout=1ms&", "wait", ["all", "01", "100000"]),
-    ("GET /trace?about=nobody&", "last", ["600", "600s", "10m", "1500ms"])])
+@pytest.mark.parametrize(
+    "line, name, texts",
+    [
+        (
+            "GET /get?",
+            "seen",
+            ["0.-9223372036854775808", "1.9223372036854775807", "01.+5", '"1.5"', 'W/"1.5"', '"1.-5-gzip"'],
+        ),
+        ("GET /get?", "after", ["1.5.1000.-7", 'W/"1.5.2592000000.0"']),
+        ("GET /get?after=0.1&", "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
+        ("POST /set/{value}?wait=1&", "timeout", ["120s", "2m", "1500ms", "3"]),
+        ("POST /set/{value}?timeout=1ms&", "wait", ["all", "01", "100000"]),
+        ("GET /trace?about=nobody&", "last", ["600", "600s", "10m", "1500ms"]),
+    ],
+)
 def test_the_documents_patterns_allow_what_the_node_takes(node, document, line, name, texts):
-    [parameter] = [one for method, path, parameters, _ in operations(document) if line.startswith(f"{method} {path}?")
-                   for one in parameters if one["name"] == name]
+    [parameter] = [
+        one
+        for method, path, parameters, _ in operations(document)
+        if line.startswith(f"{method} {path}?")
+        for one in parameters
+        if one["name"] == name
+    ]
     for text in texts:
-        assert node.ask(f"{line.format(value=5)}{name}=" + text.replace("+", "%2B").replace('"', "%22")).status != 400, text
+        assert (
+            node.ask(f"{line.format(value=5)}{name}=" + text.replace("+", "%2B").replace('"', "%22")).status != 400
+        ), text
         assert re.search(resolved(document, parameter["schema"])["pattern"], text), text
 
 
 def test_no_reading_route_changes_the_stamp_whatever_its_parameters(start, document):
     node = start().writable()
-    names = {parameter["name"] for _, _, parameters, _ in operations(document) for parameter in parameters if parameter["in"] == "query"}
+    names = {
+        parameter["name"]
+        for _, _, parameters, _ in operations(document)
+        for parameter in parameters
+        if parameter["in"] == "query"
+    }
     assert {"seen", "after", "force", "failing"} <= names
     for method, path, _, _ in operations(document):
         if path.startswith(("/set", "/add", "/notify")):
             continue
         for name, text in itertools.product(names, ["9.666", ""]):
-            node.connect().send(f"{method} {filled(path)}?{name}={text}", 'If-None-Match: "9.666"', "Last-Event-ID: 9.666").head()
+            node.connect().send(
+                f"{method} {filled(path)}?{name}={text}", 'If-None-Match: "9.666"', "Last-Event-ID: 9.666"
+            ).head()
             node.disconnect()
         assert node.stamp() == "1.42", path
 
@@ -134,7 +176,9 @@ def test_a_client_that_openapi_python_client_generates_reads_writes_and_polls(st
     client = importlib.import_module("generated").Client(node.url, httpx_args={"trust_env": False})
 
     def call(operation, *arguments, **parameters):
-        return importlib.import_module(f"generated.api.default.{operation}").sync_detailed(*arguments, client=client, **parameters)
+        return importlib.import_module(f"generated.api.default.{operation}").sync_detailed(
+            *arguments, client=client, **parameters
+        )
 
     until(lambda: call("readyz").parsed.ready)
     assert call("set_", 2**63 - 1).parsed.value == call("get").parsed.value == 2**63 - 1

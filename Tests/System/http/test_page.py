@@ -94,7 +94,9 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
 def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start, browse):
     node = start().writable()
     assert node.ask("POST /set/1?for=2h&then=-7").status == 200
-    assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0])
+    assert re.search(
+        r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0]
+    )
     page = browse(node.url)
     until(lambda: page["origin"].text == "Generation 2, written here")
     # From now on no response from the node corrects the count.
@@ -116,10 +118,16 @@ def test_the_history_names_a_changed_bit_and_counts_repetitions(start, browse):
         node.ask(f"POST /set/{value}")
     page = browse(node.url)
     page.all("#history summary")[0].click()
-    until(lambda: all(words in page["entries"].text for words in ("766 (bit 63 on)", "42 (bit 63 off)", "repeated 2 times until")))
+    until(
+        lambda: all(
+            words in page["entries"].text for words in ("766 (bit 63 on)", "42 (bit 63 off)", "repeated 2 times until")
+        )
+    )
 
 
-def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
+def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(
+    start, browse, tmp_path
+):
     node = start("--cluster", "shop").writable()
     page = browse(node.url, setDeviceMetricsOverride=PHONE)
     until(page["new"].is_displayed)
@@ -157,14 +165,22 @@ def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first
     others = [start(*size, "--join", node.address, name=name) for name in ("Node9", "web", "node2")]
     page = browse(node.writable().url)
     names = ["node2", "Node9", "node10", "web"]
-    until(lambda: page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names)
+    until(
+        lambda: (
+            page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names
+        )
+    )
     for value in 1, 2, 3:
         until(lambda: node.ask(f"POST /set/{value}?wait=4").status == 200)
         until(lambda: page["number"].text == str(value) and page.colours() == ["green"] * 4)
     see(page, "Live", tmp_path / "healthy.png")
     others[0].kill()
     until(lambda: page.colours() == ["green", "red", "green", "green"])
-    see(page, "Not healthy. Node9 is down or unreachable. Start it" + (", or" if size else ". If gone"), tmp_path / "dead.png")
+    see(
+        page,
+        "Not healthy. Node9 is down or unreachable. Start it" + (", or" if size else ". If gone"),
+        tmp_path / "dead.png",
+    )
     assert rows(page)[0] == ["Node9", "dead", "–", "–"]
     others[1].kill()
     if not size:
@@ -177,14 +193,20 @@ def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first
 def test_another_members_alarm_is_at_the_top_of_a_phone_until_it_ends(start, browse, tmp_path):
     new, old = (run([PROGRAM, "keygen"]).strip() for _ in range(2))
     node = start(name="a", keys=new)
-    other = start("--join", node.address, name="web<i>.frankfurt.example.com", keys=f"{new}\n{old}\n", wrapper=["setsid"])
+    other = start(
+        "--join", node.address, name="web<i>.frankfurt.example.com", keys=f"{new}\n{old}\n", wrapper=["setsid"]
+    )
     page = browse(node.writable().url, setDeviceMetricsOverride=PHONE)
-    until(lambda: page["alarms"].text.startswith(f"Alarm key_change_unfinished on {other.name}\nWhen all members use the new key"))
+    until(
+        lambda: page["alarms"].text.startswith(
+            f"Alarm key_change_unfinished on {other.name}\nWhen all members use the new key"
+        )
+    )
     until(lambda: page.colours() == ["green", "red"])
     see(page, "Not healthy", tmp_path / "alarm.png")
     assert page["alarms"].location["y"] < page["value"].location["y"]
-    node.ask(f"POST /set/{-2**63}")
-    until(lambda: rows(page)[0] == [f"{other.name}\nkey_change_unfinished", "alive", str(-2**63), "current"])
+    node.ask(f"POST /set/{-(2**63)}")
+    until(lambda: rows(page)[0] == [f"{other.name}\nkey_change_unfinished", "alive", str(-(2**63)), "current"])
     assert max(page.each("#rows td.copy", "it.offsetHeight")) < 30, "a value is broken across lines"
     assert page.each("html, #members .wide", "it.scrollWidth - it.clientWidth") == [0, 0]
     other.reload("keys", new)
@@ -259,7 +281,9 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
     page = browse(node.writable().url)
     until(lambda: page.colours() == ["green", "green"])
     # A suspicion is soon over, so the page keeps the first one that it shows.
-    page.execute_script("const showAny = show; show = answer => document.querySelector('td.suspect') || showAny(answer)")
+    page.execute_script(
+        "const showAny = show; show = answer => document.querySelector('td.suspect') || showAny(answer)"
+    )
     other.process.pause()
     until(lambda: page.colours() == ["green", "amber"])
     page.save_screenshot(tmp_path / "suspect.png")
@@ -314,8 +338,10 @@ def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_pat
 
 def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
     phone = browse(
-        local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
-        setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]})
+        local[0][0],
+        setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
+        setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]},
+    )
     until(lambda: "on 5 of 5 nodes" in phone["copies"].text)
     assert phone.execute_script("return document.documentElement.scrollWidth") <= 390
     assert phone.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
@@ -332,11 +358,19 @@ def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(n
     for _ in range(2):
         until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.all("body.stale"))
         node.stop()
-        until(lambda: "this page is out of date" in page["link"].text and page.all("body.stale") and page.colours() == ["grey"])
+        until(
+            lambda: (
+                "this page is out of date" in page["link"].text
+                and page.all("body.stale")
+                and page.colours() == ["grey"]
+            )
+        )
         node.start()
 
 
-@pytest.mark.parametrize("cluster, typed", [("staging", "5"), ("production", "")], ids=["started over", "another cluster"])
+@pytest.mark.parametrize(
+    "cluster, typed", [("staging", "5"), ("production", "")], ids=["started over", "another cluster"]
+)
 def test_the_page_carries_nothing_over_to_the_next_node_at_its_address(network, browse, cluster, typed):
     host = network.join("10.0.0.1/24")
     old = host.start("--cluster", "staging", name="old").writable()
@@ -354,7 +388,9 @@ def test_the_page_carries_nothing_over_to_the_next_node_at_its_address(network, 
     until(lambda: new.stamp() == "2.1")
 
 
-@pytest.mark.parametrize("cluster, status", [("a b+c", 503), ("production", 409)], ids=["started over", "another cluster"])
+@pytest.mark.parametrize(
+    "cluster, status", [("a b+c", 503), ("production", 409)], ids=["started over", "another cluster"]
+)
 def test_a_write_is_refused_by_a_node_that_lacks_what_the_page_shows(network, browse, cluster, status):
     host = network.join("10.0.0.1/24")
     old = host.start("--cluster", "a b+c").writable()
@@ -384,7 +420,14 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     until(lambda: page["number"].text == "42" and page["link"].text == "Live" and page["new"].is_displayed())
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: "needs a token with the scope write" in page["receipt"].text)
-    assert page.each("input, #write button:not([hidden])", "it.id || it.textContent") == ["token", "new", "force", "for", "then", "Write"]
+    assert page.each("input, #write button:not([hidden])", "it.id || it.textContent") == [
+        "token",
+        "new",
+        "force",
+        "for",
+        "then",
+        "Write",
+    ]
     page["token"].send_keys(write, Keys.ENTER)
     page["new"].clear()
     page["new"].send_keys("8", Keys.ENTER)
@@ -484,19 +527,36 @@ parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" =
 """
 
 
-@pytest.mark.parametrize("choice", [
-    # A stream has no end; test_waiting.py reads it.
-    "--exclude-path-regex ^/(watch|notify|set)",
-    # How high a generation may be depends on the clock, which no description can say.
-    "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
-    "--mode positive --include-path-regex ^/set",
-    "--mode negative --include-path-regex ^/set",
-], ids=["most", "notify", "valid writes", "invalid writes"])
+@pytest.mark.parametrize(
+    "choice",
+    [
+        # A stream has no end; test_waiting.py reads it.
+        "--exclude-path-regex ^/(watch|notify|set)",
+        # How high a generation may be depends on the clock, which no description can say.
+        "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
+        "--mode positive --include-path-regex ^/set",
+        "--mode negative --include-path-regex ^/set",
+    ],
+    ids=["most", "notify", "valid writes", "invalid writes"],
+)
 def test_responses_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
     voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
     url = start("--cluster", "local", "--size", "1", *voters).writable().url
     # A fixed parameter would replace the invalid one that should be refused.
     (tmp_path / "schemathesis.toml").write_text("" if "negative" in choice else SCHEMATHESIS)
-    run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
-         *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)
+    run(
+        [
+            sys.executable,
+            "-m",
+            "schemathesis.cli",
+            "--config-file",
+            "schemathesis.toml",
+            "run",
+            f"{url}/openapi.json",
+            "--url",
+            url,
+            *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split(),
+        ],
+        cwd=tmp_path,
+    )

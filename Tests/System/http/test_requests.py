@@ -127,7 +127,9 @@ def test_the_date_advances_while_nothing_else_changes(node):
 def test_pipelined_requests_get_responses_in_order_and_each_read_sees_the_write_before_it(start, disk):
     connection = start(disk=disk).connect()
     # The first write waits for the node's start. One that waits for copies goes through a task.
-    connection.write(b"".join(request(f"POST /set/{n}" + "?wait=1" * (n % 2)) + request("GET /get") for n in range(200)))
+    connection.write(
+        b"".join(request(f"POST /set/{n}" + "?wait=1" * (n % 2)) + request("GET /get") for n in range(200))
+    )
     assert [connection.response().text for _ in range(400)] == [str(n // 2) for n in range(400)]
 
 
@@ -142,7 +144,9 @@ def test_a_client_that_closes_its_sending_side_gets_all_its_responses(node, quer
 def test_writes_of_many_connections_in_one_turn_keep_their_results_and_their_order(start, disk):
     node = start(disk=disk).writable()
     values = {node.connect(): range(first, first + 5) for first in range(0, 100, 5)}
-    node.send_in_one_turn((connection, b"".join(request(f"POST /set/{n}") for n in own)) for connection, own in values.items())
+    node.send_in_one_turn(
+        (connection, b"".join(request(f"POST /set/{n}") for n in own)) for connection, own in values.items()
+    )
     generations = set()
     for connection, own in values.items():
         stamps = [tuple(map(int, connection.response().stamp.split("."))) for _ in own]
@@ -176,10 +180,18 @@ def test_head_of_a_stream_ends(node):
     assert connection.ask("GET /livez").status == 200
 
 
-@pytest.mark.parametrize("data", [
-    request("HEAD /get", "Host: b"), request("HEAD /get", "Expect: more"), request("HEAD /get?_=" + "x" * 4100),
-    request("HEAD /get", "X: " + "x" * 20_000), request("HEAD /get", "X : y"), request("HEAD /get", body="x" * 4097)],
-    ids=["two hosts", "an expectation", "a long line", "a long field", "a malformed field", "a long body"])
+@pytest.mark.parametrize(
+    "data",
+    [
+        request("HEAD /get", "Host: b"),
+        request("HEAD /get", "Expect: more"),
+        request("HEAD /get?_=" + "x" * 4100),
+        request("HEAD /get", "X: " + "x" * 20_000),
+        request("HEAD /get", "X : y"),
+        request("HEAD /get", body="x" * 4097),
+    ],
+    ids=["two hosts", "an expectation", "a long line", "a long field", "a malformed field", "a long body"],
+)
 def test_the_refusal_of_head_has_the_length_of_that_of_get_and_no_body(node, data):
     connection = node.connect().write(request("GET /livez") + data)
     get = node.connect().write(data.replace(b"HEAD", b"GET")).response()

@@ -13,7 +13,9 @@ LARGEST = 2**63 - 1
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT"])
-@pytest.mark.parametrize("text, value", [("5", 5), ("+5", 5), ("%2B5", 5), ("-5", -5), ("007", 7), (LARGEST,) * 2, (~LARGEST,) * 2])
+@pytest.mark.parametrize(
+    "text, value", [("5", 5), ("+5", 5), ("%2B5", 5), ("-5", -5), ("007", 7), (LARGEST,) * 2, (~LARGEST,) * 2]
+)
 def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
     generation = node.ask("GET /get", JSON).json["generation"] + 1
     for response in node.ask(f"{method} /set/{text}"), node.ask("GET /get"):
@@ -24,11 +26,19 @@ def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
 def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(start):
     node = start()
     connection = node.connect()
-    for line, stamp in ("POST /notify/7/3?notifier=a%20b&any=1", "3.7"), ("GET /notify/9/3", "3.9"), ("POST /notify/8/3", "3.9"):
+    for line, stamp in (
+        ("POST /notify/7/3?notifier=a%20b&any=1", "3.7"),
+        ("GET /notify/9/3", "3.9"),
+        ("POST /notify/8/3", "3.9"),
+    ):
         response = node.ask(line)
         assert (response.status, response.text, connection.ask("GET /get").stamp) == (200, "", stamp)
     assert node.ask("POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier=" + "%C3%A9" * 40).status == 200
-    until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log())
+    until(
+        lambda: (
+            re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log()
+        )
+    )
 
 
 def test_only_a_posted_notify_that_succeeds_gets_a_bare_status(node):
@@ -55,25 +65,69 @@ def test_a_stream_leaves_out_what_is_switched_off(start):
 ERRORS = {
     (400, "bad_request"): [
         *(f"POST /set/{value}" for value in ["abc", LARGEST + 1, "1.5", "5/6", "%35%00", "%D9%A3"]),
-        *(f"POST /set/5?{query}" for query in [
-            "wait", "wait=most", "wait=0", "wait=-1", "wait=%2B2", "wait=2&timeout=x", "wait=2&timeout=301s",
-            "seen=x", "seen=1", "seen=", "seen=7.", "seen=.5", "seen=7.5.3", "seen=-7.5", "seen=1.1&seen=1.2"]),
+        *(
+            f"POST /set/5?{query}"
+            for query in [
+                "wait",
+                "wait=most",
+                "wait=0",
+                "wait=-1",
+                "wait=%2B2",
+                "wait=2&timeout=x",
+                "wait=2&timeout=301s",
+                "seen=x",
+                "seen=1",
+                "seen=",
+                "seen=7.",
+                "seen=.5",
+                "seen=7.5.3",
+                "seen=-7.5",
+                "seen=1.1&seen=1.2",
+            ]
+        ),
         "POST /notify",
-        *(f"POST /notify/{rest}" for rest in [
-            "7", "7/3/4", "x/3", "7/x", "7/-1", f"7/{2**64}", f"{LARGEST + 1}/3", "7/3?wait=all", "7/3?lineage=0",
-            "7/3?lineage=" + "g" * 32]),
-        *(f"GET /get?{query}" for query in ["after=x", "after=1.1&wait=x", "after=1.1&wait=301s", "wait=1s", "format=xml"]),
+        *(
+            f"POST /notify/{rest}"
+            for rest in [
+                "7",
+                "7/3/4",
+                "x/3",
+                "7/x",
+                "7/-1",
+                f"7/{2**64}",
+                f"{LARGEST + 1}/3",
+                "7/3?wait=all",
+                "7/3?lineage=0",
+                "7/3?lineage=" + "g" * 32,
+            ]
+        ),
+        *(
+            f"GET /get?{query}"
+            for query in ["after=x", "after=1.1&wait=x", "after=1.1&wait=301s", "wait=1s", "format=xml"]
+        ),
         *(f"GET /watch?{switch}=maybe" for switch in ["members", "log", "state", "flags"]),
-        "GET /watch?after=x", "GET /watch?seen=x", "GET /trace?last=x", "GET /trace?last=11m"],
+        "GET /watch?after=x",
+        "GET /watch?seen=x",
+        "GET /trace?last=x",
+        "GET /trace?last=11m",
+    ],
     (400, "unknown_parameter"): [
-        "GET /get?sen=1.5", "POST /set/5?wiat=all", "POST /set/5?after=1.1",
-        *(f"GET /{path}?x=1" for path in ["", "watch", "members", "livez", "readyz", "metrics", "trace", "openapi.json"])],
+        "GET /get?sen=1.5",
+        "POST /set/5?wiat=all",
+        "POST /set/5?after=1.1",
+        *(
+            f"GET /{path}?x=1"
+            for path in ["", "watch", "members", "livez", "readyz", "metrics", "trace", "openapi.json"]
+        ),
+    ],
     (400, "no_size"): ["POST /set/5?wait=majority"],
     (400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
     (503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
     (404, "not_found"): [f"GET /{path}" for path in ["nothing", "other", "summary", "openapi", "get/5", "members/x"]],
     (405, "method_not_allowed"): ["POST /get", "QUERY /get", "DELETE /set/5", "GET /set"],
-    (409, "other_cluster"): [f"{line}?cluster=other" for line in ["GET /get", "POST /set/5", "POST /notify/5/99999", "GET /livez"]],
+    (409, "other_cluster"): [
+        f"{line}?cluster=other" for line in ["GET /get", "POST /set/5", "POST /notify/5/99999", "GET /livez"]
+    ],
 }
 REFUSED = [(line, *problem) for problem, lines in ERRORS.items() for line in lines]
 
@@ -107,16 +161,27 @@ def test_a_mistyped_parameter_is_named(node):
     assert "sen" in node.ask("GET /get?sen=1.5").text
 
 
-@pytest.mark.parametrize("line", ["GET /get?_=1", "POST /set/5?_t=1", "GET /members?_x", "GET /get?cluster=unum", "GET /get#part"])
+@pytest.mark.parametrize(
+    "line", ["GET /get?_=1", "POST /set/5?_t=1", "GET /members?_x", "GET /get?cluster=unum", "GET /get#part"]
+)
 def test_what_means_nothing_to_a_node_is_ignored(node, line):
     assert node.ask(line).status == 200
 
 
-@pytest.mark.parametrize("path, allowed", [
-    *((path, "GET, HEAD, OPTIONS")
-      for path in "/ /get /watch /members /status /livez /readyz /metrics /trace /history /openapi.json".split()),
-    ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"), ("/ofrep/v1/evaluate/flags/on", "POST, OPTIONS"),
-    ("/set/5", "GET, POST, PUT, OPTIONS"), ("/set", "POST, PUT, OPTIONS"), ("/notify/7/3", "GET, POST, OPTIONS")])
+@pytest.mark.parametrize(
+    "path, allowed",
+    [
+        *(
+            (path, "GET, HEAD, OPTIONS")
+            for path in "/ /get /watch /members /status /livez /readyz /metrics /trace /history /openapi.json".split()
+        ),
+        ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"),
+        ("/ofrep/v1/evaluate/flags/on", "POST, OPTIONS"),
+        ("/set/5", "GET, POST, PUT, OPTIONS"),
+        ("/set", "POST, PUT, OPTIONS"),
+        ("/notify/7/3", "GET, POST, OPTIONS"),
+    ],
+)
 def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
     before = node.stamp()
     for method in {"OPTIONS"} | {"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} - set(allowed.split(", ")):
@@ -125,17 +190,29 @@ def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
     assert node.stamp() == before
 
 
-@pytest.mark.parametrize("query, accept, is_json", [
-    ("", "application/json", True), ("", "text/html, Application/JSON;q=0.5", True), ("", "application/problem+json", True),
-    ("", "application/json; q=0", False), ("", "application/json;q=0.000, */*", False), ("", "*/*", False),
-    ("", "application/jsonx", False), ("?format=json", "text/plain", True), ("?format=text", "application/json", False)])
+@pytest.mark.parametrize(
+    "query, accept, is_json",
+    [
+        ("", "application/json", True),
+        ("", "text/html, Application/JSON;q=0.5", True),
+        ("", "application/problem+json", True),
+        ("", "application/json; q=0", False),
+        ("", "application/json;q=0.000, */*", False),
+        ("", "*/*", False),
+        ("", "application/jsonx", False),
+        ("?format=json", "text/plain", True),
+        ("?format=text", "application/json", False),
+    ],
+)
 def test_the_form_follows_the_parameter_and_then_accept(node, query, accept, is_json):
     response = node.ask(f"GET /get{query}", f"Accept: {accept}")
     assert response.fields["content-type"].startswith("application/json" if is_json else "text/plain")
     assert response.text.startswith("{") == is_json
 
 
-@pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /members", "GET /readyz", "GET /nothing"])
+@pytest.mark.parametrize(
+    "line", ["GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /members", "GET /readyz", "GET /nothing"]
+)
 def test_json_has_sorted_keys(node, line):
     def check(pairs):
         assert [key for key, _ in pairs] == sorted(key for key, _ in pairs)
@@ -150,13 +227,17 @@ def test_probes_and_members_have_their_published_keys(node):
     found = node.ask("GET /members", JSON).json
     assert found.keys() == set("cluster members stamp count alarms summary voters problems notes node".split())
     [member] = found["members"]
-    assert member.keys() == set("""name address http_port status version incarnation generation value text last_heard_ms rtt_ms
-        convergence self""".split())
+    assert member.keys() == set(
+        """name address http_port status version incarnation generation value text last_heard_ms rtt_ms
+        convergence self""".split()
+    )
     assert found["stamp"] == stamp and "healthy" not in found
     assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "rtt_ms": None}
 
 
-@pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"])
+@pytest.mark.parametrize(
+    "line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"]
+)
 def test_every_response_says_that_it_is_from_a_ready_node(node, line):
     assert node.connect().send(line).head().fields.get("unum-state") == "ready"
 
@@ -190,7 +271,9 @@ def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(start):
     nonce = re.match(r"default-src 'none'; script-src 'nonce-([^']{20,})'", policy)[1]
     assert page.text.count(f'nonce="{nonce}"') == 2 and nonce not in again.text
     text = node.ask("GET /?format=text", "Accept: text/html").text
-    assert "one integer: -5 now" in text and all(path in text for path in ["/get", "/set", "/watch", "/members", "/trace"])
+    assert "one integer: -5 now" in text and all(
+        path in text for path in ["/get", "/set", "/watch", "/members", "/trace"]
+    )
     assert node.ask("GET /", JSON).json == node.ask("GET /openapi.json").json
 
 
@@ -204,7 +287,10 @@ def test_untrusted_text_never_becomes_markup_in_the_page(start):
 def test_metrics_follow_the_conventions_of_prometheus_and_keep_large_integers_exact(node):
     node.ask(f"POST /set/{LARGEST}")
     response = node.ask("GET /metrics")
-    assert response.fields["content-type"].startswith("text/plain; version=0.0.4") and f"\nunum_value {LARGEST}\n" in response.text
+    assert (
+        response.fields["content-type"].startswith("text/plain; version=0.0.4")
+        and f"\nunum_value {LARGEST}\n" in response.text
+    )
     families = re.findall(r"# HELP (unum_[a-z_]+) .+\n# TYPE \1 (\w+)\n((?:\1.* \S+\n)*)", response.text)
     assert len(families) == len({name for name, _, _ in families})
     assert sum(2 + series.count("\n") for _, _, series in families) == response.text.count("\n")
@@ -213,17 +299,38 @@ def test_metrics_follow_the_conventions_of_prometheus_and_keep_large_integers_ex
 
 def test_requests_are_counted_by_route_and_status(start):
     node = start()
-    lines = ["GET /get", "GET /get", "POST /set/5", "POST /set/x", "POST /get", "GET /nothing", "GET /", "GET /openapi.json",
-             "GET /members", "GET /livez", "GET /readyz", "GET /trace", "POST /notify/1/1", "GET /watch?after=x"]
+    lines = [
+        "GET /get",
+        "GET /get",
+        "POST /set/5",
+        "POST /set/x",
+        "POST /get",
+        "GET /nothing",
+        "GET /",
+        "GET /openapi.json",
+        "GET /members",
+        "GET /livez",
+        "GET /readyz",
+        "GET /trace",
+        "POST /notify/1/1",
+        "GET /watch?after=x",
+    ]
     for line in lines:
         node.ask(line), node.ask(line)
     node.ask("G(T /")
     found = node.metrics()
-    counts = {" ".join(re.findall(r'"(\w+)"', name)): count for name, count in found.items() if "http_requests_total" in name}
+    counts = {
+        " ".join(re.findall(r'"(\w+)"', name)): count for name, count in found.items() if "http_requests_total" in name
+    }
     twice = "set 200,set 400,get 405,other 404,summary 200,openapi 200,members 200,livez 200,readyz 200,trace 200,notify 200,watch 400"
     counts.pop("metrics 200", None)
     assert counts == {"get 200": 4, "other 400": 1} | dict.fromkeys(twice.split(","), 2)
-    assert (found["unum_value"], found["unum_generation"], found["unum_sets_total"], found["unum_ready"]) == (5, 2, 2, 1)
+    assert (found["unum_value"], found["unum_generation"], found["unum_sets_total"], found["unum_ready"]) == (
+        5,
+        2,
+        2,
+        1,
+    )
     assert any(name.startswith("unum_http_request_seconds_count") and count > 0 for name, count in found.items())
     until(lambda: node.metrics()["unum_http_connections"] == 1)
 

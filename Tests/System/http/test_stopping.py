@@ -73,7 +73,10 @@ def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(l
     node.writable()
     for other in others:
         other.process.pause()
-    write, read = node.connect().send("POST /add/1?timeout=60s", JSON), node.connect().write(request("GET /get") + b"GET /g")
+    write, read = (
+        node.connect().send("POST /add/1?timeout=60s", JSON),
+        node.connect().write(request("GET /get") + b"GET /g"),
+    )
     assert read.response().status == 200
     node.process.terminate()
     assert write.response().problem == (504, "unknown") and read.response().status == 503
@@ -153,7 +156,11 @@ def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_pat
 
     def are_all_in_use():
         """A pool takes a restarted node back only when its own node stops."""
-        return statuses[200] > 100 if balancer == "a pool" else all(node.metrics()["unum_sets_total"] > 100 for node in nodes)
+        return (
+            statuses[200] > 100
+            if balancer == "a pool"
+            else all(node.metrics()["unum_sets_total"] > 100 for node in nodes)
+        )
 
     until(lambda: PooledClient(addresses).write() == 200)
     with meanwhile(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], pause=0.01):

@@ -1,6 +1,5 @@
 """/trace: what a node did lately, for its own machine only."""
 
-
 import pytest
 
 from unum_harness.client import JSON, Client
@@ -18,8 +17,16 @@ def test_a_trace_tells_what_the_node_did_as_text_and_as_json(start):
     assert node.ask("GET /trace?about=nobody", JSON).json["lines"] == []
 
 
-@pytest.mark.parametrize("field", ["Forwarded: for=10.0.0.9", "X-Forwarded-For: 10.0.0.9", "x-forwarded-proto: https",
-                                   "X-Real-IP: 10.0.0.9", "Via: 1.1 proxy"])
+@pytest.mark.parametrize(
+    "field",
+    [
+        "Forwarded: for=10.0.0.9",
+        "X-Forwarded-For: 10.0.0.9",
+        "x-forwarded-proto: https",
+        "X-Real-IP: 10.0.0.9",
+        "Via: 1.1 proxy",
+    ],
+)
 def test_a_proxy_on_the_same_machine_does_not_open_the_trace(start, field):
     assert start().ask("GET /trace", field).status == 403
     assert start("--trace-from", "any").ask("GET /trace", field).status == 200

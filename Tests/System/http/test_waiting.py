@@ -108,7 +108,10 @@ def test_a_stream_begins_with_the_present_value_and_has_each_change(node):
 @pytest.mark.parametrize("spelling", SPELLINGS)
 def test_a_client_that_comes_back_gets_only_what_is_new_to_it_even_from_a_node_that_is_behind(node, spelling):
     last = ahead(node, 5)
-    streams = node.watch(f"?after={in_query(spelling, last)}"), node.watch("", f"Last-Event-ID: {spelling.format(last)}")
+    streams = (
+        node.watch(f"?after={in_query(spelling, last)}"),
+        node.watch("", f"Last-Event-ID: {spelling.format(last)}"),
+    )
     for stamp in last[:-1] + "4", last, last[:-1] + "6":
         notify(node, stamp)
     assert [next(stream)["id"] for stream in streams] == [stamp] * 2
@@ -141,7 +144,9 @@ def test_a_quiet_stream_shows_a_sign_of_life_every_four_seconds_and_no_block_lac
     while not (b"id: 1.5" in text and text.endswith(b"\n\n")):
         text += next(chunks)
     # The page looks for these two lines in this order.
-    assert text.startswith(b"retry: 1000\n") and all(b"\nevent: value\ndata: " in block for block in text.split(b"\n\n")[:-1])
+    assert text.startswith(b"retry: 1000\n") and all(
+        b"\nevent: value\ndata: " in block for block in text.split(b"\n\n")[:-1]
+    )
 
 
 def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_connection(start):
@@ -209,7 +214,9 @@ def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_a_response_ma
         with server.accept()[0] as stream:
             stream.settimeout(3 * PATIENCE)
             assert stream.recv(4096)
-            stream.sendall(b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300)
+            stream.sendall(
+                b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300
+            )
             stream.sendall(b'event: value\ndata: {"generation":1,"value":5}\n\n')
             assert first_line(watcher) == b"5\n"
 
@@ -221,7 +228,16 @@ def test_a_write_that_waited_for_copies_gets_its_receipt(start):
     for wait in "majority", "all", "2":
         receipt = one.ask(f"POST /set/7?wait={wait}&timeout=20s", JSON).json
         assert receipt.pop("waited_ms") >= 0 and f"{receipt.pop('generation')}.7" == one.stamp()
-        assert receipt == {"value": 7, "text": "7", "copies": 2, "wanted": 2, "of": 2, "on_disk": 1, "behind": [], "superseded": False}
+        assert receipt == {
+            "value": 7,
+            "text": "7",
+            "copies": 2,
+            "wanted": 2,
+            "of": 2,
+            "on_disk": 1,
+            "behind": [],
+            "superseded": False,
+        }
 
 
 @pytest.mark.parametrize("query", ["", "&force", "&for=1h&then=0"])
@@ -329,7 +345,12 @@ def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what
     two = start("--join", one.address).writable()
     idle, monitor, writer, silent = (two.connect() for _ in range(4))
     # The response to the first request shows that the beginning of the second has arrived too.
-    for connection, begun in (idle, b""), (monitor, b"GET /readyz HTTP/1.1\r\n"), (writer, b"POST /set/77 HTTP/1.1\r\n"), (silent, b"G"):
+    for connection, begun in (
+        (idle, b""),
+        (monitor, b"GET /readyz HTTP/1.1\r\n"),
+        (writer, b"POST /set/77 HTTP/1.1\r\n"),
+        (silent, b"G"),
+    ):
         assert connection.write(request("GET /get") + begun).response().status == 200
     two.process.terminate()
     assert idle.rest() == b""
@@ -361,7 +382,11 @@ def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_sti
 def test_a_write_does_not_begin_if_the_stamp_that_it_has_seen_arrives_only_after_a_stall(loopback, start):
     node = start().writable()
     # After a stall the stamp races with the timer that ends the wait. To let it win, hold up the timers outside the event loops.
-    threads = [name.parent for name in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm") if "NIO" not in name.read_text()]
+    threads = [
+        name.parent
+        for name in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm")
+        if "NIO" not in name.read_text()
+    ]
     command = [word for word in strace("/^epoll_p?wait", "delay_enter=3s") if word != "-f"]
     tracer = loopback.spawn(command + [f"--attach={thread.name}" for thread in threads])
     until(lambda: tracer.poll() is not None or "TracerPid:\t0\n" not in (threads[0] / "status").read_text())

@@ -52,7 +52,9 @@ def test_a_node_waits_for_its_network_although_there_is_a_container_bridge(netwo
 @pytest.mark.parametrize("own, loopback", [("10.0.0.1/24", "::1"), ("fd00::1/64", "127.0.0.1")])
 def test_http_may_listen_on_the_loopback_of_the_other_family(network, own, loopback):
     host = network.host()
-    host.run(f"echo 1 > /proc/sys/net/ipv6/conf/eth0/addr_gen_mode; ip address flush eth0; ip address add {own} dev eth0")
+    host.run(
+        f"echo 1 > /proc/sys/net/ipv6/conf/eth0/addr_gen_mode; ip address flush eth0; ip address add {own} dev eth0"
+    )
     address = f"[{loopback}]:8080" if ":" in loopback else f"{loopback}:8080"
     node = host.start("--http", address, wait=False)
     until(lambda: f"HTTP {address}" in node.log())
@@ -66,8 +68,15 @@ def test_a_temporary_address_is_not_advertised(network):
     assert host.start("--bind", "[::]:7946", "--join", "fd00::1").advertised() == "[fd00::2]:7946"
 
 
-@pytest.mark.parametrize("given, address", [
-    ("eth1", "10.1.0.2:7946"), ("10.1.0.0/16:7000", "10.1.0.2:7000"), ("fd00::/8", "[fd00::2]:7946"), ("gateway:7000", "192.0.2.1:7000")])
+@pytest.mark.parametrize(
+    "given, address",
+    [
+        ("eth1", "10.1.0.2:7946"),
+        ("10.1.0.0/16:7000", "10.1.0.2:7000"),
+        ("fd00::/8", "[fd00::2]:7946"),
+        ("gateway:7000", "192.0.2.1:7000"),
+    ],
+)
 def test_an_interface_a_network_or_a_name_can_be_advertised(network, given, address):
     host = network.host("10.0.0.2/24", "fd00::2/64")
     host.plug("10.1.0.2/24", interface="eth1")
@@ -75,8 +84,14 @@ def test_an_interface_a_network_or_a_name_can_be_advertised(network, given, addr
     assert host.start("--bind", "[::]:7946", "--advertise", given).advertised() == address
 
 
-@pytest.mark.parametrize("given, words", [
-    ("192.168.0.0/16", "the machine has 10.0.0.2 on eth0"), ("eth7", "it does not resolve"), ("myself", "only this machine reaches")])
+@pytest.mark.parametrize(
+    "given, words",
+    [
+        ("192.168.0.0/16", "the machine has 10.0.0.2 on eth0"),
+        ("eth7", "it does not resolve"),
+        ("myself", "only this machine reaches"),
+    ],
+)
 def test_a_node_with_nothing_to_advertise_ends_with_one_line(network, given, words):
     host = network.host("10.0.0.2/24")
     host.names({"myself": ["127.0.1.1"]})
@@ -187,7 +202,9 @@ def test_the_cure_that_the_log_names_for_a_stale_port_mapping_works(network):
     seed = network.host("10.0.0.1/24").start()
     old, new = network.host("10.1.0.3/24", bridge="inner"), network.host("10.1.0.4/24", bridge="inner")
     gateway = network.switch
-    gateway.run("ip address add 10.0.0.254/24 dev br0; ip address add 10.1.0.254/24 dev inner; echo 1 > /proc/sys/net/ipv4/ip_forward")
+    gateway.run(
+        "ip address add 10.0.0.254/24 dev br0; ip address add 10.1.0.254/24 dev inner; echo 1 > /proc/sys/net/ipv4/ip_forward"
+    )
 
     def start_behind_mapping(host, address):
         host.run("ip route add default via 10.1.0.254")

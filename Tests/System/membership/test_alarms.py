@@ -39,14 +39,18 @@ def test_a_cut_off_node_warns_if_it_stops_with_the_only_copy_of_its_write(start,
 def test_nodes_that_wait_for_a_majority_are_cut_off(start):
     one = start("--size", 5)
     two = start("--size", 5, "--join", one.address)
-    assert "only 1 other node, so it is not ready (a majority is 3 nodes)" in alarms.await_raised(one, "cut_off", seen_by=two)
+    assert "only 1 other node, so it is not ready (a majority is 3 nodes)" in alarms.await_raised(
+        one, "cut_off", seen_by=two
+    )
     start("--size", 5, "--join", one.address)
     alarms.await_ended(one, "cut_off", seen_by=two)
 
 
 def test_a_fence_around_an_old_member_is_no_fault_in_a_cluster_of_full_size(network):
     one, _, old = network.cluster(3, "--size", 2)
-    one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {old.address} drop; }}; }}")
+    one.host.nft(
+        f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {old.address} drop; }}; }}"
+    )
     alarms.await_raised(one, "send_refused")
     old.kill()
     alarms.await_ended(one, "send_refused")
@@ -63,7 +67,9 @@ def test_a_fence_around_an_old_member_does_not_hide_one_around_a_live_member(net
 
 def test_a_firewall_that_refuses_datagrams_to_one_member_shows_at_another(network):
     one, two, three = network.cluster(3)
-    one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {three.address} drop; }}; }}")
+    one.host.nft(
+        f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {three.address} drop; }}; }}"
+    )
     assert three.address in alarms.await_raised(one, "send_refused", seen_by=two)
     network.heal()
     alarms.await_ended(one, "send_refused")
@@ -88,7 +94,9 @@ def test_no_node_can_force_a_write_until_the_clock_has_reached_the_generation(ne
     # Enough time for a busy machine to show the alarm, which takes up to two seconds on a quiet one.
     end = int(time.time()) + 8
     assert two.ask(f"POST /notify/7/{end * 1000}").status == 200
-    assert time.strftime("until %Y-%m-%dT%H:%M:%S", time.gmtime(end)) in alarms.await_raised(one, "cannot_force", seen_by=two)
+    assert time.strftime("until %Y-%m-%dT%H:%M:%S", time.gmtime(end)) in alarms.await_raised(
+        one, "cannot_force", seen_by=two
+    )
     alarms.await_ended(one, "cannot_force")
     assert one.ask("POST /set/1?force").brief == (200, "1")
     alarms.await_healthy(two)

@@ -56,7 +56,9 @@ def test_containers_with_disks_and_keys_hold(program_image, chaos):
     # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
     run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
     try:
-        assert chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507").verdict.startswith("OK: ")
+        assert chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507").verdict.startswith(
+            "OK: "
+        )
     finally:
         run("docker network rm unum-in-the-way || true")
 
@@ -71,7 +73,9 @@ def test_processes_without_disks_and_keys_hold(chaos):
 def test_containers_with_voters_hold(image, chaos):
     # The shortest run has each of the main faults once.
     faults, verdict = chaos("--voters", "--seconds", "1", "--seed", "1")
-    assert verdict.startswith("OK: ") and all(fault in faults for fault in ("kill", "pause", "split", "wipe", "blackout"))
+    assert verdict.startswith("OK: ") and all(
+        fault in faults for fault in ("kill", "pause", "split", "wipe", "blackout")
+    )
 
 
 @pytest.mark.parametrize("bug", sorted(PLANTED_BUGS.glob("*.swift")), ids=lambda path: path.stem)
@@ -79,5 +83,13 @@ def test_a_planted_bug_is_found(chaos, patched, bug):
     # Any other violation, such as a program that ends at once, would not show that the check for this bug works.
     kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]
     # This seed has every kind of fault that the bugs need early, so half the time is enough.
-    options = "--engine", "netns", "--seconds", "30", "--seed", "1", *" ".join(re.findall(r"// Options: (.*)", bug.read_text())).split()
+    options = (
+        "--engine",
+        "netns",
+        "--seconds",
+        "30",
+        "--seed",
+        "1",
+        *" ".join(re.findall(r"// Options: (.*)", bug.read_text())).split(),
+    )
     assert chaos(*options, "--expect", kind, "--binary", patched(bug)).verdict.startswith("FOUND: ")

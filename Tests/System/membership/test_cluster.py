@@ -17,7 +17,8 @@ def test_three_nodes_share_a_value_through_a_kill_a_restart_and_a_stop(network):
     # Each node knows only the one before it.
     one, two, three = nodes = [
         network.host(f"10.0.0.{number}/24").start(ADVERTISE_ADDR=f"10.0.0.{number}", CLUSTER_ADDR=seed)
-        for number, seed in enumerate(["", "10.0.0.1", "10.0.0.2"], 1)]
+        for number, seed in enumerate(["", "10.0.0.1", "10.0.0.2"], 1)
+    ]
     until(lambda: is_whole(nodes))
     assert one.ask("GET /set/5").brief == (200, "5")
     until(lambda: two.value() == three.value() == "5")

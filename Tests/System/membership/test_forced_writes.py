@@ -12,7 +12,11 @@ from unum_harness.waiting import until
 def writes(node):
     """The value, the mark and the outcome of each write that the node has accepted."""
     entries = node.ask("GET /history?format=json").json["entries"]
-    return [(entry["stamp"]["value"], entry.get("forced"), entry.get("outcome")) for entry in entries if entry["origin"] == "client"]
+    return [
+        (entry["stamp"]["value"], entry.get("forced"), entry.get("outcome"))
+        for entry in entries
+        if entry["origin"] == "client"
+    ]
 
 
 @pytest.mark.parametrize("disks", [False, True])
@@ -35,7 +39,9 @@ def test_all_hosts_may_throw_the_switch_at_once(network, disks):
 def test_a_forced_write_that_loses_to_a_fast_clock_is_reported(network):
     nodes = network.cluster(3, "--size", 3)
     nodes[2].stop()
-    nodes[2].start(**clock.variables(LD_PRELOAD=clock.copy_library(network.directory / "faketime.so"), FAKETIME="+120s"))
+    nodes[2].start(
+        **clock.variables(LD_PRELOAD=clock.copy_library(network.directory / "faketime.so"), FAKETIME="+120s")
+    )
     nodes.await_whole()
     assert nodes[0].ask("POST /set/5?wait=all&timeout=10s").status == 200
     network.partition(nodes[:2], nodes[2:])

@@ -61,8 +61,10 @@ def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_ha
         hosts = [network.host(f"{address}/24") for address in addresses]
         for host in hosts:
             host.names({"peers": old})
-        return [host.start("--join", "peers", "--size", 3, "--data", network.directory / f"data-{index}")
-                for index, host in enumerate(hosts)]
+        return [
+            host.start("--join", "peers", "--size", 3, "--data", network.directory / f"data-{index}")
+            for index, host in enumerate(hosts)
+        ]
 
     nodes = start(old)
     until(lambda: nodes[0].ask("POST /set/5?wait=2").status == 200)

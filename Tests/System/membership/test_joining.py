@@ -67,18 +67,25 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_
             node = start("--join", address)
             await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
             start("--join", f"{node.address},{address}", "--alone").writable()
-            until(lambda: node.ask("GET /get").fields.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200)
+            until(
+                lambda: node.ask("GET /get").fields.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200
+            )
 
 
 def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
     own, other = start("--cluster", "prod & ü+1"), start("--cluster", "staging")
-    start("--cluster", "prod & ü+1", "--notify", f"127.0.0.1:{own.port},127.0.0.1:{other.port}").ask("GET /notify/777/1")
+    start("--cluster", "prod & ü+1", "--notify", f"127.0.0.1:{own.port},127.0.0.1:{other.port}").ask(
+        "GET /notify/777/1"
+    )
     until(lambda: own.stamp() == "1.777" and re.search(r'route="notify",\w+="409"', other.ask("GET /metrics").text))
     assert other.stamp() == "0.42"
 
 
 def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_stays_secret(start):
-    node, writer = start("--cluster", "staging", tokens=f"write {'w' * 24}\nread {'r' * 24}\n"), f"Authorization: Bearer {'w' * 24}"
+    node, writer = (
+        start("--cluster", "staging", tokens=f"write {'w' * 24}\nread {'r' * 24}\n"),
+        f"Authorization: Bearer {'w' * 24}",
+    )
     for target in "/notify/7/7?", "/set/7?", "/get?", "/watch?", "/readyz?", "/get?cluster=staging&":
         response = node.ask(f"GET {target}cluster=production", JSON)
         assert response.problem == (409, "other_cluster") and "staging" not in response.text
@@ -92,7 +99,11 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
     nodes = one, start("--join", one.address, keys=f"{first}\naccept\n", wrapper=["setsid"])
 
     def common_key():
-        uses = [member.get("key", "none") for node in nodes for member in node.ask("GET /status?format=json").json["members"]]
+        uses = [
+            member.get("key", "none")
+            for node in nodes
+            for member in node.ask("GET /status?format=json").json["members"]
+        ]
         return uses == uses[:1] * 4 and uses[0]
 
     keys = [until(common_key)]
@@ -110,7 +121,9 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         metrics = node.metrics()
         reasons = "encrypted", "unencrypted", "forged", "replayed"
         assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in reasons)
-        assert [count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)] == [2]
+        assert [
+            count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)
+        ] == [2]
         assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
 
 
@@ -121,10 +134,14 @@ def test_a_killed_process_is_detected_by_its_closed_port(start):
     def is_detected():
         name = f"v{len(one.statuses())}"
         victim = start("--join", one.address, name=name)
-        until(lambda: all(name in node.statuses() for node in others) and victim.metrics()["unum_http_connections"] >= 3)
+        until(
+            lambda: all(name in node.statuses() for node in others) and victim.metrics()["unum_http_connections"] >= 3
+        )
         victim.kill()
         until(lambda: all(node.statuses()[name] == "dead" for node in others))
-        return all(f"{victim.address} is dead (was suspect): its port refuses connections" in node.log() for node in others)
+        return all(
+            f"{victim.address} is dead (was suspect): its port refuses connections" in node.log() for node in others
+        )
 
     # On a busy machine the missing acks may decide first.
     until(is_detected, within=60)
@@ -147,7 +164,11 @@ def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_origi
 
 def test_a_node_that_waits_for_its_network_stops_when_it_is_told_to(network):
     node = Host(network, "alone").start("--join", "a.test", wait=False)
-    until(lambda: "This machine has no address yet at which others could reach it: waiting up to 30 s for one" in node.log())
+    until(
+        lambda: (
+            "This machine has no address yet at which others could reach it: waiting up to 30 s for one" in node.log()
+        )
+    )
     assert node.stop() == 0 and node.log().endswith(" Stopped\n")
 
 
@@ -161,4 +182,11 @@ def test_a_node_that_needs_no_network_does_not_wait_for_one(network, options):
 def test_a_node_that_cannot_send_a_datagram_to_itself_says_why_and_goes_on(spawn, network):
     node = spawn("--advertise 10.0.0.9:7946", ["unshare", "--net"])
     until(lambda: " Ready: " in node.output())
-    assert len(re.findall(r" error Cannot send a datagram to this node's .* \(Network is unreachable\): check ", node.output())) == 1
+    assert (
+        len(
+            re.findall(
+                r" error Cannot send a datagram to this node's .* \(Network is unreachable\): check ", node.output()
+            )
+        )
+        == 1
+    )

@@ -15,7 +15,9 @@ from unum_harness.waiting import PATIENCE, until
 ARM64 = ROOT / ".build-platforms/bin/unum"
 # Its bytes all differ, and it is negative.
 VALUE = -0x0102030405060708
-both_ways = pytest.mark.parametrize("one, other", [(PROGRAM, ARM64), (ARM64, PROGRAM)], ids=["x86-64 first", "arm64 first"])
+both_ways = pytest.mark.parametrize(
+    "one, other", [(PROGRAM, ARM64), (ARM64, PROGRAM)], ids=["x86-64 first", "arm64 first"]
+)
 
 
 def start_mixed(cluster, one, other):
@@ -73,7 +75,9 @@ def test_a_lock_excludes_the_other_processor_until_it_is_released(start, one, ot
     assert voter.ask("POST /set/0").status == 200
 
     def contend():
-        return subprocess.run([other, "lock", "--no-wait", voter.url, "--", "true"], env=ENVIRONMENT, timeout=PATIENCE).returncode
+        return subprocess.run(
+            [other, "lock", "--no-wait", voter.url, "--", "true"], env=ENVIRONMENT, timeout=PATIENCE
+        ).returncode
 
     command = [one, "lock", voter.url, "--", "sh", "-c", "echo holding; cat"]
     with subprocess.Popen(command, env=ENVIRONMENT, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:

@@ -26,7 +26,9 @@ def run_list(body, expected_skips=""):
 def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
     good, bad = run_list(body.format("good")), run_list(body.format("bad"))
     assert good.returncode == 0 and good.stdout.count("it ran") == 2 and "Passed: " in good.stdout, good
-    assert bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout, bad
+    assert (
+        bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout
+    ), bad
 
 
 @pytest.mark.parametrize("step", ["install", "readme"])
@@ -37,7 +39,9 @@ def test_a_list_ends_without_its_tools_or_its_program(step):
 
 @pytest.mark.parametrize("step, part", [("readme", "run"), ("tests", "test"), ("readme_install", "install")])
 def test_the_first_build_of_these_steps_is_that_of_the_readme(step, part):
-    assert f"\n.ci/readme {part}\n" in run_list(f'swift() {{ :; }}; quietly() {{ echo "$@"; exit; }}; run {step}').stdout
+    assert (
+        f"\n.ci/readme {part}\n" in run_list(f'swift() {{ :; }}; quietly() {{ echo "$@"; exit; }}; run {step}').stdout
+    )
 
 
 def test_lint_checks_a_current_build_for_warnings():
@@ -48,13 +52,24 @@ SWIFT_TESTS = "run_tests printf '%s\\n' '✔ Test run with 1 tests passed' "
 LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; UNUM_LONG=1 runs it."'"""
 
 
-@pytest.mark.parametrize("command", [
-    "skip absent", "pytest {test}", SWIFT_TESTS + """'➜ Test a() skipped: "absent"'""", SWIFT_TESTS + "'➜ Test absent() skipped.'"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "skip absent",
+        "pytest {test}",
+        SWIFT_TESTS + """'➜ Test a() skipped: "absent"'""",
+        SWIFT_TESTS + "'➜ Test absent() skipped.'",
+    ],
+)
 def test_a_skip_fails_its_list_unless_it_is_expected(command, tmp_path):
-    (test := tmp_path / "test_tool.py").write_text("from unum_harness.commands import tool\ndef test_tool(): tool('absent')")
+    (test := tmp_path / "test_tool.py").write_text(
+        "from unum_harness.commands import tool\ndef test_tool(): tool('absent')"
+    )
     body = f"step_skips() {{ {command.format(test=f'-c Tests/pyproject.toml {test}')}; }}; start skips good; await"
     done = run_list(body)
-    assert done.returncode == 1 and re.search("SKIPPED in skips: .*absent", done.stderr) and "it ran" in done.stdout, done
+    assert done.returncode == 1 and re.search("SKIPPED in skips: .*absent", done.stderr) and "it ran" in done.stdout, (
+        done
+    )
     done = run_list(body, expected_skips="absent")
     assert done.returncode == 0 and re.search("NOT checked:\n.*absent", done.stdout), done
 
@@ -99,7 +114,7 @@ def test_a_list_has_installed_its_debian_packages_before_another_step_begins(nam
     calls = re.findall(r"(?m)^(run|start) (\w+)$", run_list(f"{stubs}; list_{name}").stdout)
     installing = [step for _, step in calls if step in INSTALLING_STEPS]
     assert "install" in installing
-    assert calls[:len(installing)] == [("run", step) for step in installing]
+    assert calls[: len(installing)] == [("run", step) for step in installing]
 
 
 def test_a_host_ends_with_the_script_that_made_it(tmp_path):

@@ -24,22 +24,37 @@ def histogram(name):
 SERIES = [
     *"""value generation sets_total timed_sets_total overwritten_writes_total unknown_writes_total members_clock_ahead
     suspicions_total deaths_total local_health ready http_connections http_connections_limit http_watchers""".split(),
-    *labelled("alarm", "alarm", """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
+    *labelled(
+        "alarm",
+        "alarm",
+        """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
         disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
-        watch_failing secrets_refused certificate_expiring key_change_unfinished"""),
+        watch_failing secrets_refused certificate_expiring key_change_unfinished""",
+    ),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
     *labelled("replays_total", "outcome", "exact different"),
-    *labelled("messages_dropped_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
-        stamp notify flood unsolicited not_member full unencrypted forged replayed stale"""),
-    *(f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for direction in ("sent", "received")
-      for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
+    *labelled(
+        "messages_dropped_total",
+        "reason",
+        """oversized malformed corrupted version unsupported cluster encrypted address incarnation
+        stamp notify flood unsolicited not_member full unencrypted forged replayed stale""",
+    ),
+    *(
+        f'datagrams_total{{kind="{kind}",direction="{direction}"}}'
+        for direction in ("sent", "received")
+        for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()
+    ),
     *histogram("round_trip_seconds"),
 ]
 # The metrics that need a size, voters, a disk or a request, with their labels.
-MORE_METRICS = {"cluster_size": set(), "voter_state": {"voter", "state"}, "disk_fsync_seconds": {"le"},
-                "http_request_seconds": {"route", "le"}}
+MORE_METRICS = {
+    "cluster_size": set(),
+    "voter_state": {"voter", "state"},
+    "disk_fsync_seconds": {"le"},
+    "http_request_seconds": {"route", "le"},
+}
 ROUTES = {
     "/": "GET cluster format",
     "/get": "GET If-None-Match after cluster format linearizable seen timeout wait",
@@ -116,14 +131,20 @@ def test_routes_have_their_published_methods_and_parameters(node):
         operations = {method.upper(): operation for method, operation in route.items() if method != "parameters"}
         parameters = [parameter for part in [route, *operations.values()] for parameter in part.get("parameters", [])]
         resolved = [shared[it["$ref"].split("/")[-1]] if "$ref" in it else it for it in parameters]
-        assert {it["name"] for it in resolved if it["in"] != "path"} | operations.keys() == set(ROUTES[path].split()), path
+        assert {it["name"] for it in resolved if it["in"] != "path"} | operations.keys() == set(ROUTES[path].split()), (
+            path
+        )
 
 
 def test_commands_have_their_published_options_and_variables():
     assert set(re.findall(r"(?m)^  ([a-z]+) ", unum("help").stdout)) == OPTIONS.keys()
     helps = {command: unum(["help", command]).stdout for command in OPTIONS}
     for command, promised in OPTIONS.items():
-        assert set(re.findall(r"(?m)^  (?:-\w, )?--([\w-]+)", helps[command])) == {*promised.split(), "help", "version"}, command
+        assert set(re.findall(r"(?m)^  (?:-\w, )?--([\w-]+)", helps[command])) == {
+            *promised.split(),
+            "help",
+            "version",
+        }, command
     assert set(re.findall(r"UNUM_[A-Z_]+|(?<=\[)[A-Z_]+(?=;)", "".join(helps.values()))) == set(VARIABLES)
 
 

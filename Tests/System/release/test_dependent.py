@@ -20,12 +20,18 @@ pytestmark = pytest.mark.builds
 
 FOLDER = ROOT / ".build-platforms/dependent"
 REPOSITORY, APPLICATION = FOLDER / "unum.git", FOLDER / "application"
-LINE, URL, SERIES = re.search(r'(?m)^(\.package\(url: "(.+?)", from: "(\d+\.\d+)\..*)', (ROOT / "README.md").read_text()).groups()
+LINE, URL, SERIES = re.search(
+    r'(?m)^(\.package\(url: "(.+?)", from: "(\d+\.\d+)\..*)', (ROOT / "README.md").read_text()
+).groups()
 
 
 def swift(command, *words):
     """Runs SwiftPM as a user does. Git finds the copy at the README's address, and no shared cache learns of it."""
-    variables = os.environ | {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf", "GIT_CONFIG_VALUE_0": URL}
+    variables = os.environ | {
+        "GIT_CONFIG_COUNT": "1",
+        "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf",
+        "GIT_CONFIG_VALUE_0": URL,
+    }
     own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
     return run(["swift", command, *own_caches, *words], within=None, cwd=APPLICATION, env=variables)
 
@@ -34,7 +40,17 @@ def tag_working_tree():
     """Returns the new version. Each run has a greater one, because SwiftPM refuses a tag that has moved."""
     version = f"{SERIES}.{int(time.time())}"
     run(["git", "init", "--quiet", "--bare", REPOSITORY])
-    git = ["git", "--git-dir", REPOSITORY, "--work-tree", ROOT, "-c", "user.name=test", "-c", "user.email=test@example.org"]
+    git = [
+        "git",
+        "--git-dir",
+        REPOSITORY,
+        "--work-tree",
+        ROOT,
+        "-c",
+        "user.name=test",
+        "-c",
+        "user.email=test@example.org",
+    ]
     for words in ["add", "--all"], ["commit", "--allow-empty", "--message", version], ["tag", version]:
         run([*git, *words])
     return version

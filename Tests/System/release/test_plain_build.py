@@ -21,6 +21,7 @@ def write_files(directory, files):
 @pytest.fixture
 def type_readme(tmp_path):
     """Runs `.ci/readme` on the README, with shell scripts for `swift` and `curl`. Returns its result, and the commands that it ran."""
+
     def type_commands(part, swift=SERVES, curl="echo 5", change=("", "")):
         programs = {"swift": swift, "curl": curl, ".build/release/unum": ""}
         for name, script in programs.items():
@@ -35,25 +36,31 @@ def type_readme(tmp_path):
     return type_commands
 
 
-@pytest.mark.parametrize("part, swift, commands", [
-    ("run", SERVES, ["swift run unum local", "curl http://127.0.0.1:8080/set/5", "curl http://127.0.0.1:8084/get"]),
-    ("test", "", ["swift test"]),
-    ("install", "", ["swift build -c release --product unum", ".build/release/unum --version"]),
-])
+@pytest.mark.parametrize(
+    "part, swift, commands",
+    [
+        ("run", SERVES, ["swift run unum local", "curl http://127.0.0.1:8080/set/5", "curl http://127.0.0.1:8084/get"]),
+        ("test", "", ["swift test"]),
+        ("install", "", ["swift build -c release --product unum", ".build/release/unum --version"]),
+    ],
+)
 def test_the_commands_come_from_the_readme_without_a_flag_or_a_variable(type_readme, part, swift, commands):
     done, typed = type_readme(part, swift)
     assert (done.returncode, typed) == (0, commands), done
     assert type_readme(part, swift, change=("\nswift ", "\nswift changed "))[1][0].startswith("swift changed ")
 
 
-@pytest.mark.parametrize("part, fault, words", [
-    *((part, {"swift": "echo error: no >&2; exit 1"}, "error: no") for part in ("run", "test", "install")),
-    ("run", {"swift": "exit 0"}, "has ended by itself"),
-    ("run", {"swift": SERVES.replace("exit 0", "exit 3")}, "status 3"),
-    ("run", {"curl": "[[ $1 = */get ]] && echo 42 || echo 5"}, "/get prints '42', and not 5"),
-    ("run", {"change": ("  curl", "  wget")}, "must show curl lines"),
-    ("test", {"change": ("```sh", "```bash")}, "has no sh block"),
-])
+@pytest.mark.parametrize(
+    "part, fault, words",
+    [
+        *((part, {"swift": "echo error: no >&2; exit 1"}, "error: no") for part in ("run", "test", "install")),
+        ("run", {"swift": "exit 0"}, "has ended by itself"),
+        ("run", {"swift": SERVES.replace("exit 0", "exit 3")}, "status 3"),
+        ("run", {"curl": "[[ $1 = */get ]] && echo 42 || echo 5"}, "/get prints '42', and not 5"),
+        ("run", {"change": ("  curl", "  wget")}, "must show curl lines"),
+        ("test", {"change": ("```sh", "```bash")}, "has no sh block"),
+    ],
+)
 def test_a_readme_that_does_not_work_fails(type_readme, part, fault, words):
     done, _ = type_readme(part, **fault)
     assert done.returncode == 1 and words in done.stdout, done
@@ -62,17 +69,22 @@ def test_a_readme_that_does_not_work_fails(type_readme, part, fault, words):
 @pytest.mark.builds
 def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_dependency(tmp_path):
     manifest = "// swift-tools-version: 6.2\nimport PackageDescription\nlet package = Package({})"
-    write_files(tmp_path, {
-        "Package.swift": manifest.format(
-            'name: "Ours", dependencies: [.package(path: ".build/Theirs")], '
-            'targets: [.target(name: "Ours", dependencies: ["Theirs"], path: ".", sources: ["Sources", "Tests"])]'),
-        "Sources/Ours/A.swift": "",
-        "Sources/Ours/B.swift": "func f() { let ours = 1 }",
-        "Tests/C.swift": "func g() { let ours = 1 }",
-        ".build/Theirs/Package.swift": manifest.format(
-            'name: "Theirs", products: [.library(name: "Theirs", targets: ["Theirs"])], targets: [.target(name: "Theirs")]'),
-        ".build/Theirs/Sources/Theirs/D.swift": "func f() { let theirs = 1 }",
-    })
+    write_files(
+        tmp_path,
+        {
+            "Package.swift": manifest.format(
+                'name: "Ours", dependencies: [.package(path: ".build/Theirs")], '
+                'targets: [.target(name: "Ours", dependencies: ["Theirs"], path: ".", sources: ["Sources", "Tests"])]'
+            ),
+            "Sources/Ours/A.swift": "",
+            "Sources/Ours/B.swift": "func f() { let ours = 1 }",
+            "Tests/C.swift": "func g() { let ours = 1 }",
+            ".build/Theirs/Package.swift": manifest.format(
+                'name: "Theirs", products: [.library(name: "Theirs", targets: ["Theirs"])], targets: [.target(name: "Theirs")]'
+            ),
+            ".build/Theirs/Sources/Theirs/D.swift": "func f() { let theirs = 1 }",
+        },
+    )
 
     def check():
         run([tool("swift"), "build"], cwd=tmp_path)
@@ -80,7 +92,9 @@ def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_depend
 
     # The second build compiles nothing, and prints no warning.
     for done in check(), check():
-        assert done.returncode == 1 and re.fullmatch(r"(.*/[BC].swift:1:16: warning: .*'ours'.*\n){2}", done.stdout), done
+        assert done.returncode == 1 and re.fullmatch(r"(.*/[BC].swift:1:16: warning: .*'ours'.*\n){2}", done.stdout), (
+            done
+        )
     (tmp_path / "Sources/Ours/B.swift").unlink()
     (tmp_path / "Tests/C.swift").write_text("")
     assert check().returncode == 0

@@ -14,7 +14,12 @@ from unum_harness.commands import attempt, run, tool
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
-GITHUB = {"GITHUB_REPOSITORY": "Some/Unum", "GITHUB_SERVER_URL": "https://example.org", "GITHUB_SHA": "abc", "REGISTRY": "127.0.0.1:1"}
+GITHUB = {
+    "GITHUB_REPOSITORY": "Some/Unum",
+    "GITHUB_SERVER_URL": "https://example.org",
+    "GITHUB_SHA": "abc",
+    "REGISTRY": "127.0.0.1:1",
+}
 GH = """#!/bin/sh
 echo "$@" > "$RELEASED/arguments"
 for word; do [ ! -f "$word" ] || cp "$word" "$RELEASED"; done
@@ -39,13 +44,19 @@ def test_a_build_with_a_missing_or_damaged_file_is_refused(harm, tmp_path):
 def test_a_program_that_the_system_tests_have_not_run_is_not_packaged(image, tmp_path):
     variables = os.environ | GITHUB | {"UNUM_BIN": "/bin/true"}
     done = attempt(ROOT / ".ci/release", "build", run([PROGRAM, "--version"]), tmp_path, env=variables)
-    assert done.returncode == 1 and "is not /bin/true, which the system tests ran" in done.stdout and not list(tmp_path.iterdir())
+    assert (
+        done.returncode == 1
+        and "is not /bin/true, which the system tests ran" in done.stdout
+        and not list(tmp_path.iterdir())
+    )
 
 
 @pytest.fixture
 def registry(image, loopback, tmp_path):
     """Its address. The engine forgets the images of that name afterwards."""
-    (settings := tmp_path / "registry.yaml").write_text("{version: 0.1, storage: {inmemory: {}}, http: {addr: '127.0.0.1:0'}}")
+    (settings := tmp_path / "registry.yaml").write_text(
+        "{version: 0.1, storage: {inmemory: {}}, http: {addr: '127.0.0.1:0'}}"
+    )
     server = loopback.spawn([tool("docker-registry"), "serve", settings], log=tmp_path / "registry.log")
     address = until(lambda: re.search(r"listening on ([\d.:]+)", server.output()))[1]
     yield address
@@ -55,8 +66,11 @@ def registry(image, loopback, tmp_path):
 def add_other_architecture(folder, name, version, other):
     """What the other machine would leave, without a program."""
     (folder := folder / other).mkdir()
-    run(f"""echo > unum_{version}_{other}.deb; sha256sum unum_* > SHA256SUMS
-        tar -c SHA256SUMS | docker import --platform linux/{other} - {name}-{other}; docker save -o image.tar {name}-{other}""", cwd=folder)
+    run(
+        f"""echo > unum_{version}_{other}.deb; sha256sum unum_* > SHA256SUMS
+        tar -c SHA256SUMS | docker import --platform linux/{other} - {name}-{other}; docker save -o image.tar {name}-{other}""",
+        cwd=folder,
+    )
 
 
 def test_a_tag_publishes_the_files_and_one_image_for_both_architectures(registry, tmp_path):
@@ -64,7 +78,11 @@ def test_a_tag_publishes_the_files_and_one_image_for_both_architectures(registry
     name, built, released = f"{registry}/some/unum:{version}", tmp_path / "built", tmp_path / "released"
     released.mkdir()
     run(f"install /dev/stdin {tmp_path}/gh", input=GH)
-    variables = os.environ | GITHUB | {"REGISTRY": registry, "RELEASED": str(released), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    variables = (
+        os.environ
+        | GITHUB
+        | {"REGISTRY": registry, "RELEASED": str(released), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    )
     run([".ci/release", "build", version, built / own], env=variables, within=None)
     run(f"docker rmi {name}-{own}")
 
@@ -89,8 +107,11 @@ def test_the_api_is_compared_with_the_last_release(tmp_path):
 
     def commit(code, tag=None):
         (package / "Sources/Tiny/Tiny.swift").write_text(code)
-        run("git add Package.swift Sources; git -c user.name=a -c user.email=a@example.org commit -m a" + f"; git tag {tag}" * bool(tag),
-            cwd=package)
+        run(
+            "git add Package.swift Sources; git -c user.name=a -c user.email=a@example.org commit -m a"
+            + f"; git tag {tag}" * bool(tag),
+            cwd=package,
+        )
 
     def compare():
         done = attempt(ROOT / ".ci/api", cwd=package)
@@ -106,7 +127,9 @@ def test_the_api_is_compared_with_the_last_release(tmp_path):
     commit("public func promised() {}\npackage func inner() {}", "0.10.0")
     commit("public func added() {}")
     status, output = compare()
-    assert status == 1 and "func promised() has been removed" in output and "old" not in output and "inner" not in output, output
+    assert (
+        status == 1 and "func promised() has been removed" in output and "old" not in output and "inner" not in output
+    ), output
     (package / ".ci/api-breaks/0.10.0.txt").write_text("API breakage: func promised() has been removed\n")
     assert compare()[0] == 0
     shutil.rmtree(package / ".git")

@@ -14,7 +14,16 @@ READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.va
 UNKNOWN_TOKEN = "Authorization: Bearer " + "z" * 24
 
 FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
-READS = ["GET /get", "HEAD /get", "GET /members", "GET /status", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch"]
+READS = [
+    "GET /get",
+    "HEAD /get",
+    "GET /members",
+    "GET /status",
+    "GET /metrics",
+    "GET /",
+    "GET /get?after=0.7",
+    "HEAD /watch",
+]
 SETS = ["GET /set/5", "POST /set/5", "PUT /set/5"]
 NOTIFIES = ["GET /notify/5/1", "POST /notify/5/1?notifier=a"]
 
@@ -32,17 +41,32 @@ def guarded(start_shared):
     return start_shared(tokens=file(*TOKENS)).writable(WRITER)
 
 
-@pytest.mark.parametrize("token, read, write, trace", [
-    (None, 401, 401, 401), (UNKNOWN_TOKEN, 401, 401, 401), (READER, 200, 403, 403), (WRITER, 200, 200, 403), (ADMIN, 200, 200, 200)])
+@pytest.mark.parametrize(
+    "token, read, write, trace",
+    [
+        (None, 401, 401, 401),
+        (UNKNOWN_TOKEN, 401, 401, 401),
+        (READER, 200, 403, 403),
+        (WRITER, 200, 200, 403),
+        (ADMIN, 200, 200, 200),
+    ],
+)
 def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
     before = guarded.stamp(READER)
-    for lines, status in (FREE, 200), (READS + ["GET /get?seen=0.42"], read), (SETS + NOTIFIES, write), (["GET /trace"], trace):
+    for lines, status in (
+        (FREE, 200),
+        (READS + ["GET /get?seen=0.42"], read),
+        (SETS + NOTIFIES, write),
+        (["GET /trace"], trace),
+    ):
         assert statuses(guarded, lines, token) == {status}, lines
     assert guarded.ask("POST /set", token, body="5").status == write
     assert (guarded.stamp(READER) == before) == (write != 200)
 
 
-@pytest.mark.parametrize("path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"])
+@pytest.mark.parametrize(
+    "path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"]
+)
 def test_no_spelling_of_a_path_gets_around_the_tokens(guarded, path):
     before = guarded.stamp(READER)
     assert guarded.ask(f"POST {path}").status in (400, 401, 404) and guarded.stamp(READER) == before
@@ -60,10 +84,20 @@ def test_a_node_without_tokens_ignores_them(node):
 
 def test_a_refusal_says_how_to_send_a_token(guarded):
     assert "Authorization: Bearer <token>" in guarded.ask("POST /set/5").text
-    for token, piece in (None, 'Bearer realm="unum"'), (UNKNOWN_TOKEN, 'error="invalid_token"'), (READER, 'scope="write"'):
+    for token, piece in (
+        (None, 'Bearer realm="unum"'),
+        (UNKNOWN_TOKEN, 'error="invalid_token"'),
+        (READER, 'scope="write"'),
+    ):
         assert piece in guarded.ask("POST /set/5", token).fields["www-authenticate"]
     assert guarded.ask("POST /set/5", WRITER.replace("Bearer", "bearer")).status == 200
-    for fields in [WRITER, WRITER], [WRITER[:-1]], [WRITER + "x"], [WRITER.replace("Bearer", "Basic")], ["Authorization: Bearer"]:
+    for fields in (
+        [WRITER, WRITER],
+        [WRITER[:-1]],
+        [WRITER + "x"],
+        [WRITER.replace("Bearer", "Basic")],
+        ["Authorization: Bearer"],
+    ):
         assert guarded.ask("POST /set/5", *fields).status == 401, fields
 
 
@@ -71,11 +105,19 @@ def test_refusals_have_their_reasons(guarded):
     assert guarded.ask("POST /set/5", JSON).problem == (401, "token_needed")
     assert guarded.ask("POST /set/5", JSON, READER).problem == (403, "forbidden")
     assert guarded.ask("POST /set/5?cluster=other", JSON).problem == (409, "other_cluster")
-    assert guarded.ask("GET /get", JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == (421, "other_host")
+    assert guarded.ask("GET /get", JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == (
+        421,
+        "other_host",
+    )
 
 
 def test_each_request_on_a_connection_is_judged_by_its_own_token(guarded):
-    steps = [("GET /get", READER, 200), ("GET /set/5", READER, 403), ("GET /set/5", WRITER, 200), ("GET /get", None, 401)] * 2
+    steps = [
+        ("GET /get", READER, 200),
+        ("GET /set/5", READER, 403),
+        ("GET /set/5", WRITER, 200),
+        ("GET /get", None, 401),
+    ] * 2
     connection = guarded.connect()
     assert [connection.ask(line, token).status for line, token, _ in steps] == [status for _, _, status in steps]
 
@@ -130,10 +172,18 @@ def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_rev
     assert -1 not in [event["data"]["value"] for event in stream]
 
 
-@pytest.mark.parametrize("query, status, shortfalls", [
-    ("timeout=300s", 200, None), ("timeout=3s", 504, ["too_few_copies"]),
-    ("timeout=300s&force", 200, ["not_forced"]), ("timeout=3s&force", 504, ["not_forced", "too_few_copies"])])
-def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(start, query, status, shortfalls):
+@pytest.mark.parametrize(
+    "query, status, shortfalls",
+    [
+        ("timeout=300s", 200, None),
+        ("timeout=3s", 504, ["too_few_copies"]),
+        ("timeout=300s&force", 200, ["not_forced"]),
+        ("timeout=3s&force", 504, ["not_forced", "too_few_copies"]),
+    ],
+)
+def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(
+    start, query, status, shortfalls
+):
     node = start(tokens=file("read", "write")).writable(WRITER)
     # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
     assert node.ask(f"POST /notify/42/{10**13}", WRITER).status == 200
@@ -181,27 +231,68 @@ FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 
 OWN = "Sec-Fetch-Site: same-origin"
 # The host in the URL, what the browser says, and the statuses of a read and of a write.
 BROWSERS = [
-    *(("10.0.0.1", fields, 200, 200) for fields in [
-        [OWN], ["Sec-Fetch-Site: none"], ["Origin: http://10.0.0.1"], ["Origin: https://10.0.0.1:443"],
-        [OWN, "Origin: http://10.0.0.1"], [FIREFOX, "Origin: http://10.0.0.1"], ["Accept-Language: en"]]),
-    *(("10.0.0.1", fields, 200, 403) for fields in [
-        ["Sec-Fetch-Site: same-site"], ["Sec-Fetch-Site: cross-site"], ["Sec-Fetch-Site: x"], ["sec-fetch-site:  cross-site  "],
-        ["Origin: http://evil.example"], ["Origin: null"], ["Origin: http://10.0.0.1.evil.example"], ["Origin: http://user@10.0.0.1"],
-        [OWN, "Origin: http://evil.example"], ["Sec-Fetch-Site: none", "Sec-Purpose: prefetch;prerender"], ["Purpose: prefetch"],
-        ["X-Purpose: preview"], ["X-Moz: prefetch"], [FIREFOX]]),
+    *(
+        ("10.0.0.1", fields, 200, 200)
+        for fields in [
+            [OWN],
+            ["Sec-Fetch-Site: none"],
+            ["Origin: http://10.0.0.1"],
+            ["Origin: https://10.0.0.1:443"],
+            [OWN, "Origin: http://10.0.0.1"],
+            [FIREFOX, "Origin: http://10.0.0.1"],
+            ["Accept-Language: en"],
+        ]
+    ),
+    *(
+        ("10.0.0.1", fields, 200, 403)
+        for fields in [
+            ["Sec-Fetch-Site: same-site"],
+            ["Sec-Fetch-Site: cross-site"],
+            ["Sec-Fetch-Site: x"],
+            ["sec-fetch-site:  cross-site  "],
+            ["Origin: http://evil.example"],
+            ["Origin: null"],
+            ["Origin: http://10.0.0.1.evil.example"],
+            ["Origin: http://user@10.0.0.1"],
+            [OWN, "Origin: http://evil.example"],
+            ["Sec-Fetch-Site: none", "Sec-Purpose: prefetch;prerender"],
+            ["Purpose: prefetch"],
+            ["X-Purpose: preview"],
+            ["X-Moz: prefetch"],
+            [FIREFOX],
+        ]
+    ),
     ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8080"], 200, 200),
     ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8081"], 200, 403),
     ("10.0.0.1:8080", ["Origin: http://10.0.0.1"], 200, 403),
     ("10.0.0.1:80", ["Origin: http://10.0.0.1"], 200, 200),
-    *((host, [OWN], 200, 200) for host in ["[::1]:8080", "LOCALHOST:8080", "a.localhost", "node1", "NODE1:8080", "unum.example"]),
-    *((host, [OWN], 421, 421) for host in ["evil.example", "node1.evil.example", "localhost.evil.example", "", "unum.example."]),
+    *(
+        (host, [OWN], 200, 200)
+        for host in ["[::1]:8080", "LOCALHOST:8080", "a.localhost", "node1", "NODE1:8080", "unum.example"]
+    ),
+    *(
+        (host, [OWN], 421, 421)
+        for host in ["evil.example", "node1.evil.example", "localhost.evil.example", "", "unum.example."]
+    ),
     # A page may choose its User-Agent and the value of Accept-Language, but cannot leave out the latter.
-    *(("evil.example", fields, 421, 421) for fields in [
-        [FIREFOX], [FIREFOX, "Origin: http://evil.example"], ["User-Agent: curl/8", "Accept-Language: *"], ["Accept-Language:"]]),
+    *(
+        ("evil.example", fields, 421, 421)
+        for fields in [
+            [FIREFOX],
+            [FIREFOX, "Origin: http://evil.example"],
+            ["User-Agent: curl/8", "Accept-Language: *"],
+            ["Accept-Language:"],
+        ]
+    ),
     # These are no browsers: curl, Node.js and PowerShell.
-    *(("node7", fields, 200, 200) for fields in [
-        ["User-Agent: curl/8", "Accept: */*"], ["Accept-Language: *", "Sec-Fetch-Mode: cors"],
-        ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"]]),
+    *(
+        ("node7", fields, 200, 200)
+        for fields in [
+            ["User-Agent: curl/8", "Accept: */*"],
+            ["Accept-Language: *", "Sec-Fetch-Mode: cors"],
+            ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"],
+        ]
+    ),
 ]
 
 

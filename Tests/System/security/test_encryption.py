@@ -60,7 +60,9 @@ class Key:
     def decrypt(self, datagram):
         """What follows the clear header; None if this key does not decrypt it."""
         with contextlib.suppress(InvalidTag):
-            return AESGCM(self.of_process(datagram)).decrypt(datagram[NONCE], datagram[CLEAR.size:], datagram[:CLEAR.size])
+            return AESGCM(self.of_process(datagram)).decrypt(
+                datagram[NONCE], datagram[CLEAR.size :], datagram[: CLEAR.size]
+            )
 
 
 class RecordedCluster(Cluster):
@@ -68,7 +70,10 @@ class RecordedCluster(Cluster):
 
     def __init__(self, network):
         super().__init__(RecordedCluster.start_at, names=[])
-        self.host, self.file = network.join(*(f"{it}/24" for it in (*NODES, NEIGHBOUR, ATTACKER))), network.directory / "keys"
+        self.host, self.file = (
+            network.join(*(f"{it}/24" for it in (*NODES, NEIGHBOUR, ATTACKER))),
+            network.directory / "keys",
+        )
         # With all protocols, each packet would come twice: as it leaves, and as it arrives.
         self.tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ETH_P_IP))
         self.tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 26)
@@ -78,7 +83,9 @@ class RecordedCluster(Cluster):
     def record(self):
         if select.select([self.tap], [], [], 0.1)[0]:
             packet = self.tap.recv(65536)
-            datagram = Datagram(socket.inet_ntoa(packet[12:16]), socket.inet_ntoa(packet[16:20]), packet[(packet[0] & 15) * 4 + 8:])
+            datagram = Datagram(
+                socket.inet_ntoa(packet[12:16]), socket.inet_ntoa(packet[16:20]), packet[(packet[0] & 15) * 4 + 8 :]
+            )
             # At its start, a node sends itself eight random bytes, to see whether its socket works.
             is_trial = datagram.source == datagram.target and len(datagram.bytes) == 8
             if packet[9] == socket.IPPROTO_UDP and packet[8] != HOPS and not is_trial:
@@ -86,9 +93,13 @@ class RecordedCluster(Cluster):
 
     def recorded(self, key=None, **ends):
         """The last datagrams that a key encrypted, from a `source` or to a `target`. Waits until there are some."""
+
         def some():
-            found = [it.bytes for it in self.sent if CLEAR.unpack_from(it.bytes)[3] == (key or self.key).name
-                     and ends.items() <= it._asdict().items()]
+            found = [
+                it.bytes
+                for it in self.sent
+                if CLEAR.unpack_from(it.bytes)[3] == (key or self.key).name and ends.items() <= it._asdict().items()
+            ]
             return len(found) > 9 and found[-MAXIMUM_DATAGRAMS:]
 
         return until(some, within=60)
@@ -125,8 +136,16 @@ class RecordedCluster(Cluster):
     def write(self, value):
         """Waits until every node has sent the value in a datagram that we can decrypt."""
         stamp = self[FIRST].write(value)
-        until(lambda: set(NODES) == {
-            it.source for it in self.sent if (body := self.key.decrypt(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp})
+        until(
+            lambda: (
+                set(NODES)
+                == {
+                    it.source
+                    for it in self.sent
+                    if (body := self.key.decrypt(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp
+                }
+            )
+        )
 
 
 @pytest.fixture
@@ -140,7 +159,9 @@ def cluster(network):
 
 def test_the_known_datagram_of_the_swift_tests_can_be_decrypted():
     (file,) = (ROOT / "Tests").glob("**/EncryptionTests.swift")
-    golden = bytes.fromhex("".join(re.findall("[0-9a-f]+", re.search(r'let golden =((?:[\s+]*"[0-9a-f]+")+)', file.read_text())[1])))
+    golden = bytes.fromhex(
+        "".join(re.findall("[0-9a-f]+", re.search(r'let golden =((?:[\s+]*"[0-9a-f]+")+)', file.read_text())[1]))
+    )
     key = Key(bytes(range(1, 33)))
     assert CLEAR.unpack_from(golden)[:4] == (VERSION, ENCRYPTED, cluster_hash("unum"), key.name)
     assert BODY.unpack_from(key.decrypt(golden))[-2:] == (3, 5)
@@ -190,18 +211,24 @@ class Attacker:
 
     def refused(self, target):
         metrics = self.cluster[target].metrics()
-        return collections.Counter({reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in self.REASONS})
+        return collections.Counter(
+            {reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in self.REASONS}
+        )
 
     def states(self):
         fields = "name", "address", "status", "incarnation"
-        return [(node.stamp(), node.is_ready(), [[member[field] for field in fields] for member in node.members()])
-                for node in self.cluster.running()]
+        return [
+            (node.stamp(), node.is_ready(), [[member[field] for field in fields] for member in node.members()])
+            for node in self.cluster.running()
+        ]
 
     def send(self, datagrams, target, source=ATTACKER):
         """Returns how many the node refused for which reason, and what came back."""
         before, states, responses = self.refused(target), self.states(), []
         # The kernel fills in the length and the checksum of IPv4; UDP needs none.
-        header = struct.pack(">B7xBB2x4s4s", 0x45, HOPS, socket.IPPROTO_UDP, socket.inet_aton(source), socket.inet_aton(target))
+        header = struct.pack(
+            ">B7xBB2x4s4s", 0x45, HOPS, socket.IPPROTO_UDP, socket.inet_aton(source), socket.inet_aton(target)
+        )
         # The last one is too long. Once the node has counted it, it has handled all before it.
         for datagram in [*datagrams, bytes([VERSION, ENCRYPTED]) + bytes(1400)]:
             self.liar.sendto(header + struct.pack(">HHH2x", 7946, 7946, len(datagram) + 8) + datagram, (target, 0))
@@ -221,7 +248,9 @@ class Attacker:
     def gains_nothing(self, datagrams, target=TARGET):
         """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the responses."""
         _, responses = self.send(datagrams[::2], target)
-        assert all(map(self.cluster.key.decrypt, responses)) and sum(map(len, responses)) <= sum(map(len, datagrams[::2]))
+        assert all(map(self.cluster.key.decrypt, responses)) and sum(map(len, responses)) <= sum(
+            map(len, datagrams[::2])
+        )
         self.send(datagrams[1::2], target, source=FIRST)
         self.meets_silence(datagrams, "replayed", target=target)
         return responses
@@ -242,10 +271,18 @@ def test_datagrams_that_are_sent_again_change_nothing(cluster):
     attacker.gains_nothing(recorded(source=TARGET))
     attacker.gains_nothing(recorded(source=FIRST, target=THIRD))
     whole, chance = latest[-1], random.Random(1)
-    attacker.meets_silence([whole[:size] for size in range(0, len(whole), len(whole) // MAXIMUM_DATAGRAMS + 1)],
-                           "unencrypted", "malformed", "forged")
-    attacker.meets_silence([chance.randbytes(chance.randrange(1232)) for _ in range(MAXIMUM_DATAGRAMS)],
-                           "unencrypted", "malformed", "encrypted")
+    attacker.meets_silence(
+        [whole[:size] for size in range(0, len(whole), len(whole) // MAXIMUM_DATAGRAMS + 1)],
+        "unencrypted",
+        "malformed",
+        "forged",
+    )
+    attacker.meets_silence(
+        [chance.randbytes(chance.randrange(1232)) for _ in range(MAXIMUM_DATAGRAMS)],
+        "unencrypted",
+        "malformed",
+        "encrypted",
+    )
 
 
 @pytest.mark.slow
@@ -264,7 +301,11 @@ def test_datagrams_change_nothing_after_a_restart_in_another_cluster_or_when_the
     gone = recorded(source=THIRD, target=TARGET)
     cluster[THIRD].kill()
     cluster.restart(TARGET)
-    until(lambda: [[member["status"] for member in node.members()] for node in cluster.running()] == [
-        ["alive", "alive", "dead"], ["alive", "alive"]])
+    until(
+        lambda: (
+            [[member["status"] for member in node.members()] for node in cluster.running()]
+            == [["alive", "alive", "dead"], ["alive", "alive"]]
+        )
+    )
     # If no response came, the earlier silence could mean that the attacker cannot receive at all.
     assert attacker.gains_nothing(gone)

@@ -9,7 +9,9 @@ from unum_harness.certificates import tls_options
 from unum_harness.commands import run, write_secret
 from unum_harness.waiting import PATIENCE, until
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0 or not os.path.exists("/dev/fuse"), reason="a hung mount needs root and /dev/fuse")
+pytestmark = pytest.mark.skipif(
+    os.geteuid() != 0 or not os.path.exists("/dev/fuse"), reason="a hung mount needs root and /dev/fuse"
+)
 
 OWN_MOUNTS = ["unshare", "--mount"]
 TOKENS = f"write {'w' * 24}"
@@ -47,7 +49,10 @@ def test_a_watch_reconnects_and_exits_while_its_token_file_hangs(network, spawn,
     # This name looks like a token, so a message shows it only if it is known to be a file's.
     tokens = write_secret(share / "9f86d081884c7d659a2feaa0c55ad015", TOKENS)
     value = tmp_path / "value"
-    watch = spawn(["watch", node.url, "--token-file", f"share/{tokens.name}", "--file", value], before=[*OWN_MOUNTS, f"--wd={tmp_path}"])
+    watch = spawn(
+        ["watch", node.url, "--token-file", f"share/{tokens.name}", "--file", value],
+        before=[*OWN_MOUNTS, f"--wd={tmp_path}"],
+    )
     until(value.exists)
     with hanging(share, watch):
         node.stop()

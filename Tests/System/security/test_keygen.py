@@ -23,7 +23,11 @@ def contents(directory):
 def test_the_files_are_private_and_random_and_the_output_shows_no_secret(tmp_path, secrets):
     done = unum("keygen a/b", tmp_path, shell('umask 0; exec "$@"'))
     made = tmp_path / "a/b"
-    assert [stat.S_IMODE(path.stat().st_mode) for path in (made, made / "keys", made / "tokens")] == [0o700, 0o600, 0o600]
+    assert [stat.S_IMODE(path.stat().st_mode) for path in (made, made / "keys", made / "tokens")] == [
+        0o700,
+        0o600,
+        0o600,
+    ]
     words = re.findall(r"\S{32,}", "".join([*contents(made).values(), *contents(secrets).values()]))
     assert len(set(words)) == 8 and not any(word in done.stdout for word in words)
     assert len(re.findall(r" unum_[A-Za-z0-9]{32} ", (made / "tokens").read_text())) == 3
@@ -55,7 +59,10 @@ def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets):
     node = start("--secrets-dir", secrets)
     until(lambda: unum(["set", "5", node.url], UNUM_SECRETS_DIR=str(secrets)).stdout == "5\n")
     fields = [None, *(f"Authorization: Bearer {line.split()[1]}" for line in contents(secrets)["tokens"].splitlines())]
-    allowed = [[node.ask(line, field).status == 200 for line in ("GET /get", "POST /set/6", "GET /history")] for field in fields]
+    allowed = [
+        [node.ask(line, field).status == 200 for line in ("GET /get", "POST /set/6", "GET /history")]
+        for field in fields
+    ]
     assert allowed == [[False] * 3, [True, False, False], [True, True, False], [True] * 3]
     start("--secrets-dir", secrets, "--join", node.address)
     until(lambda: "2 active members use" in unum(["members", node.url, "--secrets-dir", secrets]).stdout)
@@ -74,7 +81,9 @@ def test_a_client_trusts_the_authority(start, secrets):
         write_secret(secrets / name, text)
     node = start("--secrets-dir", secrets, "--https", "127.0.0.1:0")
     assert unum(["members", f"https://localhost:{node.secure_port}", "--secrets-dir", secrets]).returncode == 0
-    until(lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0)
+    until(
+        lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0
+    )
 
 
 def test_a_node_says_that_it_does_not_use_its_certificate(start, secrets):
@@ -94,7 +103,12 @@ def test_the_check_of_a_voter_sends_the_token_only_to_the_addresses_that_it_was_
 def test_messages_show_the_names_of_files_and_of_this_host_and_no_token(tmp_path):
     name, token = "RotateAllTLSCertificates", "q7RkT2mWz9Lp/Xc4VbN8sJd1HfY6gAe3"
     assert name not in unum(["get", "--ca-file", name], tmp_path).stderr
-    assert name in unum(["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *shell(f'hostname {name}; exec "$@"')]).stderr
+    assert (
+        name
+        in unum(
+            ["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *shell(f'hostname {name}; exec "$@"')]
+        ).stderr
+    )
     (tmp_path / name).touch()
     assert name in unum(["get", "--ca-file", name], tmp_path).stderr
     assert token[-8:] not in complaint(unum(["get", token], tmp_path, ["unshare", "--net"]), 2)

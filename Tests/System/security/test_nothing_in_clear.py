@@ -47,7 +47,11 @@ class Capture:
 
 
 def notifies_delivered(node):
-    return sum(count for name, count in node.metrics(ADMIN).items() if name.startswith('unum_http_requests_total{route="notify"'))
+    return sum(
+        count
+        for name, count in node.metrics(ADMIN).items()
+        if name.startswith('unum_http_requests_total{route="notify"')
+    )
 
 
 @pytest.mark.parametrize("has_voters", [False, True], ids=["tokens and TLS", "voters and only a key"])
@@ -58,26 +62,46 @@ def test_all_traffic_between_members_shows_no_value_and_no_name(network, tmp_pat
     capture = Capture(hosts)
     options = ["--voters", ",".join(names)] if has_voters else ["--https", ":8443", *tls_options(tmp_path)]
     first, _, last = nodes = [
-        host.start("--cluster", cluster, "--size", 3, "--join", "10.0.0.1,10.0.0.2", *options, name=name, keys=OLD, disk=has_voters,
-                   tokens=None if has_voters else TOKENS) for host, name in zip(hosts, names)]
+        host.start(
+            "--cluster",
+            cluster,
+            "--size",
+            3,
+            "--join",
+            "10.0.0.1,10.0.0.2",
+            *options,
+            name=name,
+            keys=OLD,
+            disk=has_voters,
+            tokens=None if has_voters else TOKENS,
+        )
+        for host, name in zip(hosts, names)
+    ]
     until(lambda: first.write(f"{values[0]}?wait=3", ADMIN))
 
     # Now only notifies reach the last node. With voters it stays behind, which a plain notify is told with the old value.
     last.host.drop("iif eth0 meta l4proto udp")
     until(lambda: first.write(f"{values[1]}?for=1h&then={values[2]}", ADMIN))
     before = notifies_delivered(last)
-    until(lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.stamp(ADMIN) == first.stamp(ADMIN)), pause=0.3)
+    until(
+        lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.stamp(ADMIN) == first.stamp(ADMIN)),
+        pause=0.3,
+    )
     assert all(node.stop() == 0 for node in nodes)
 
     traffic = capture.finish()
-    hidden = [str(word).encode() for word in (*names, cluster, *values, TOKEN, "Unum-")] + [value.to_bytes(8, "big") for value in values]
+    hidden = [str(word).encode() for word in (*names, cluster, *values, TOKEN, "Unum-")] + [
+        value.to_bytes(8, "big") for value in values
+    ]
     assert [word for word in hidden if word in traffic] == []
     assert b"POST /notify HTTP" in traffic and b"HTTP/1.1 200" in traffic and b"HTTP/1.1 409" not in traffic
     assert set(re.findall(rb"Content-Length: (\d+)", traffic)) == {b"0", b"165"}
 
 
 def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_changed(network):
-    one, two = nodes = [network.host(f"10.0.0.{number}/24").start("--join", "10.0.0.1", keys=f"{OLD}\naccept\n") for number in (1, 2)]
+    one, two = nodes = [
+        network.host(f"10.0.0.{number}/24").start("--join", "10.0.0.1", keys=f"{OLD}\naccept\n") for number in (1, 2)
+    ]
     until(lambda: len(one.alive()) == len(two.alive()) == 2 and one.is_ready() and two.is_ready())
     for node in nodes:
         node.host.drop("iif eth0 meta l4proto udp")
@@ -108,7 +132,9 @@ def test_extra_peers_get_a_plain_and_signed_notify(start):
     until(lambda: [peer.value() for peer in peers] == ["7", "7"])
 
 
-def encrypted(value, key=OLD, cluster="unum", generation=9, milliseconds=0, purpose="unum encrypted notify 1", more=b""):
+def encrypted(
+    value, key=OLD, cluster="unum", generation=9, milliseconds=0, purpose="unum encrypted notify 1", more=b""
+):
     salt, nonce, number = secrets.token_bytes(16), secrets.token_bytes(12), cluster_hash(cluster)
     cipher = AESGCM(HKDF(SHA256(), 32, salt, f"{purpose} {number}".encode()).derive(base64.b64decode(key)))
     plaintext = struct.pack(">Qq16xQ8x65p", generation, value, milliseconds, b"far") + more
@@ -126,7 +152,14 @@ def post(node, body):
 def test_an_encrypted_notify_counts_only_with_the_key_and_gets_only_a_status(start):
     node, keyless = start("--open-notify", keys=OLD).writable(), start()
     good = encrypted(7)
-    wrong = [encrypted(7, key=NEW), encrypted(7, purpose="unum datagram 1"), encrypted(7, milliseconds=1), good[:-1], good[:8], good + b"x"]
+    wrong = [
+        encrypted(7, key=NEW),
+        encrypted(7, purpose="unum datagram 1"),
+        encrypted(7, milliseconds=1),
+        good[:-1],
+        good[:8],
+        good + b"x",
+    ]
     assert {post(node, body) for body in wrong} == {post(keyless, good)} == {401}
     assert {post(one, encrypted(7, cluster="other")) for one in (node, keyless)} == {409}
     assert post(node, encrypted(7, generation=2**64 - 1, milliseconds=1000)) == 400
@@ -152,11 +185,19 @@ def test_no_command_gives_the_token_to_another_service_at_the_port_of_a_member(n
     hosts = network.host("10.0.0.1/24"), network.join("10.0.0.2/24")
     node, _ = (host.start("--join", "10.0.0.1", "--voters", "h2", tokens=TOKENS, disk=True) for host in hosts)
     until(lambda: node.statuses(ADMIN).get("h2") == "alive")
-    hosts[1].nft("table ip nat { chain in { type nat hook prerouting priority -100; tcp dport 8080 redirect to 9000; }; }")
+    hosts[1].nft(
+        "table ip nat { chain in { type nat hook prerouting priority -100; tcp dport 8080 redirect to 9000; }; }"
+    )
     service = socketserver.TCPServer(("", 9000), Service)
     service.timeout = 0.1
     with service, meanwhile(service.handle_request):
-        results = {command: unum(command, before=hosts[0].enter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS)))
-                   for command in ("history", "health --voter h2", "status", "members")}
-    assert results["history"].returncode == 1 and "the history is incomplete: cannot ask h2" in results["history"].stderr
+        results = {
+            command: unum(
+                command, before=hosts[0].enter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS))
+            )
+            for command in ("history", "health --voter h2", "status", "members")
+        }
+    assert (
+        results["history"].returncode == 1 and "the history is incomplete: cannot ask h2" in results["history"].stderr
+    )
     assert seen and all("cluster=unum" in request and TOKEN not in request for request in seen)

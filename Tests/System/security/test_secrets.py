@@ -20,11 +20,25 @@ TOKENS = f"write {WRITE}\nadmin {ADMIN}\n"
 # The first one encrypts, and both decrypt.
 RAW_KEYS = [secrets.token_bytes(32) for _ in range(2)]
 KEY, OTHER = (base64.b64encode(key).decode() for key in RAW_KEYS)
-FORMS = [form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.hex().encode(), key.hex().upper().encode())]
+FORMS = [
+    form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.hex().encode(), key.hex().upper().encode())
+]
 # Shorter pieces of a key could be somewhere by chance.
-PIECES = [CANARY.encode(), *(form[start:start + 12] for form in FORMS for start in range(len(form) - 11))]
+PIECES = [CANARY.encode(), *(form[start : start + 12] for form in FORMS for start in range(len(form) - 11))]
 SECRET = re.compile(b"|".join(map(re.escape, PIECES)))
-PATHS = ["/", "/get", "/set/5", "/notify/5/9", "/members", "/metrics", "/livez", "/readyz", "/openapi.json", "/trace", "/nowhere"]
+PATHS = [
+    "/",
+    "/get",
+    "/set/5",
+    "/notify/5/9",
+    "/members",
+    "/metrics",
+    "/livez",
+    "/readyz",
+    "/openapi.json",
+    "/trace",
+    "/nowhere",
+]
 PATHS += ["/history", "/status"]
 
 
@@ -32,7 +46,7 @@ def assert_clean(place, content):
     __tracebackhide__ = True
     content = content if isinstance(content, bytes) else str(content).encode()
     if found := SECRET.search(content):
-        pytest.fail(f"a secret is in {place}: {content[max(found.start() - 80, 0):found.end() + 40]}")
+        pytest.fail(f"a secret is in {place}: {content[max(found.start() - 80, 0) : found.end() + 40]}")
 
 
 def assert_process_is_clean(process):
@@ -72,7 +86,16 @@ def test_the_search_finds_a_piece_of_each_kind_of_secret():
 
 def requests(path, secret):
     """The ways in which clients send a token. Only the first is right."""
-    for value in ("Bearer {}", "Bearer {}x", f"Bearer {secret[:-1]}", "Bearer {0} {0}", 'Bearer "{}"', "Bearer:{}", "Basic {}", "{}"):
+    for value in (
+        "Bearer {}",
+        "Bearer {}x",
+        f"Bearer {secret[:-1]}",
+        "Bearer {0} {0}",
+        'Bearer "{}"',
+        "Bearer:{}",
+        "Basic {}",
+        "{}",
+    ):
         yield f"GET {path}", f"Authorization: {value.format(secret)}"
     for field in ("Authorisation: Bearer ", "X-Api-Key: ", "Cookie: token=", "Unum-Signature: ", "Expect: "):
         yield f"GET {path}", field + secret
@@ -85,7 +108,9 @@ def requests(path, secret):
 
 def test_clients_that_send_secrets_in_every_way(nodes):
     for node in nodes:
-        for request in (request for secret in (WRITE, ADMIN, KEY) for path in PATHS for request in requests(path, secret)):
+        for request in (
+            request for secret in (WRITE, ADMIN, KEY) for path in PATHS for request in requests(path, secret)
+        ):
             assert_clean(f"the answer to {request}", node.ask(*request))
     assert_nodes_are_clean(nodes)
 
@@ -94,7 +119,9 @@ def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, spawn, t
     variables = {"UNUM_TOKEN_FILE": str(tmp_path / "tokens"), "UNUM_ADDR": nodes[0].url}
     for text in (f"write {CANARY}-of-nobody\n", f"write\n{CANARY}-of-nobody\n", TOKENS):
         write_secret(tmp_path / "tokens", text)
-        statuses = [clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "trace", "history")]
+        statuses = [
+            clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "trace", "history")
+        ]
         assert any(statuses) == (text != TOKENS)
     # Two keys are an alarm, whose text names both.
     assert clean_status("status", **variables) == 1
@@ -111,11 +138,38 @@ def test_a_secret_in_place_of_its_file_is_not_quoted_as_a_missing_directory():
 
 
 BROKEN = {
-    "tokens": [WRITE, f"{WRITE} write", f"write {WRITE} {WRITE}", f"write={WRITE}", f"write {WRITE}ü", f"write {WRITE * 20}",
-               f"write {CANARY[:12]}", KEY, OTHER],
-    "keys": [KEY[:-1], KEY[1:], f"{KEY}=", f"{KEY}ü", KEY + OTHER, f"{KEY} {OTHER}", f"{KEY},{OTHER}", f"{KEY}\n{KEY}",
-             f"require {KEY}", f"{KEY}\nrequire{OTHER}", f"key={KEY}", f"'{KEY}'", f"{KEY} # {OTHER}", f"# {KEY}", RAW_KEYS[0].hex(),
-             f"{KEY}\n{RAW_KEYS[0].hex()}", KEY * 2000, f"write {WRITE}", f"{KEY}\n{WRITE}"],
+    "tokens": [
+        WRITE,
+        f"{WRITE} write",
+        f"write {WRITE} {WRITE}",
+        f"write={WRITE}",
+        f"write {WRITE}ü",
+        f"write {WRITE * 20}",
+        f"write {CANARY[:12]}",
+        KEY,
+        OTHER,
+    ],
+    "keys": [
+        KEY[:-1],
+        KEY[1:],
+        f"{KEY}=",
+        f"{KEY}ü",
+        KEY + OTHER,
+        f"{KEY} {OTHER}",
+        f"{KEY},{OTHER}",
+        f"{KEY}\n{KEY}",
+        f"require {KEY}",
+        f"{KEY}\nrequire{OTHER}",
+        f"key={KEY}",
+        f"'{KEY}'",
+        f"{KEY} # {OTHER}",
+        f"# {KEY}",
+        RAW_KEYS[0].hex(),
+        f"{KEY}\n{RAW_KEYS[0].hex()}",
+        KEY * 2000,
+        f"write {WRITE}",
+        f"{KEY}\n{WRITE}",
+    ],
 }
 
 
@@ -131,4 +185,9 @@ def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes,
 @pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file")])
 def test_a_secret_in_place_of_the_name_of_its_file(variable, option):
     for secret in (KEY, WRITE):
-        assert clean_status(**{variable: secret}) == clean_status(option, secret) == clean_status(f"{option}={secret}") == 64
+        assert (
+            clean_status(**{variable: secret})
+            == clean_status(option, secret)
+            == clean_status(f"{option}={secret}")
+            == 64
+        )

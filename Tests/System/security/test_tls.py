@@ -41,7 +41,9 @@ def secure(start, tmp_path):
     """Starts a node with TLS on loopback."""
 
     def start_secure(certificate=GOOD, **settings):
-        node = start("--https", "127.0.0.1:0", *tls_options(tmp_path, certificate.chain, certificate.key_text()), **settings)
+        node = start(
+            "--https", "127.0.0.1:0", *tls_options(tmp_path, certificate.chain, certificate.key_text()), **settings
+        )
         assert node.secure_port
         return node
 
@@ -62,17 +64,28 @@ def test_requests_of_every_kind_get_responses_in_order_and_within_the_same_limit
     connection.write(b"".join(request(f"POST /set/{value}" + "?wait=1" * (value % 7 == 0)) for value in range(1000)))
     assert [int(connection.response().text) for _ in range(1000)] == list(range(1000))
     assert connection.ask("GET /openapi.json").json == node.ask("GET /openapi.json").json
-    assert connection.ask("GET https://localhost/get", "Connection: close").text.strip() == "999" and connection.rest() == b""
+    assert (
+        connection.ask("GET https://localhost/get", "Connection: close").text.strip() == "999"
+        and connection.rest() == b""
+    )
     assert connect(node).ask("GET /get", "X: " + "x" * 20_000).status == 431
 
 
 def test_curl_and_openssl_are_served_with_tls_1_2_or_later(secure, tmp_path):
     node = secure()
-    assert run(f"{tool('curl')} -sS --noproxy '*' --cacert {tmp_path}/root.pem https://localhost:{node.secure_port}/get") == "42"
-    for version, words in ("1_3", "ALPN protocol: http/1.1"), ("1_2", "Verification: OK"), ("1_1", "alert protocol version"):
+    assert (
+        run(f"{tool('curl')} -sS --noproxy '*' --cacert {tmp_path}/root.pem https://localhost:{node.secure_port}/get")
+        == "42"
+    )
+    for version, words in (
+        ("1_3", "ALPN protocol: http/1.1"),
+        ("1_2", "Verification: OK"),
+        ("1_1", "alert protocol version"),
+    ):
         assert words in run(
             f"{tool('openssl')} s_client -connect 127.0.0.1:{node.secure_port} -tls{version} -cipher DEFAULT@SECLEVEL=0 -alpn h2,http/1.1 "
-            f"-CAfile {tmp_path}/root.pem < /dev/null 2>&1 || true")
+            f"-CAfile {tmp_path}/root.pem < /dev/null 2>&1 || true"
+        )
 
 
 def test_both_ports_share_their_places_and_clients_that_never_finish_lose_them(secure):
@@ -126,7 +139,7 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
     for count, (pattern, texts) in enumerate((WRONG_DATES | MISTAKES).items(), 1):
         tls_options(tmp_path, *texts)
         node.reload("tokens", f"write {TOKEN}")
-        lines = until(lambda: re.findall(r"Keeping the old certificate: (.*)", node.log())[count - 1:])
+        lines = until(lambda: re.findall(r"Keeping the old certificate: (.*)", node.log())[count - 1 :])
         assert re.match(pattern, lines[0]) and serial(connect(node)) == GOOD.serial
     # The tokens do not wait for a good certificate. New ones end streams, so this one begins afterwards.
     assert kept.ask("POST /set/5", BEARER).status == 200
@@ -140,13 +153,23 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
     assert kept.ask("POST /set/6", BEARER).status == 200 and next(stream.events())["data"]["value"] == 6
 
 
-@pytest.mark.parametrize("days, words, renewal", [
-    ((-2, -1), "expired at", (-1, 1)), ((1, 2), "is not valid before", (-1, 1)),
-    ((-300, 13.9), "expires at", (-300, 14.1)), ((-3.1, 1), "expires at", (-2.9, 1))])
-def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(secure, start, tmp_path, days, words, renewal):
+@pytest.mark.parametrize(
+    "days, words, renewal",
+    [
+        ((-2, -1), "expired at", (-1, 1)),
+        ((1, 2), "is not valid before", (-1, 1)),
+        ((-300, 13.9), "expires at", (-300, 14.1)),
+        ((-3.1, 1), "expires at", (-2.9, 1)),
+    ],
+)
+def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(
+    secure, start, tmp_path, days, words, renewal
+):
     node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).writable()
     other = start("--join", node.address)
-    assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(f"{node.name}'s certificate {words} 20")
+    assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(
+        f"{node.name}'s certificate {words} 20"
+    )
     renewed = Certificate("localhost", issuer=AUTHORITY, days=renewal)
     tls_options(tmp_path, renewed.chain, renewed.key_text())
     alarms.await_healthy(other)
@@ -194,8 +217,18 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
     old, new = f"read {'r' * 24}\nwrite {'o' * 24}", f"read {'s' * 24}\nwrite {TOKEN}"
     mount(ours, chain=GOOD.chain, key=GOOD.key_text(), tokens=old, keys=keys[0])
     mount(theirs, root=AUTHORITY.chain, tokens=old)
-    node = host.start("--https", "0.0.0.0", "--tls-cert-file", ours / "chain", "--tls-key-file", ours / "key",
-                      "--token-file", ours / "tokens", "--key-file", ours / "keys")
+    node = host.start(
+        "--https",
+        "0.0.0.0",
+        "--tls-cert-file",
+        ours / "chain",
+        "--tls-key-file",
+        ours / "key",
+        "--token-file",
+        ours / "tokens",
+        "--key-file",
+        ours / "keys",
+    )
     trust = ["--token-file", theirs / "tokens", "--ca-file", theirs / "root", "https://localhost:8443"]
     watched = spawn(["watch", *trust]).output
     until(lambda: "42\n" in watched())
@@ -222,7 +255,9 @@ def test_a_watch_takes_a_new_ca_file_and_keeps_it_when_it_vanishes(secure, spawn
     write_secret(directory / "tokens", f"read {TOKEN}")
     if has_certificate:
         (directory / "tls.crt").write_text(Certificate().chain)
-    output = spawn(["watch", "--secrets-dir", directory, plain.url, f"https://localhost:{untrusted.secure_port}"]).output
+    output = spawn(
+        ["watch", "--secrets-dir", directory, plain.url, f"https://localhost:{untrusted.secure_port}"]
+    ).output
     until(lambda: output() == "42\n")
     (directory / "ca.crt").write_text(AUTHORITY.chain)
     until(lambda: "\n7\n" in output())
@@ -253,10 +288,16 @@ def test_a_file_that_is_still_being_written_is_not_taken(start):
     until(lambda: node.ask("GET /get").status == 401)
 
 
-@pytest.mark.parametrize("key", [ec.generate_private_key(ec.SECP521R1()), ed25519.Ed25519PrivateKey.generate(), RENEWED.key])
+@pytest.mark.parametrize(
+    "key", [ec.generate_private_key(ec.SECP521R1()), ed25519.Ed25519PrivateKey.generate(), RENEWED.key]
+)
 def test_commands_accept_every_kind_of_key_that_a_node_can_serve(secure, tmp_path, key):
     node = secure(Certificate("localhost", issuer=AUTHORITY, key=key)).writable()
-    assert outcome(unum(["get", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"])) == (0, "42", "")
+    assert outcome(unum(["get", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"])) == (
+        0,
+        "42",
+        "",
+    )
 
 
 def refusal(*options, status=USAGE):
@@ -277,7 +318,8 @@ def test_so_are_a_missing_option_a_port_in_use_and_a_key_that_everybody_may_read
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         assert refusal("--https", address, *options, status=1) == (
-            f"HTTPS address {address} is in use by another process; stop it or choose another with --https (HTTPS_ADDR)")
+            f"HTTPS address {address} is in use by another process; stop it or choose another with --https (HTTPS_ADDR)"
+        )
     (tmp_path / "key.pem").chmod(0o644)
     assert "every user of this machine may read" in refusal("--https", ":0", *options)
 
@@ -288,7 +330,9 @@ def test_a_token_from_another_machine_counts_only_over_tls(network, tmp_path):
     other = network.host("10.0.0.2/24")
 
     def ask(host, url, *fields):
-        return host.run(f"{tool('curl')} -sS --cacert {tmp_path}/root.pem {url}" + "".join(f" -H '{field}'" for field in fields))
+        return host.run(
+            f"{tool('curl')} -sS --cacert {tmp_path}/root.pem {url}" + "".join(f" -H '{field}'" for field in fields)
+        )
 
     assert ask(other, "https://10.0.0.1:8443/set/1", BEARER) == "1"
     assert [ask(node.host, f"http://{own}:8080/set/2", BEARER) for own in ("127.0.0.1", "10.0.0.1")] == ["2", "2"]
@@ -298,7 +342,12 @@ def test_a_token_from_another_machine_counts_only_over_tls(network, tmp_path):
     assert "only over https://" in other.run(f"! UNUM_TOKEN_FILE={tokens} {PROGRAM} set 4 10.0.0.1 2>&1")
     assert ask(other, "http://10.0.0.1:8080/get") == "2" and "Anyone who can reach HTTPS" not in node.log()
     # Without --ca-file, commands trust the file that the image has too.
-    assert other.run(f"mount --bind {tmp_path}/root.pem /etc/ssl/certs/ca-certificates.crt; {PROGRAM} get https://10.0.0.1:8443") == "2"
+    assert (
+        other.run(
+            f"mount --bind {tmp_path}/root.pem /etc/ssl/certs/ca-certificates.crt; {PROGRAM} get https://10.0.0.1:8443"
+        )
+        == "2"
+    )
     without_tokens = other.start("--http", "127.0.0.1", "--https", "0.0.0.0", *tls_options(tmp_path))
     until(lambda: "Anyone who can reach HTTPS at 0.0.0.0:8443" in without_tokens.log())
 
@@ -314,14 +363,20 @@ def test_without_a_token_only_a_notify_gets_401_at_the_plain_port(network, tmp_p
 def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
     node = secure().writable()
     trust = ["--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"]
-    assert outcome(unum(["set", "-5", *trust])) == outcome(unum(["get", trust[-1]], UNUM_CA_FILE=trust[1])) == (0, "-5", "")
+    assert (
+        outcome(unum(["set", "-5", *trust]))
+        == outcome(unum(["get", trust[-1]], UNUM_CA_FILE=trust[1]))
+        == (0, "-5", "")
+    )
     commands = re.findall(r"^  ([a-z]+) ", unum("--help").stdout.partition("SUBCOMMANDS:")[2], re.M)
     asking = {command for command in commands if "<address>" in unum(["help", command]).stdout}
     for command in asking - {"watch", "health", "lock"}:
         assert unum([command, *trust], UNUM_CA_FILE="/overridden").returncode == 0, command
     # Only the node can have said that it has no voters.
     assert "needs voters" in unum(["lock", *trust, "--", "true"]).stderr
-    assert len(asking) > 5 and unum(["watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID"]).stdout.startswith("-5")
+    assert len(asking) > 5 and unum(
+        ["watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID"]
+    ).stdout.startswith("-5")
 
 
 def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
@@ -335,8 +390,10 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         text = complaint(unum(["get", url, *trust]), 2)
         assert "is not trusted" in text and "--ca-file" in text
     for words, arguments in {
-            "without TLS": [root, url, "192.0.2.1"], "(No such file": ["/missing", url],
-            "no certificate": [tmp_path / "key.pem", url]}.items():
+        "without TLS": [root, url, "192.0.2.1"],
+        "(No such file": ["/missing", url],
+        "no certificate": [tmp_path / "key.pem", url],
+    }.items():
         assert words in complaint(unum(["get", "--ca-file", *arguments]), USAGE)
 
 
@@ -344,7 +401,10 @@ def test_a_wrong_scheme_or_a_missing_port_gets_a_hint(secure, network):
     node = secure()
     for command in ["get"], ["set", "5"], ["watch"]:
         assert "if that port speaks TLS, use https://" in unum([*command, f"localhost:{node.secure_port}"]).stderr
-    assert "does not speak TLS, so use its HTTPS port, or http://" in unum(["get", f"https://localhost:{node.port}"]).stderr
+    assert (
+        "does not speak TLS, so use its HTTPS port, or http://"
+        in unum(["get", f"https://localhost:{node.port}"]).stderr
+    )
     host = network.host("10.0.0.1/24")
     for scheme, meant in ("https", 443), ("http", 80):
         assert f"means {meant}, so add the node's port" in host.run(f"! {PROGRAM} get {scheme}://10.0.0.1 2>&1")

@@ -25,7 +25,9 @@ def data(tmp_path):
 
 def generation_on_disk(node):
     """What the node found when it started."""
-    return int(until(lambda: re.search(r"Data: \S+ has (?:no value yet|-?\d+ of generation (\d+))", node.log()))[1] or 0)
+    return int(
+        until(lambda: re.search(r"Data: \S+ has (?:no value yet|-?\d+ of generation (\d+))", node.log()))[1] or 0
+    )
 
 
 def kill_during_writes(nodes, seconds):
@@ -64,18 +66,36 @@ def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_acknowl
         assert generation_on_disk(node.start()) >= acknowledged
 
 
-@pytest.mark.parametrize("call, number, error", [
-    ("openat", 1, "EIO"), ("openat", 2, "EIO"), ("openat", 3, "EIO"), ("pwrite64", 1, "EIO"), ("pwrite64", 1, "ENOSPC"),
-    ("fdatasync", 1, "EIO"), ("fsync", 1, "EIO"), ("/^rename", 1, "EIO")])
-def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_nothing_broken(network, data, call, number, error):
+@pytest.mark.parametrize(
+    "call, number, error",
+    [
+        ("openat", 1, "EIO"),
+        ("openat", 2, "EIO"),
+        ("openat", 3, "EIO"),
+        ("pwrite64", 1, "EIO"),
+        ("pwrite64", 1, "ENOSPC"),
+        ("fdatasync", 1, "EIO"),
+        ("fsync", 1, "EIO"),
+        ("/^rename", 1, "EIO"),
+    ],
+)
+def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_nothing_broken(
+    network, data, call, number, error
+):
     wrapper = failing(call, number, error, data, data / "value", data / "value.new")
     node = network.host("10.0.0.1/24").start("--data", data, wrapper=wrapper, wait=False)
     last_words(node)
     assert generation_on_disk(node.start()) == 0
 
 
-@pytest.mark.parametrize("call, error, number", [
-    *(("pwrite64", error, number) for error in ("EIO", "ENOSPC") for number in (3, 4)), ("fdatasync", "EIO", 2), ("fdatasync", "EIO", 3)])
+@pytest.mark.parametrize(
+    "call, error, number",
+    [
+        *(("pwrite64", error, number) for error in ("EIO", "ENOSPC") for number in (3, 4)),
+        ("fdatasync", "EIO", 2),
+        ("fdatasync", "EIO", 3),
+    ],
+)
 def test_a_node_whose_disk_fails_later_takes_no_more_writes_and_loses_none(network, data, call, error, number):
     node = network.host("10.0.0.1/24").start("--data", data, wrapper=failing(call, number, error, data / "value"))
     until(node.is_ready)
@@ -104,9 +124,17 @@ def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
     assert "Input/output error; check the path and its disk" in last_words(node)
 
 
-@pytest.mark.parametrize("calls, error, words", [
-    ("%%stat", "EHOSTDOWN", "Host is down"), ("%%stat", "ESTALE", "Stale file handle"), ("pread64", "EIO", "Input/output error")])
-def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_its_end(start, data, calls, error, words):
+@pytest.mark.parametrize(
+    "calls, error, words",
+    [
+        ("%%stat", "EHOSTDOWN", "Host is down"),
+        ("%%stat", "ESTALE", "Stale file handle"),
+        ("pread64", "EIO", "Input/output error"),
+    ],
+)
+def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_its_end(
+    start, data, calls, error, words
+):
     node = start("--data", data).writable()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with attached([*strace(calls, f"error={error}"), "-P", data / "value"], [node]):
@@ -128,8 +156,11 @@ def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_
         return attached([*strace(calls, fault), "-P", node.directory / "data" / file], [node])
 
     hang = f"delay_enter={FOR_EVER}s"
-    with (injected(read_only, "probe", "pwrite64", "error=EROFS"), injected(hung, "probe", "fdatasync", hang),
-          injected(away, "value", "pread64", hang)):
+    with (
+        injected(read_only, "probe", "pwrite64", "error=EROFS"),
+        injected(hung, "probe", "fdatasync", hang),
+        injected(away, "value", "pread64", hang),
+    ):
         for node, words in zip(nodes, ["read-only file system", "has not answered", "has not answered"], strict=True):
             assert words in alarms.await_raised(node, "disk_degraded", seen_by=other, within=60)
             assert node.ask("GET /readyz").fields["unum-disk"] == "degraded"
@@ -155,13 +186,16 @@ def test_probes_are_rare_and_spare_a_directory_that_was_replaced(start, data, tm
 
 
 def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one_is_only_stale(start, data, tmp_path):
-    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "share.so", "-xc", "-"], input="""#define _GNU_SOURCE
+    run(
+        ["cc", "-shared", "-fPIC", "-o", tmp_path / "share.so", "-xc", "-"],
+        input="""#define _GNU_SOURCE
         #include <errno.h>
         #include <fcntl.h>
         #include <sys/stat.h>
         int fstat(int file, struct stat *found) {
           int result = fstatat(file, "", found, AT_EMPTY_PATH);
-          return result || found->st_nlink || !S_ISREG(found->st_mode) ? result : (errno = ESTALE, -1); }""")
+          return result || found->st_nlink || !S_ISREG(found->st_mode) ? result : (errno = ESTALE, -1); }""",
+    )
     node = start("--data", data, wrapper=["env", f"LD_PRELOAD={tmp_path}/share.so"]).writable()
     run("cp value backup; mv backup value", cwd=data)
     until(lambda: "was replaced" in node.log())
@@ -213,7 +247,10 @@ def test_a_permission_error_names_both_users_and_advises_no_other_directory(star
     os.chown(data / name, 54321, 0)
     node = spawn(f"--bind 127.0.0.1:0 --http 127.0.0.1:0 --data {data}", before=ORDINARY)
     assert node.wait(20) == 1
-    assert f"runs as user 0 (root) and may not {action} {data / name}, which belongs to user 54321 and has mode " in node.output()
+    assert (
+        f"runs as user 0 (root) and may not {action} {data / name}, which belongs to user 54321 and has mode "
+        in node.output()
+    )
     assert "chown" in node.output() and "another" not in node.output()
 
 
@@ -250,11 +287,20 @@ def node_with_backup(start):
     return node
 
 
-@pytest.mark.parametrize("change, reason", [
-    ("rm -r data", "removed or renamed"), ("mv data away", "removed or renamed"), ("rm data/value", "removed or renamed"),
-    ("mv data away; touch data", "removed or renamed"),
-    ("cp -R data twin; mv data away; mv twin data", "was replaced"), ("mv backup/value data/value", "was replaced"),
-    ("cp backup/value data/value", "no longer holds"), (": > data/value", "no longer holds"), ("echo >> data/value", "no longer holds")])
+@pytest.mark.parametrize(
+    "change, reason",
+    [
+        ("rm -r data", "removed or renamed"),
+        ("mv data away", "removed or renamed"),
+        ("rm data/value", "removed or renamed"),
+        ("mv data away; touch data", "removed or renamed"),
+        ("cp -R data twin; mv data away; mv twin data", "was replaced"),
+        ("mv backup/value data/value", "was replaced"),
+        ("cp backup/value data/value", "no longer holds"),
+        (": > data/value", "no longer holds"),
+        ("echo >> data/value", "no longer holds"),
+    ],
+)
 def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, change, reason):
     node = node_with_backup(start)
     run(change, cwd=node.directory)
@@ -266,7 +312,12 @@ def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, ch
 def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
     node = node_with_backup(start)
     run("cp backup/value data/value", cwd=node.directory)
-    until(lambda: f"disk_failed: {node.name} takes no writes, because its disk failed (the file 'value' no longer holds" in node.log())
+    until(
+        lambda: (
+            f"disk_failed: {node.name} takes no writes, because its disk failed (the file 'value' no longer holds"
+            in node.log()
+        )
+    )
     node.ask("GET /notify/9/9")
     assert node.stop() == 0
     run("cmp backup/value data/value", cwd=node.directory)

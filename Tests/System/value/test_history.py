@@ -44,7 +44,11 @@ def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
     node = start(tokens=TOKENS)
     until(lambda: node.ask("POST /set/1?force", ALICE).status == 200)
     assert [node.ask(f"POST /set/{write}", ALICE).status for write in ("2", "3?force")] == [200, 200]
-    assert [entry[1:] for entry in history(node, "forced", "outcome")[-3:]] == [(True, None), (None, "replaced"), (True, None)]
+    assert [entry[1:] for entry in history(node, "forced", "outcome")[-3:]] == [
+        (True, None),
+        (None, "replaced"),
+        (True, None),
+    ]
 
 
 def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
@@ -69,24 +73,41 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
     node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)
     node.ask("POST /notify/6/6?notifier=client", ADMIN, machine=6)
     assert history(node, "origin", "from", "token") == [
-        ("0.42", "initial", None, None), ("1.42", "client", "127.0.0.1", None), ("2.2", "client", "127.0.0.2", "alice@ops"),
-        ("3.3", "client", "127.0.0.3", "alice@ops"), ("4.4", "client", "127.0.0.4", "root"), ("5.5", "notifier", "x\ny\x1b", "alice@ops"),
-        ("6.6", "notifier", "client", "root")]
+        ("0.42", "initial", None, None),
+        ("1.42", "client", "127.0.0.1", None),
+        ("2.2", "client", "127.0.0.2", "alice@ops"),
+        ("3.3", "client", "127.0.0.3", "alice@ops"),
+        ("4.4", "client", "127.0.0.4", "root"),
+        ("5.5", "notifier", "x\ny\x1b", "alice@ops"),
+        ("6.6", "notifier", "client", "root"),
+    ]
     assert history(node, "via")[-2:] == [("5.5", "127.0.0.5"), ("6.6", "127.0.0.6")]
     times = [datetime.datetime.fromisoformat(time) for _, time in history(node, "time")]
     assert times == sorted(times) and began <= times[0] < times[-1] <= datetime.datetime.now(datetime.UTC)
     text = node.ask("GET /history", ADMIN).text
-    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text) and text.count("\n") == 8 and "\x1b" not in text
+    assert (
+        re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text)
+        and text.count("\n") == 8
+        and "\x1b" not in text
+    )
     assert " brought by client via 127.0.0.6 as root " in text
     assert [node.ask("GET /history", token).status for token in (None, ALICE)] == [401, 403]
 
 
 def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, tmp_path):
     node = start(tokens=f"{TOKENS}admin {'y' * 24} admin\n").writable(ADMIN)
-    files = {"a shared file": TOKENS, "root": f"read {'r' * 24} reader\nadmin {'x' * 24} root",
-             "admin": f"admin {'y' * 24} admin\n{TOKENS}"}
+    files = {
+        "a shared file": TOKENS,
+        "root": f"read {'r' * 24} reader\nadmin {'x' * 24} root",
+        "admin": f"admin {'y' * 24} admin\n{TOKENS}",
+    }
     for value, (name, text) in enumerate(files.items()):
-        assert unum(["set", str(value), "--token-file", write_secret(tmp_path / f"file{value}", text), node.url]).returncode == 0
+        assert (
+            unum(
+                ["set", str(value), "--token-file", write_secret(tmp_path / f"file{value}", text), node.url]
+            ).returncode
+            == 0
+        )
         assert history(node, "token")[-1][1] == name
 
 
@@ -121,8 +142,14 @@ def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be
     node.ask("POST /notify/2/700")
     node.ask("POST /set/3")
     assert history(node, "outcome")[-7:] == [
-        ("599.598", "unknown"), ("600.599", "unknown"), ("601.600", "overwritten"), ("601.9999", None), ("602.1", "unknown"),
-        ("700.2", None), ("701.3", None)]
+        ("599.598", "unknown"),
+        ("600.599", "unknown"),
+        ("601.600", "overwritten"),
+        ("601.9999", None),
+        ("602.1", "unknown"),
+        ("700.2", None),
+        ("701.3", None),
+    ]
 
 
 def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwrote(start, tmp_path):
@@ -138,8 +165,11 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     done = unum("history", **variables)
     assert (done.returncode, done.stderr) == (0, "")
     assert [" ".join(line.split()[1:]) for line in done.stdout.splitlines()[1:]] == [
-        "0 42 n1 the initial value -", "1 3 n2 written by 127.0.0.2 as root -",
-        "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4", "2 4 n2 written by 127.0.0.3 -"]
+        "0 42 n1 the initial value -",
+        "1 3 n2 written by 127.0.0.2 as root -",
+        "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4",
+        "2 4 n2 written by 127.0.0.3 -",
+    ]
     assert unum(["history", three.url]).returncode == 1
     assert one.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
     opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
@@ -149,13 +179,19 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
     done = unum(["history", "--json"], **variables)
-    assert done.returncode == 1 and done.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
+    assert (
+        done.returncode == 1 and done.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
+    )
     assert done.stderr.count("incomplete") == 1
     assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
 
     # Whoever names an https address does not want the token to go anywhere else in clear.
     done = unum(["history", three.url, "https://127.0.0.1:9"], **variables)
-    assert done.returncode == 1 and "written by" not in done.stdout and "no safe address is known for n1, n2." in done.stderr
+    assert (
+        done.returncode == 1
+        and "written by" not in done.stdout
+        and "no safe address is known for n1, n2." in done.stderr
+    )
 
 
 def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(start):
@@ -167,7 +203,9 @@ def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(st
         assert two.ask(f"POST /{path}", NAMELESS).status == 200
     three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
     until(lambda: len(three.alive()) == 3)
-    entries = json.loads(unum(["history", "--json", "--token-file", one.directory / "tokens", three.url]).stdout)["entries"]
+    entries = json.loads(unum(["history", "--json", "--token-file", one.directory / "tokens", three.url]).stdout)[
+        "entries"
+    ]
     assert brief(entries, "token")[-3:] == [("2.0", None), ("3.42", "root"), ("4.42", "alice@ops")]
 
 
@@ -199,8 +237,10 @@ def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(st
     node.ask("POST /notify/6/9?notifier=far", ADMIN, machine=8)
     until(lambda: "NewVal: 6" in node.log())
     assert re.findall(r"NewVal: .*", node.log().replace('"', "")) == [
-        "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1", "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
-        "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root"]
+        "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1",
+        "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
+        "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root",
+    ]
     shown = next(event["data"] for event in lines if "NewVal: 5" in event["data"].get("message", ""))
     assert "alice" not in str(shown) and "127.0.0.7" not in str(shown)
 
@@ -254,8 +294,10 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
         assert node.ask(f"POST /set/1?for={time}&then=0&wait=2&timeout=15s", token).status == 200
     tokens = one.directory / "tokens"
     entries = json.loads(unum(["history", "--json", "--token-file", tokens, one.url]).stdout)["entries"][2:]
-    assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
-        (2, "alice@ops", 6), (8, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
+    assert [
+        (entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation"))
+        for entry in entries
+    ] == [(2, "alice@ops", 6), (8, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
     assert "as alice@ops  repeated 2 times until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
@@ -270,8 +312,10 @@ def test_a_job_that_repeats_a_value_on_changing_nodes_pushes_no_change_out(start
         assert node.ask(f"POST /set/{42 + 2**40}?wait=2&timeout=15s", token).status == 200
     lines = unum(["history", "--token-file", one.directory / "tokens", one.url]).stdout.splitlines()
     assert [" ".join(line.partition(" until 2")[0].split()[3:]) for line in lines[3:]] == [
-        "(bit 40 on) n1 written by 127.0.0.1 as alice@ops -", "n2 written by 127.0.0.1 as root repeated 259 times",
-        "n1 written by 127.0.0.1 as root repeated 259 times"]
+        "(bit 40 on) n1 written by 127.0.0.1 as alice@ops -",
+        "n2 written by 127.0.0.1 as root repeated 259 times",
+        "n1 written by 127.0.0.1 as root repeated 259 times",
+    ]
 
 
 def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):
@@ -279,7 +323,9 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
     node = start("--voters", "voter", name="voter", disk=True)
     for number in range(20):
         # The kernel may pick a port again, and a node at an earlier member's address takes that member's row.
-        other = start("--join", node.address, "--voters", "voter", name=f"other{number}", bind=f"127.0.1.{number + 1}:0")
+        other = start(
+            "--join", node.address, "--voters", "voter", name=f"other{number}", bind=f"127.0.1.{number + 1}:0"
+        )
         until(lambda: node.statuses().get(f"other{number}") == "alive")
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
@@ -296,4 +342,6 @@ def test_a_member_without_http_for_other_machines_is_only_a_warning(network):
     until(lambda: node.statuses().get("embedded") == "alive")
     done = unum("history", before=one.enter)
     assert done.returncode == 0
-    assert done.stderr == "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"
+    assert (
+        done.stderr == "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"
+    )

@@ -65,12 +65,24 @@ def test_with_voters_a_restart_neither_loses_nor_adds_an_entry(start, voters):
     assert origins(restart(node.writable())) == ["initial", "client"]
 
 
-@pytest.mark.parametrize("damage, words", [
-    ("truncate -s 100 history", "is damaged"), (": > history", "is damaged"), ("cp value history", "is damaged"),
-    ("echo '{}' > history", "is damaged"), ("truncate -s 100G history", "is damaged"),
-    ("head -c 100000 /dev/zero | tr -c x [ > history", "is damaged"), ("sed -i s/unum/other/ history", "another cluster"),
-    ("rm history; mkdir history", "Is a directory"), ("rm history; mkfifo history", "Illegal seek"),
-    ("ln -sf ../precious history; ln -s ../precious history.new; ln -s ../precious history.old", "it is a symbolic link")])
+@pytest.mark.parametrize(
+    "damage, words",
+    [
+        ("truncate -s 100 history", "is damaged"),
+        (": > history", "is damaged"),
+        ("cp value history", "is damaged"),
+        ("echo '{}' > history", "is damaged"),
+        ("truncate -s 100G history", "is damaged"),
+        ("head -c 100000 /dev/zero | tr -c x [ > history", "is damaged"),
+        ("sed -i s/unum/other/ history", "another cluster"),
+        ("rm history; mkdir history", "Is a directory"),
+        ("rm history; mkfifo history", "Illegal seek"),
+        (
+            "ln -sf ../precious history; ln -s ../precious history.new; ln -s ../precious history.old",
+            "it is a symbolic link",
+        ),
+    ],
+)
 def test_an_unusable_file_costs_one_warning_and_the_history(start, data, tmp_path, damage, words):
     node = start("--data", data).writable()
     node.stop()

@@ -112,7 +112,9 @@ def documented_results():
     table = re.search(r"^\| the node \|.*?\n\n", (ROOT / "deploy/docs/Guarantees.md").read_text(), re.M | re.S)[0]
     headings, _, *rows = (line.strip("| ").split(" | ") for line in table.replace("`", "").strip().splitlines())
     return {
-        state: {reader: cell for heading, cell in zip(headings[1:], cells, strict=True) for reader in heading.split(", ")}
+        state: {
+            reader: cell for heading, cell in zip(headings[1:], cells, strict=True) for reader in heading.split(", ")
+        }
         for state, *cells in rows
     }
 

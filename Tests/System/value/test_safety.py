@@ -16,10 +16,18 @@ from unum_harness.waiting import PATIENCE, until
 def test_a_node_that_waits_for_the_value_shows_none_until_it_has_it(start):
     node = start("--size", "2")
     events, read = node.watch(), node.connect().send("GET /get", JSON)
-    assert read.response().problem == node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
+    assert (
+        read.response().problem
+        == node.ask("GET /readyz", JSON).problem
+        == node.ask("POST /set/5", JSON).problem
+        == (503, "not_ready")
+    )
     for line in "/get?after=0.1", "/check/42?else=403", "/check/1?else=403":
         assert node.ask(f"GET {line}").status == 503
-    assert not {"unum_value", "unum_generation"} & node.metrics().keys() and "stamp" not in node.ask("GET /members", JSON).json
+    assert (
+        not {"unum_value", "unum_generation"} & node.metrics().keys()
+        and "stamp" not in node.ask("GET /members", JSON).json
+    )
     page = node.ask("GET /", "Accept: text/html").text.partition("<main>")[2].partition("<ol")[0]
     assert not re.search(r"\b42\b", page + node.ask("GET /").text + node.ask("GET /members").text)
     node.ask("POST /notify/7/3")
@@ -38,7 +46,13 @@ def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_me
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0{tmp_path.name}-{id(manager)}")
         manager.settimeout(PATIENCE)
-        node = start("--size", "1", tokens=f"write {'w' * 24}", wrapper=["setsid"], NOTIFY_SOCKET=f"@{tmp_path.name}-{id(manager)}")
+        node = start(
+            "--size",
+            "1",
+            tokens=f"write {'w' * 24}",
+            wrapper=["setsid"],
+            NOTIFY_SOCKET=f"@{tmp_path.name}-{id(manager)}",
+        )
         start("--join", node.address)
         until(lambda: b"more than the size" in manager.recv(999))
         node.reload("tokens", "")
@@ -94,8 +108,19 @@ def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path,
 
 @pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "unum_0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
 def test_no_message_shows_a_token(node, token):
-    lines = ["{}", "set {}", "set 5 --for {} " + node.url, "get --secrets-dir {}", "get --ca-file {} " + node.url,
-             "get http://me:{}@127.0.0.1", "get http://127.0.0.1?token={}", "get --token={}", "--secrets-dir {}", "--size {}", "serve {}"]
+    lines = [
+        "{}",
+        "set {}",
+        "set 5 --for {} " + node.url,
+        "get --secrets-dir {}",
+        "get --ca-file {} " + node.url,
+        "get http://me:{}@127.0.0.1",
+        "get http://127.0.0.1?token={}",
+        "get --token={}",
+        "--secrets-dir {}",
+        "--size {}",
+        "serve {}",
+    ]
     for line in lines:
         done = unum(line.replace("{}", token), node.directory)
         assert done.returncode != 0 and token[8:] not in done.stdout + done.stderr, line
@@ -114,15 +139,28 @@ def test_with_a_certificate_from_any_source_no_token_goes_to_another_machine_in_
     (tmp_path / "ca.crt").write_text(Certificate("localhost").chain)
     write_secret(tmp_path / "tokens", f"admin {'x' * 24}")
     for options, variables in [("--ca-file ca.crt", {}), ("--secrets-dir .", {}), ("", {"UNUM_CA_FILE": "ca.crt"})]:
-        assert "without TLS" in complaint(unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64)
-    assert "without TLS" in complaint(unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64)
+        assert "without TLS" in complaint(
+            unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64
+        )
+    assert "without TLS" in complaint(
+        unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64
+    )
 
 
 def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(network, tmp_path):
-    run(["sh", "-ec", f"""{PROGRAM} keygen secrets; cd secrets; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum \
-        -addext subjectAltName=DNS:h1,DNS:h2,DNS:h3 -keyout tls.key -out tls.crt"""], cwd=tmp_path)
+    run(
+        [
+            "sh",
+            "-ec",
+            f"""{PROGRAM} keygen secrets; cd secrets; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum \
+        -addext subjectAltName=DNS:h1,DNS:h2,DNS:h3 -keyout tls.key -out tls.crt""",
+        ],
+        cwd=tmp_path,
+    )
     options = "--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--voters", "h1,h2,h3", "--join", "10.0.0.1"
-    nodes = [network.host(f"10.0.0.{number}/24").start(*options, "--data", tmp_path / f"d{number}") for number in (1, 2, 3)]
+    nodes = [
+        network.host(f"10.0.0.{number}/24").start(*options, "--data", tmp_path / f"d{number}") for number in (1, 2, 3)
+    ]
     until(lambda: all(node.is_ready() for node in nodes))
 
     def ask(node, line):
@@ -136,7 +174,9 @@ def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(
     assert ask(nodes[0], "trace https://h1:8443").returncode == 0
     done = ask(nodes[0], "history")
     assert done.returncode == 0 and re.search("h2 +written by 127.0.0.1 as admin", done.stdout)
-    nodes[1].host.nft("table inet test { chain arriving { type filter hook input priority 0; tcp dport 8443 reject; }; }")
+    nodes[1].host.nft(
+        "table inet test { chain arriving { type filter hook input priority 0; tcp dport 8443 reject; }; }"
+    )
     done = ask(nodes[0], "history")
     assert done.returncode == 1 and "incomplete: cannot ask h2" in done.stderr
 
@@ -155,6 +195,9 @@ def test_a_watch_says_that_it_is_refused_and_goes_on(start, spawn, tmp_path):
 
 def test_short_forms_of_addresses_and_times(node):
     assert unum(f"set 1 --for 1h30m --then 0 --etag :{node.port}").stdout.endswith(".1.5400000.0\n")
-    assert node.ask("POST /set/1?for=1d1s").stamp.endswith(".86401000.0") and node.ask("POST /set/1?for=1h30").status == 400
+    assert (
+        node.ask("POST /set/1?for=1d1s").stamp.endswith(".86401000.0")
+        and node.ask("POST /set/1?for=1h30").status == 400
+    )
     assert f"write :{node.port}" in complaint(unum(f"get {node.port}"), 64)
     assert unum(f"members :{node.port}").stdout.startswith("Cluster unum\n")

@@ -91,7 +91,10 @@ def test_readers_see_the_time_left_and_what_follows(nodes):
     assert 2591900 < float(response.fields["unum-time-left"]) <= 2592000
     members = json.loads(command(nodes[1], "members --json"))
     for shown in response.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
-        assert shown["timer"] == {"for_ms": 2592000000, "then": -7, "then_text": "-7"} and 2591900000 < shown["left_ms"] <= 2592000000
+        assert (
+            shown["timer"] == {"for_ms": 2592000000, "then": -7, "then_text": "-7"}
+            and 2591900000 < shown["left_ms"] <= 2592000000
+        )
     until(lambda: get(nodes[1])["left_ms"] < response.json["left_ms"])
 
 
@@ -126,7 +129,16 @@ def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, t
 
 def test_a_wrong_request_writes_nothing(node):
     stamp = post(node, "/set/5").stamp
-    for target in "1?for=999ms", "1?for=31d", "1?for=0", "1?for=", "1?for=soon", "1?then=0", "1?for=5s&then=x", "bit-3/on?for=5s":
+    for target in (
+        "1?for=999ms",
+        "1?for=31d",
+        "1?for=0",
+        "1?for=",
+        "1?for=soon",
+        "1?then=0",
+        "1?for=5s&then=x",
+        "bit-3/on?for=5s",
+    ):
         assert node.ask(f"POST /set/{target}").status == 400, target
     assert run(["curl", "-sw", "%{http_code}", "-d", "for=5s", f"{node.url}/set/1"]).endswith("400")
     assert node.ask("POST /set/bit-64/on").status in (400, 404)
@@ -136,7 +148,11 @@ def test_a_wrong_request_writes_nothing(node):
 
 
 def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
-    assert [command(node, f"set {words}") for words in ("0b101", "--bit 0 off", "--bit 63 on")] == ["5", "4", str(4 - 2**63)]
+    assert [command(node, f"set {words}") for words in ("0b101", "--bit 0 off", "--bit 63 on")] == [
+        "5",
+        "4",
+        str(4 - 2**63),
+    ]
     post(node, "/set/bit-1/on")
     assert [command(node, f"get --{form}") for form in ("bits", "hex")] == ["1 2 63", "0x8000000000000006"]
     stamp = post(node, "/set/1?for=1h").stamp

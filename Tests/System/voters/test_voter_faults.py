@@ -56,7 +56,7 @@ def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(sta
     content, copies = (voter.directory / "data/value").read_bytes(), []
     for offset in range(0, len(content), block):
         (directory := tmp_path / f"without{offset}").mkdir()
-        (directory / "value").write_bytes((content[:offset] + bytes(block) + content[offset + block:])[:len(content)])
+        (directory / "value").write_bytes((content[:offset] + bytes(block) + content[offset + block :])[: len(content)])
         copies.append(start("--voters", "a", "--data", directory, name="a"))
     assert {node.ask("POST /add/1?timeout=15s").text for node in copies} == {str(issued + 1)}
 
@@ -103,13 +103,21 @@ def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_ta
     empty = cluster.start("empty", name=name)
     # The other nodes may not have noticed yet that this is another process.
     assert unum(f"health --voter {name} {cluster['d'].url}").returncode == 1
-    until(lambda: all(node.unable_voters() == {"a": "away", name: "no_seat"} for node in (empty, cluster[proposer], cluster["d"])))
+    until(
+        lambda: all(
+            node.unable_voters() == {"a": "away", name: "no_seat"} for node in (empty, cluster[proposer], cluster["d"])
+        )
+    )
     assert outcome(unum(f"health --voter {name} {cluster['d'].url}"))[:2] == (1, f"not voting: {name} has no seat")
 
     # It has been asking for the seat for seconds by the time that it says so. It serves the value all the same.
     alarms.await_raised(empty, "no_quorum")
     ready, value = empty.ask("GET /readyz"), empty.ask("GET /get")
-    assert (ready.status, value.stamp, value.fields["unum-state"]) == (503, before.stamp, "ready") and "its seat" in ready.text
+    assert (ready.status, value.stamp, value.fields["unum-state"]) == (
+        503,
+        before.stamp,
+        "ready",
+    ) and "its seat" in ready.text
     assert empty.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == before.json["value"]
     assert outcome(unum(f"get --etag {empty.url}"))[:2] == (0, before.stamp)
 
@@ -126,7 +134,13 @@ def test_voters_with_slow_disks_are_replaced_each_as_soon_as_the_last_one_passes
         cluster.kill(name, wipe=True)
         # With -D the node stays our child, and strace ends with it.
         node = cluster.start(name, wrapper=[*slow_syncs(0.1), "-D"])
-        until(lambda: node.is_ready() if check == "readyz" else unum(f"health --voter {name} {cluster['d'].url}").returncode == 0)
+        until(
+            lambda: (
+                node.is_ready()
+                if check == "readyz"
+                else unum(f"health --voter {name} {cluster['d'].url}").returncode == 0
+            )
+        )
     assert succeeds(cluster["a"].read).json["value"] == before
     # The newest disk counts as a vote.
     cluster.settle().kill("c")
@@ -137,10 +151,15 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
     for asked in "bd":
         assert outcome(unum(f"health --voter b {cluster[asked].url}"))[:2] == (0, "voting: b holds its seat")
     assert unum(f"health --voter b --http 127.0.0.1:{cluster['a'].port}").returncode == 0
-    assert outcome(unum(f"health --voter d {cluster['d'].url}"))[:2] == (1, "not voting: d is not among the voters, which are a, b, c")
+    assert outcome(unum(f"health --voter d {cluster['d'].url}"))[:2] == (
+        1,
+        "not voting: d is not among the voters, which are a, b, c",
+    )
     assert outcome(unum(f"health --voter b {node.url}"))[:2] == (1, "not voting: the cluster has no voters (VOTERS)")
     cluster.kill("bc")
-    until(lambda: outcome(unum(f"health --voter b {cluster['d'].url}"))[:2] == (1, "not voting: b is down or unreachable"))
+    until(
+        lambda: outcome(unum(f"health --voter b {cluster['d'].url}"))[:2] == (1, "not voting: b is down or unreachable")
+    )
     # Its own disk says that it has the seat, but no majority can confirm that.
     status, line, _ = outcome(unum(f"health --voter a {cluster['d'].url}"))
     assert status == 1 and "no quorum" in line
@@ -170,7 +189,11 @@ def test_disks_that_pause_for_half_a_minute_show_everywhere_and_then_work_again(
     with syncs_take(FOR_EVER, hung):
         assert cluster["a"].add().status != 200
         for node in cluster:
-            until(lambda: node.unable_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung"))
+            until(
+                lambda: (
+                    node.unable_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung")
+                )
+            )
         assert "(the disk of b hangs, the disk of c hangs)" in cluster["d"].await_problem("no_majority").text
         for node in hung:
             alarms.await_raised(node, "disk_failed", seen_by=cluster["d"], within=40)
@@ -201,7 +224,10 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
     nodes = network.cluster(5, "--voters", "h1,h2,h3", disks=True)
 
     def all_show(failing):
-        return all(bool(node.consensus().get("problem")) == (node.metrics()["unum_voters_active"] < 2) == failing for node in nodes)
+        return all(
+            bool(node.consensus().get("problem")) == (node.metrics()["unum_voters_active"] < 2) == failing
+            for node in nodes
+        )
 
     until(lambda: all_show(False))
     network.partition(*([voter] for voter in nodes[:3]))

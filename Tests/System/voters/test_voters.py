@@ -43,6 +43,7 @@ def cluster(loopback):
 
 # What clients are told.
 
+
 def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_result(shared, asked):
     connections = [asked.connect() for _ in range(50)]
 
@@ -63,10 +64,14 @@ def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_resu
 
 def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked):
     generation = int(asked.read().stamp.split(".")[0])
-    for step, (line, value) in enumerate([("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1):
+    for step, (line, value) in enumerate(
+        [("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1
+    ):
         expected = (200, str(value), f"{generation + step}.{value}")
         responses = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared)]
-        assert [(response.status, response.text.strip(), response.stamp) for response in responses] == [expected] * len(responses)
+        assert [(response.status, response.text.strip(), response.stamp) for response in responses] == [expected] * len(
+            responses
+        )
 
 
 def test_a_condition_holds_once_and_a_star_always(asked):
@@ -74,7 +79,11 @@ def test_a_condition_holds_once_and_a_star_always(asked):
         condition = f'If-Match: "{asked.read().stamp}"'
         first, second = (asked.ask(line, condition, JSON) for _ in range(2))
         assert (first.status, second.problem) == (200, (412, "condition_failed"))
-        assert (second.stamp, second.json["value"], asked.read().stamp) == (first.stamp, first.json["value"], first.stamp)
+        assert (second.stamp, second.json["value"], asked.read().stamp) == (
+            first.stamp,
+            first.json["value"],
+            first.stamp,
+        )
         assert asked.ask(line, "If-Match: *").status == 200
 
 
@@ -92,7 +101,9 @@ def test_what_could_count_twice_or_go_around_the_voters_is_refused(asked):
     assert asked.ask("GET /get?seen=999999999.9").stamp == asked.read().stamp == before
 
 
-@pytest.mark.parametrize("line, field", [("POST /add/1", None), ("POST /set/1", 'If-Match: "1.42"'), ("GET /get?linearizable", None)])
+@pytest.mark.parametrize(
+    "line, field", [("POST /add/1", None), ("POST /set/1", 'If-Match: "1.42"'), ("GET /get?linearizable", None)]
+)
 def test_without_voters_these_requests_are_told_what_to_do(node, line, field):
     before, response = node.stamp(), node.ask(line, field, JSON)
     assert (response.problem, node.stamp()) == ((400, "no_voters"), before) and "--voters" in response.text
@@ -190,7 +201,9 @@ def test_clients_of_the_other_voters_see_no_error_and_hardly_a_pause_when_the_pr
     if how == signal.SIGSTOP:
         # It still takes itself for the proposer.
         cluster[proposer].process.resume()
-        assert until(lambda: (response := cluster[proposer].read()).status == 200 and response).json["value"] == 42 + len(responses)
+        assert until(lambda: (response := cluster[proposer].read()).status == 200 and response).json[
+            "value"
+        ] == 42 + len(responses)
 
 
 @pytest.mark.slow
@@ -248,8 +261,15 @@ def test_after_a_lost_majority_of_disks_nothing_is_written_and_the_old_disk_refu
 def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_is_away(loopback):
     cluster = loopback.voters(keys=run([PROGRAM, "keygen"])).settle()
     cluster.kill("c")
-    outsiders = [cluster.start(place, name="c", keys=keys) for place, keys in (("plain", None), ("other", run([PROGRAM, "keygen"])))]
-    refused = lambda: [count for name, count in cluster["a"].metrics().items() if name.startswith("unum_messages_dropped_total") and count]
+    outsiders = [
+        cluster.start(place, name="c", keys=keys)
+        for place, keys in (("plain", None), ("other", run([PROGRAM, "keygen"])))
+    ]
+    refused = lambda: [
+        count
+        for name, count in cluster["a"].metrics().items()
+        if name.startswith("unum_messages_dropped_total") and count
+    ]
     until(lambda: len(refused()) >= 2 and cluster["a"].unable_voters() == {"c": "away"})
     assert [node.add().status for node in outsiders] == [503, 503]
     assert cluster.settle("abd")["d"].add().stamp == "1.43"

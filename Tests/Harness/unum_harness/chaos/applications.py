@@ -69,7 +69,9 @@ class StatusJudge:
             self._count(name, sample)
         return [
             f"the status is healthy, but the application on {name} has been wrong for {sample.time - self.wrong_since[name]:.0f} s"
-            for name, count in self.unreported.items() if count > MAXIMUM_UNREPORTED_SAMPLES]
+            for name, count in self.unreported.items()
+            if count > MAXIMUM_UNREPORTED_SAMPLES
+        ]
 
     def is_exercised_by(self, name):
         """Whether the status has reported this application for so long that a healthy one would have been a violation."""

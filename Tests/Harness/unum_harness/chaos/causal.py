@@ -41,7 +41,9 @@ class CausalClient:
             if writes:
                 self.judge.written.refuse(value)
             if required and required >= self.seen and self.truth.view()[node].epoch == before.epoch:
-                self.report.violation("refused", f"n{node + 1} must hold {required}, and says that it is behind {self.seen}")
+                self.report.violation(
+                    "refused", f"n{node + 1} must hold {required}, and says that it is behind {self.seen}"
+                )
             return None
         except queries.NoResponse as error:
             result = error
@@ -50,7 +52,9 @@ class CausalClient:
         if isinstance(result, queries.NoResponse):
             return None
         if writes and result[0] <= self.seen[0]:
-            self.report.violation("behind", f"n{node + 1} confirmed a write as {result} to a client that had seen {self.seen}")
+            self.report.violation(
+                "behind", f"n{node + 1} confirmed a write as {result} to a client that had seen {self.seen}"
+            )
         elif result < self.seen:
             self.report.violation("backwards", f"n{node + 1} showed {result} to a client that had seen {self.seen}")
         self.seen, self.behind = result, 0
@@ -71,7 +75,9 @@ class CausalClient:
                 if time.monotonic() > deadline:
                     return False
             if written[0] != last[0] + 1 or read != written:
-                self.report.violation("lost", f"the only writer had {last}, wrote {written} to n{node + 1}, and then read {read}")
+                self.report.violation(
+                    "lost", f"the only writer had {last}, wrote {written} to n{node + 1}, and then read {read}"
+                )
         return True
 
     def pass_unwritten_stamp(self, node):
@@ -81,4 +87,6 @@ class CausalClient:
             result = self.ask(node, value)
             if not self.behind:
                 kind = "invented" if result and result >= UNWRITTEN else "refused"
-                self.report.violation(kind, f"n{node + 1} did not say that it is behind {UNWRITTEN}, which nobody wrote")
+                self.report.violation(
+                    kind, f"n{node + 1} did not say that it is behind {UNWRITTEN}, which nobody wrote"
+                )

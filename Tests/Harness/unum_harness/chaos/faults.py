@@ -16,8 +16,16 @@ SLOW = {"stop", "restart", "skew", "sync"}
 # network, which may stay as it is (None) or be one of their own (APART).
 APART = object()
 PLAIN = {
-    "kill": (DOWN, None), "start": (UP, TOGETHER), "pause": (PAUSED, None), "resume": (UP, None), "disconnect": (UP, APART),
-    "connect": (UP, TOGETHER), "split": (UP, APART), "deafen": (UP, APART), "mute": (UP, APART), "heal": (UP, TOGETHER),
+    "kill": (DOWN, None),
+    "start": (UP, TOGETHER),
+    "pause": (PAUSED, None),
+    "resume": (UP, None),
+    "disconnect": (UP, APART),
+    "connect": (UP, TOGETHER),
+    "split": (UP, APART),
+    "deafen": (UP, APART),
+    "mute": (UP, APART),
+    "heal": (UP, TOGETHER),
 }
 
 
@@ -64,8 +72,14 @@ class Faults:
 
     def apply(self, action, nodes):
         name, side = PLAIN[action]
-        self._change(nodes, lambda: getattr(self.engine, action)(*nodes), name, _side(nodes) if side is APART else side,
-                     new_process=action == "start", is_mute=action == "mute")
+        self._change(
+            nodes,
+            lambda: getattr(self.engine, action)(*nodes),
+            name,
+            _side(nodes) if side is APART else side,
+            new_process=action == "start",
+            is_mute=action == "mute",
+        )
 
     def stop(self, nodes):
         """Returns the last stamp that a client was given."""

@@ -19,7 +19,7 @@ def medians(samples):
     """The median of each quarter."""
     count = len(samples)
     assert count >= MINIMUM_SAMPLES, f"{count} samples prove nothing"
-    return [statistics.median(samples[count * quarter // 4:count * (quarter + 1) // 4]) for quarter in range(4)]
+    return [statistics.median(samples[count * quarter // 4 : count * (quarter + 1) // 4]) for quarter in range(4)]
 
 
 def keeps_growing(resource, samples, allowance=0):

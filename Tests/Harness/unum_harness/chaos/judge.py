@@ -139,7 +139,9 @@ class Judge:
         self.truth.acknowledge(node, before.epoch, result, now)
         # A greater value in the same generation would take the place of the write that the node held.
         if is_settled and required and result[0] <= required[0]:
-            self.violation("behind", f"n{node + 1} confirmed a write as {result}, though it held {required} or a greater one")
+            self.violation(
+                "behind", f"n{node + 1} confirmed a write as {result}, though it held {required} or a greater one"
+            )
 
     # Events.
 
@@ -159,10 +161,13 @@ class Judge:
         if current[node].epoch != state.epoch:
             return
         check = lambda what, kind, since, is_right, text, bound: self._check(
-            (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound)
+            (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound
+        )
         if isinstance(observation.stamp, queries.Contradiction):
             self.observations[node] += 1
-            return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}")
+            return self._tell_once(
+                "invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}"
+            )
         has_stamp = isinstance(observation.stamp, tuple)
         # A node that waits and holds no value has nothing to return for /get.
         is_excused = observation.required is None and self._may_wait(node, now)
@@ -185,7 +190,14 @@ class Judge:
         if is_written:
             self.truth.saw(observation.node, state.epoch, observation.stamp, now)
         is_enough = observation.required is None or observation.stamp >= observation.required
-        check("value", "lost", now, is_enough, f"holds {observation.stamp} but must hold {observation.required} or a greater one", 0)
+        check(
+            "value",
+            "lost",
+            now,
+            is_enough,
+            f"holds {observation.stamp} but must hold {observation.required} or a greater one",
+            0,
+        )
         check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
 
     def _check_ready(self, check, observation, state, now):
@@ -229,8 +241,11 @@ class Judge:
         for subject, state in enumerate(observation.states):
             # If the subject changed while we asked, either response is right. The same goes for a mute node: it hears that
             # others are alive, but none of them acknowledges its pings.
-            is_open = current[subject].epoch != state.epoch or state.name == CHANGING or (
-                observer.is_mute and state.name == UP)
+            is_open = (
+                current[subject].epoch != state.epoch
+                or state.name == CHANGING
+                or (observer.is_mute and state.name == UP)
+            )
             if subject != node and not is_open:
                 self._check_pair(node, subject, observer, state, statuses.get(subject), now)
 
@@ -245,7 +260,8 @@ class Judge:
             return
         text = f"n{node + 1} is {observer} and lists n{subject + 1}, which is {state}, as {status or 'unknown'}"
         was_right, became_right = self._check(
-            (node, subject), "unaware", (observer.epoch, state.epoch, since), since, is_right, now, text, bound)
+            (node, subject), "unaware", (observer.epoch, state.epoch, since), since, is_right, now, text, bound
+        )
         # The kernel says when a process ends; a node that is paused or cut off says nothing.
         loss = "alone" if is_alone else "ended" if state.name == DOWN else "gone"
         direction = "alive" if is_reachable else loss
@@ -263,7 +279,9 @@ class Judge:
         """Once the run is over: whether ended processes were noticed as soon as they should be."""
         times = [time for end in self.ends.values() for time in end]
         if len(self.ends) >= self.bounds.ends and (median := statistics.median(times)) > self.bounds.members_ended:
-            self.violation("unnoticed", f"half of the nodes noticed the end of a process only after {median:.1f} s or more")
+            self.violation(
+                "unnoticed", f"half of the nodes noticed the end of a process only after {median:.1f} s or more"
+            )
 
     def _count(self, node, what, kind, is_right, text):
         """Counts a response that came after the first right one."""

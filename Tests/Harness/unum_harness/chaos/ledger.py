@@ -54,7 +54,10 @@ def dump(entries, file):
 
 
 def load(file):
-    return [Entry(**{key: tuple(it) if isinstance(it, list) else it for key, it in json.loads(line).items()}) for line in file]
+    return [
+        Entry(**{key: tuple(it) if isinstance(it, list) else it for key, it in json.loads(line).items()})
+        for line in file
+    ]
 
 
 def writes(entries, outcome):
@@ -83,7 +86,10 @@ def violations(entries, final):
     if final < len(done):
         yield "lost", f"the counter is {final}, but {len(done)} writes were acknowledged"
     if final > len(done) + len(unknown):
-        yield "invented", f"the counter is {final}, but only {len(done)} writes were acknowledged, and {len(unknown)} are unknown"
+        yield (
+            "invented",
+            f"the counter is {final}, but only {len(done)} writes were acknowledged, and {len(unknown)} are unknown",
+        )
     yield from _repeated(done)
     yield from _two_stamps(completed)
     yield from _wrong_conditions(completed)

@@ -54,8 +54,9 @@ class Step:
     parameters: tuple = field(default=())
 
     def __str__(self):
-        return " ".join(filter(None, [
-            self.action, ",".join(f"n{node + 1}" for node in self.nodes), *map(str, self.parameters)]))
+        return " ".join(
+            filter(None, [self.action, ",".join(f"n{node + 1}" for node in self.nodes), *map(str, self.parameters)])
+        )
 
 
 def make(rng, nodes, seconds, bounds=Bounds()):

@@ -92,12 +92,17 @@ def _distrusting(what):
 def ask(address, line, *fields, within=TIMEOUT, maximum_size=MAXIMUM_RESPONSE_SIZE):
     """The response to a request such as "GET /livez"."""
     with _distrusting(line):
-        return _client(*address, maximum_size=maximum_size).ask(line, "Connection: close", *fields, within=within, host=address[0])
+        return _client(*address, maximum_size=maximum_size).ask(
+            line, "Connection: close", *fields, within=within, host=address[0]
+        )
 
 
 def tag(response):
     """The stamp in a response's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
-    return re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', response.fields.get("etag", "")) and response.numbers
+    return (
+        re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', response.fields.get("etag", ""))
+        and response.numbers
+    )
 
 
 def summary(response):
@@ -131,8 +136,14 @@ def stamp(address):
 
 def members(address):
     """The members that a node knows, as a list of dictionaries that have an address, a status and a stamp."""
-    return _read(address, "GET /members?format=json", lambda response: [
-        _typed(member, address=str, status=str, generation=int | None, value=int | None) for member in response.json["members"]])
+    return _read(
+        address,
+        "GET /members?format=json",
+        lambda response: [
+            _typed(member, address=str, status=str, generation=int | None, value=int | None)
+            for member in response.json["members"]
+        ],
+    )
 
 
 def watch(address, seen, stays):
@@ -175,4 +186,10 @@ def serial(address):
 
 def trace(address):
     """What a node did in the last ten minutes, or as long as it remembers."""
-    return _read(address, "GET /trace?last=600s", lambda response: response.text, within=TRACE_TIMEOUT, maximum_size=MAXIMUM_TRACE_SIZE)
+    return _read(
+        address,
+        "GET /trace?last=600s",
+        lambda response: response.text,
+        within=TRACE_TIMEOUT,
+        maximum_size=MAXIMUM_TRACE_SIZE,
+    )

@@ -36,7 +36,12 @@ KINDS = {
     "growing": "in a soak, a process uses more and more memory, descriptors or wake-ups",
 }
 # The changes that nodes must notice, by the judge's names for them.
-CHANGES = {"alive": "a node's return", "ended": "an ended process", "gone": "an unreachable node", "alone": "the loss of all peers"}
+CHANGES = {
+    "alive": "a node's return",
+    "ended": "an ended process",
+    "gone": "an unreachable node",
+    "alone": "the loss of all peers",
+}
 
 
 class Report:

@@ -21,7 +21,8 @@ from unum_harness.commands import CommandError
 # Words that a process prints only when it crashes.
 CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
-    r"|Sanitizer:")
+    r"|Sanitizer:"
+)
 # The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
 ENDS = {"shape": "clear", "split": "heal", "deafen": "heal", "mute": "heal", "skew": "sync"}
 
@@ -66,7 +67,9 @@ class Run:
 
     def _start(self):
         voters = f"{self.engine.voters} vote, " if self.engine.voters else ""
-        self.report.say(f"seed {self.seed}: {self.engine.count} nodes, {voters}{self.seconds} s of faults, events in {self.directory}")
+        self.report.say(
+            f"seed {self.seed}: {self.engine.count} nodes, {voters}{self.seconds} s of faults, events in {self.directory}"
+        )
         if self.engine.encrypts:
             self.keys.hand_out()
         self.engine.up()
@@ -122,13 +125,21 @@ class Run:
         stamps."""
         nodes = range(self.engine.count)
         required = [self.truth.required(node, time.monotonic()) or FIRST for node in nodes]
-        self._await("each node, still alone, holds what it acknowledged",
-                    lambda: all(map(operator.ge, self._stamps(nodes), required)), self.bounds.response, kind="lost")
+        self._await(
+            "each node, still alone, holds what it acknowledged",
+            lambda: all(map(operator.ge, self._stamps(nodes), required)),
+            self.bounds.response,
+            kind="lost",
+        )
         for node in nodes:
             self.faults.apply("connect", (node,))
         greatest = max(self.truth.acknowledged, default=FIRST)
-        self._await(f"all nodes hold {greatest}, the greatest acknowledged write, or a greater one",
-                    lambda: min(self._stamps(nodes)) >= greatest, self.bounds.spread, kind="lost")
+        self._await(
+            f"all nodes hold {greatest}, the greatest acknowledged write, or a greater one",
+            lambda: min(self._stamps(nodes)) >= greatest,
+            self.bounds.spread,
+            kind="lost",
+        )
         self.watch.resume_writers()
 
     def _pass_time(self, until):
@@ -170,26 +181,35 @@ class Run:
         if self.final:
             # Without disks a watcher may have a greater stamp, which was lost with the processes that held it.
             self._await(
-                "all watchers have the last value", lambda: min(self.watch.seen) >= self.final, self.bounds.spread)
+                "all watchers have the last value", lambda: min(self.watch.seen) >= self.final, self.bounds.spread
+            )
             self._await(
-                "all nodes know that all hold it", self._is_known, self.bounds.copies(self.engine.count), since=now)
+                "all nodes know that all hold it", self._is_known, self.bounds.copies(self.engine.count), since=now
+            )
         floor = self.truth.floor(time.monotonic())
         if self.final and floor and self.final < floor:
             self.report.violation("lost", f"all hold {self.final}, but {floor} was acknowledged and must be there")
         self.lost = [it for it in self.truth.acknowledged if self.final and it > self.final]
         if self.lost:
             self.report.say(
-                f"{len(self.lost)} acknowledged writes ended with the processes that held them, up to {max(self.lost)}")
+                f"{len(self.lost)} acknowledged writes ended with the processes that held them, up to {max(self.lost)}"
+            )
 
     def _check_conditions(self):
         """Comes after the judgement of the last value, because these writes would hide a loss."""
         bound, nodes = self.bounds.spread, range(self.engine.count)
         if not self.causal.writes_in_order(self.final, bound):
-            return self.report.violation("late", f"not within {bound:g} s: each node serves a client that passes its ETag")
+            return self.report.violation(
+                "late", f"not within {bound:g} s: each node serves a client that passes its ETag"
+            )
         last = self.causal.seen
         self.causal.pass_unwritten_stamp(0)
-        self._await(f"all nodes hold {last}, the last write of a client that passes its ETag",
-                    lambda: set(self._stamps(nodes)) == {last}, bound, kind="lost")
+        self._await(
+            f"all nodes hold {last}, the last write of a client that passes its ETag",
+            lambda: set(self._stamps(nodes)) == {last},
+            bound,
+            kind="lost",
+        )
 
     def _restart_all(self):
         """Restarts one node after the other, as an upgrade does, while a client writes to it.
@@ -201,12 +221,20 @@ class Run:
         for node in rng.sample(nodes, len(nodes)):
             if stamp := self.faults.stop((node,)):
                 others = [other for other in nodes if other != node]
-                self._await(f"n{node + 1} stopped, and the others hold its last write, {stamp}",
-                            lambda: min(self._stamps(others)) >= stamp, self.bounds.last_write, kind="lost")
+                self._await(
+                    f"n{node + 1} stopped, and the others hold its last write, {stamp}",
+                    lambda: min(self._stamps(others)) >= stamp,
+                    self.bounds.last_write,
+                    kind="lost",
+                )
             self.faults.apply("start", (node,))
             if stamp:
-                self._await(f"n{node + 1} is back and holds {stamp}",
-                            lambda: min(self._stamps((node,))) >= stamp, self.bounds.ready, kind="lost")
+                self._await(
+                    f"n{node + 1} is back and holds {stamp}",
+                    lambda: min(self._stamps((node,))) >= stamp,
+                    self.bounds.ready,
+                    kind="lost",
+                )
 
     def _start_over(self):
         """A cluster without disks loses its value, so the watches must go back. After other faults, later writes spare them that."""
@@ -214,7 +242,11 @@ class Run:
         self.faults.apply("kill", nodes)
         for node in nodes:
             self.faults.apply("start", (node,))
-        self._await(f"all nodes were killed, and start over with {FIRST}", lambda: set(self._stamps(nodes)) == {FIRST}, self.bounds.start)
+        self._await(
+            f"all nodes were killed, and start over with {FIRST}",
+            lambda: set(self._stamps(nodes)) == {FIRST},
+            self.bounds.start,
+        )
         self._await_watches()
 
     def _start_watches(self):
@@ -230,7 +262,9 @@ class Run:
             yield int(values[-1]) if values else None
 
     def _await_watches(self):
-        is_so = lambda: len({*self._watched_values(), *(stamp[1] for stamp in self._stamps(range(self.engine.count)))}) == 1
+        is_so = lambda: (
+            len({*self._watched_values(), *(stamp[1] for stamp in self._stamps(range(self.engine.count)))}) == 1
+        )
         self._await("each `unum watch` has the value of all nodes", is_so, self.bounds.follow, kind="stale")
 
     def _check_watches(self):
@@ -288,7 +322,8 @@ class Run:
         try:
             return all(
                 wanted <= {(it["address"], (it["generation"], it["value"])) for it in queries.members(address)}
-                for address in map(self.engine.client_address, range(self.engine.count)))
+                for address in map(self.engine.client_address, range(self.engine.count))
+            )
         except queries.NoResponse:
             return False
 
@@ -301,7 +336,11 @@ class Run:
     def _check_coverage(self):
         """A run that hardly asked anything would find nothing."""
         for what, seen, least in (
-            ("observations of nodes", sum(self.judge.observations), self.bounds.observations_each * self.engine.count * self.seconds),
+            (
+                "observations of nodes",
+                sum(self.judge.observations),
+                self.bounds.observations_each * self.engine.count * self.seconds,
+            ),
             ("acknowledged writes", sum(self.watch.confirmed), self.bounds.writes * self.seconds),
             ("observations of the node that was seen least", min(self.judge.observations), 1),
             ("events of the watcher that got fewest", min(self.watch.events), self.bounds.watched_each * self.seconds),

@@ -90,7 +90,9 @@ class Clients(contextlib.AbstractContextManager):
                     self._check_processes()
             finally:
                 self._stop()
-        assert error or not (found := self.report.violations + self.report.failures), f"{len(found)} violations: {found[:10]}"
+        assert error or not (found := self.report.violations + self.report.failures), (
+            f"{len(found)} violations: {found[:10]}"
+        )
 
     def stamp(self, address):
         """None without a response."""
@@ -169,7 +171,9 @@ class ValueClients(Clients):
             if final < (greatest := max(self.truth.acknowledged)):
                 self.report.violation("lost", f"all hold {final}, but {greatest} was acknowledged")
             self._await("all watchers have the last value", lambda: min(self.watch.seen) >= final, BOUNDS.spread)
-        self.report.say(f"{self.acknowledged()} writes, {sum(self.judge.observations)} reads, {sum(self.watch.events)} events")
+        self.report.say(
+            f"{self.acknowledged()} writes, {sum(self.judge.observations)} reads, {sum(self.watch.events)} events"
+        )
 
 
 class CounterClients(Clients):
@@ -192,4 +196,6 @@ class CounterClients(Clients):
         if counter := self._await("a linearizable read is answered", read, BOUNDS.response):
             for kind, text in ledger.violations(self.clients.entries, counter):
                 self.report.violation(kind, text)
-        self.report.say(f"the counter is {counter}, after {self.acknowledged()} writes in {len(self.clients.entries)} requests")
+        self.report.say(
+            f"the counter is {counter}, after {self.acknowledged()} writes in {len(self.clients.entries)} requests"
+        )

@@ -117,8 +117,13 @@ class Truth:
                 self._reset_lower_bound(node)
                 self.introductions = {pair: time for pair, time in self.introductions.items() if node not in pair}
             self.states[node] = replace(
-                it, name=name, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
-                is_mute=it.is_mute if side is None else is_mute)
+                it,
+                name=name,
+                side=it.side if side is None else side,
+                since=now,
+                epoch=it.epoch + 1,
+                is_mute=it.is_mute if side is None else is_mute,
+            )
             self._update_reach(now)
 
     def set_old_keys(self, nodes, now):
@@ -160,9 +165,13 @@ class Truth:
         with self.lock:
             self._propagate(now)
             leaving, then = self.states[node], now - self.spread_bound
-            recipients = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
+            recipients = {
+                other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)
+            }
             # Somebody must have been there for long enough to be known to the node.
-            known = [other for other in recipients if max(self.states[other].since, self.introduced_at(node, other)) <= then]
+            known = [
+                other for other in recipients if max(self.states[other].since, self.introduced_at(node, other)) <= then
+            ]
             introduced = {other for other in recipients if self.introduced_at(node, other) != NEVER}
             return Handover(recipients, introduced) if known and leaving.since <= then else None
 

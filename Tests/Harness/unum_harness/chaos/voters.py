@@ -13,7 +13,20 @@ import time
 from unum_harness.chaos import ledger, plan, queries
 from unum_harness.chaos.faults import Faults
 from unum_harness.chaos.judge import FIRST
-from unum_harness.chaos.ledger import ADD, BIT, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, TIMED, UNKNOWN, Entry, has_timer
+from unum_harness.chaos.ledger import (
+    ADD,
+    BIT,
+    DONE,
+    MISMATCH,
+    NOT_APPLIED,
+    PLAIN_READ,
+    READ,
+    SWAP,
+    TIMED,
+    UNKNOWN,
+    Entry,
+    has_timer,
+)
 from unum_harness.chaos.plan import Step
 from unum_harness.chaos.run import Run
 
@@ -76,7 +89,9 @@ def _fault(rng, kind, nodes, now, end):
         steps.append(Step((now + end) / 2, hit, "wipe"))
     if rng.random() < 0.5:
         other = rng.choice([node for node in range(nodes) if node not in hit])
-        steps += plan.steps_of(rng, rng.choice(CONCURRENT_FAULTS), (other,), *sorted(rng.uniform(now, end) for _ in range(2)))
+        steps += plan.steps_of(
+            rng, rng.choice(CONCURRENT_FAULTS), (other,), *sorted(rng.uniform(now, end) for _ in range(2))
+        )
     return steps
 
 
@@ -102,8 +117,11 @@ class Clients:
         self.has_phases = False
         self.ends = threading.Event()
         self.threads = [
-            report.thread(f"of client {number}", self._work, number % engine.count, random.Random(f"{seed} client {number}"))
-            for number in range(CLIENTS_EACH * engine.count)]
+            report.thread(
+                f"of client {number}", self._work, number % engine.count, random.Random(f"{seed} client {number}")
+            )
+            for number in range(CLIENTS_EACH * engine.count)
+        ]
 
     def start(self):
         for thread in self.threads:
@@ -142,7 +160,16 @@ class Clients:
     def ask(self, node, kind, expected=None, argument=None):
         begun = time.monotonic()
         outcome, stamp = self._exchange(node, kind, expected, argument)
-        entry = Entry(kind, outcome, begun - self.report.begun, time.monotonic() - self.report.begun, stamp, expected, argument, node)
+        entry = Entry(
+            kind,
+            outcome,
+            begun - self.report.begun,
+            time.monotonic() - self.report.begun,
+            stamp,
+            expected,
+            argument,
+            node,
+        )
         self.entries.append(entry)
         if entry.has_written:
             self.written[node] = begun
@@ -182,7 +209,13 @@ def _arguments(rng, kind, known):
 def _path(kind, argument):
     if kind == BIT:
         return f"/set/bit-{argument[0]}/{'on' if argument[1] else 'off'}"
-    paths = {ADD: "/add/1", SWAP: "/set/{}", TIMED: "/set/{}?for={}ms&then={}", READ: "/get?linearizable", PLAIN_READ: "/get"}
+    paths = {
+        ADD: "/add/1",
+        SWAP: "/set/{}",
+        TIMED: "/set/{}?for={}ms&then={}",
+        READ: "/get?linearizable",
+        PLAIN_READ: "/get",
+    }
     return paths[kind].format(*argument or ())
 
 
@@ -228,17 +261,23 @@ class VotersRun(Run):
     def _recover(self):
         """Waits until every node has taken a new write, and says whether that was in time."""
         since = time.monotonic()
-        self.recoveries.append(self._await("every node takes writes", lambda: min(self.clients.written) > since, self.bounds.start))
+        self.recoveries.append(
+            self._await("every node takes writes", lambda: min(self.clients.written) > since, self.bounds.start)
+        )
         return self.recoveries[-1] <= self.bounds.start
 
     def _judge(self):
         # A write whose client gave up may still take effect, so the counter is read when all nodes agree.
         self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
-        self._await("a linearizable read is answered", lambda: self.clients.ask(0, READ).outcome == DONE, self.bounds.response)
+        self._await(
+            "a linearizable read is answered", lambda: self.clients.ask(0, READ).outcome == DONE, self.bounds.response
+        )
         entries, reported = self.clients.entries, collections.Counter()
         (self.directory / "ledger.log").write_text("".join(f"{entry!r}\n" for entry in entries))
         # Without that read the run has failed already, but the ledger may still say why.
-        self.counter = next((it.number for it in reversed(entries) if it.kind != PLAIN_READ and it.number is not None), 0)
+        self.counter = next(
+            (it.number for it in reversed(entries) if it.kind != PLAIN_READ and it.number is not None), 0
+        )
         for kind, text in ledger.violations(entries, self.counter):
             reported[kind] += 1
             if reported[kind] <= MAXIMUM_REPORTED:
@@ -248,8 +287,12 @@ class VotersRun(Run):
         seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
         for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (PLAIN_READ, DONE):
             if seen[kind, outcome] < (least := MINIMUM_EACH * self.seconds):
-                self.report.failure(f"only {seen[kind, outcome]} '{kind}' requests ended as '{outcome}'; a run needs {least:g}")
+                self.report.failure(
+                    f"only {seen[kind, outcome]} '{kind}' requests ended as '{outcome}'; a run needs {least:g}"
+                )
 
     def figures(self):
         done = len(ledger.writes(self.clients.entries, DONE))
-        return f"{done} writes, none lost or repeated; all nodes took writes again within {max(self.recoveries[1:]):.1f} s"
+        return (
+            f"{done} writes, none lost or repeated; all nodes took writes again within {max(self.recoveries[1:]):.1f} s"
+        )

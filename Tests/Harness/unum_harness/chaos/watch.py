@@ -32,7 +32,9 @@ class Watch:
         self.seen, self.events, self.hops = [FIRST] * WATCHERS, [0] * WATCHERS, [0] * WATCHERS
         self.last_values = random.Random(f"{seed} last writes")
         self.readers = [report.thread(f"that reads n{node + 1}", self._read, node) for node in range(engine.count)]
-        self.writers = [report.thread(f"of writer {number}", self._write, number, self.write) for number in range(WRITERS)]
+        self.writers = [
+            report.thread(f"of writer {number}", self._write, number, self.write) for number in range(WRITERS)
+        ]
         self.watchers = [report.thread(f"of watcher {number}", self._follow, number) for number in range(WATCHERS)]
 
     def add_writer(self, write):

@@ -22,7 +22,8 @@ def docker(*words):
 def output_of(*words):
     """Both streams of a Docker command that may fail."""
     return subprocess.run(
-        ["docker", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace", timeout=COMMAND_TIMEOUT).stdout
+        ["docker", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace", timeout=COMMAND_TIMEOUT
+    ).stdout
 
 
 def env_options(variables):
@@ -89,9 +90,25 @@ class Docker:
         """A container without any privileges, which is not started yet."""
         container = Container(f"{self.label}-{name}", port)
         # Without the image's health check: if a pause freezes one that is just starting, Docker never ends that pause.
-        docker("create", "--no-healthcheck", "--name", container.name, "--label", self.label, "--hostname", name,
-               "--publish", f"127.0.0.1:{port}:8080", "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges",
-               *options, image)
+        docker(
+            "create",
+            "--no-healthcheck",
+            "--name",
+            container.name,
+            "--label",
+            self.label,
+            "--hostname",
+            name,
+            "--publish",
+            f"127.0.0.1:{port}:8080",
+            "--read-only",
+            "--cap-drop",
+            "ALL",
+            "--security-opt",
+            "no-new-privileges",
+            *options,
+            image,
+        )
         return container
 
     def remove_all(self):

@@ -35,28 +35,40 @@ class Namespace:
         self.name, self.directory = f"unum-test-{secrets.token_hex(4)}", directory
         self.background, self.client = Sandbox(directory), None
         self.variables = {
-            "PATH": f"{directory}:{os.environ['PATH']}", "KUBECONFIG": str(directory / "kubeconfig"),
-            "KUBECACHEDIR": str(directory / "cache")}
+            "PATH": f"{directory}:{os.environ['PATH']}",
+            "KUBECONFIG": str(directory / "kubeconfig"),
+            "KUBECACHEDIR": str(directory / "cache"),
+        }
         self._copy_files()
 
     def _copy_files(self):
         """Puts the image's name where the documents say, and gives the reader a `unum` that comes from the same image."""
-        shutil.copytree(ROOT / "deploy", deploy := self.directory / "deploy", ignore=shutil.ignore_patterns("keys", ".build*"))
+        shutil.copytree(
+            ROOT / "deploy", deploy := self.directory / "deploy", ignore=shutil.ignore_patterns("keys", ".build*")
+        )
         name, _, tag = IMAGE.rpartition(":")
-        self.edit("deploy/kubernetes/base/kustomization.yaml", images=[{"name": "unum", "newName": name, "newTag": tag}])
+        self.edit(
+            "deploy/kubernetes/base/kustomization.yaml", images=[{"name": "unum", "newName": name, "newTag": tag}]
+        )
         for recipe in deploy.glob("examples/*/deployment.yaml"):
             recipe.write_text(re.sub(r"image: unum:\S+", f"image: {IMAGE}", recipe.read_text()))
-        (program := self.directory / "unum").write_text(f'#!/bin/sh\nexec docker run --rm --network none {IMAGE} "$@"\n')
+        (program := self.directory / "unum").write_text(
+            f'#!/bin/sh\nexec docker run --rm --network none {IMAGE} "$@"\n'
+        )
         program.chmod(0o755)
 
     def create(self):
         (self.directory / "kubeconfig").touch(0o600)
-        self.run(f"kubectl --kubeconfig '{pathlib.Path(KUBECONFIG).absolute()}' config view --flatten --minify > kubeconfig")
+        self.run(
+            f"kubectl --kubeconfig '{pathlib.Path(KUBECONFIG).absolute()}' config view --flatten --minify > kubeconfig"
+        )
         self.run(f"kubectl config set-context --current --namespace {self.name}; kubectl create namespace {self.name}")
         until(lambda: self.run("kubectl get serviceaccount default --ignore-not-found"), PATIENCE)
         # The number finds the pod's process among those of this machine.
         command = f"sleep {10**8 + secrets.randbelow(10**9)}"
-        self.run(f"kubectl run client --image busybox:1.37 -- {command}; kubectl wait pod/client --for condition=Ready --timeout 5m")
+        self.run(
+            f"kubectl run client --image busybox:1.37 -- {command}; kubectl wait pod/client --for condition=Ready --timeout 5m"
+        )
         network = open(f"/proc/{run(['pgrep', '--full', '--exact', command])}/ns/net")
         with network:
             self.client = concurrent.futures.ThreadPoolExecutor(1)
@@ -67,7 +79,11 @@ class Namespace:
         self.background.__exit__()
         if self.client:
             self.client.shutdown()
-        print(self.run(f"kubectl get pods,pvc -o wide; kubectl events --types Warning; kubectl logs {NODES} --prefix --tail 30 || true"))
+        print(
+            self.run(
+                f"kubectl get pods,pvc -o wide; kubectl events --types Warning; kubectl logs {NODES} --prefix --tail 30 || true"
+            )
+        )
         self.run(f"kubectl delete namespace {self.name} --wait=false")
 
     def edit(self, kustomization, **fields):

@@ -21,7 +21,9 @@ class Loopback:
     def start(self, *options, name=None, bind="127.0.0.1:0", wrapper=(), wait=True, **settings):
         """Starts a `Node`. By default they are named n1, n2 and so on."""
         name = name or f"n{len(self.sandbox.nodes) + 1}"
-        return Node(self, "serve", "--bind", bind, "--http", "127.0.0.1:0", *options, name=name, port=0, **settings).start(wrapper, wait)
+        return Node(
+            self, "serve", "--bind", bind, "--http", "127.0.0.1:0", *options, name=name, port=0, **settings
+        ).start(wrapper, wait)
 
     def voters(self, names="abcd", **shared):
         """A cluster in which a, b and c vote. A node that starts again has its old data and a new address, as a pod has."""

@@ -31,7 +31,18 @@ def isolate():
     """
     if not os.environ.pop(INSIDE, None):
         user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-        words = ["unshare", *user, "--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc", sys.executable, "-B"]
+        words = [
+            "unshare",
+            *user,
+            "--net",
+            "--pid",
+            "--mount",
+            "--fork",
+            "--kill-child",
+            "--mount-proc",
+            sys.executable,
+            "-B",
+        ]
         os.execvpe("unshare", words + sys.argv, os.environ | {INSIDE: "1"})
     run("ip link set lo up")
 
@@ -49,7 +60,9 @@ class Host:
 
     def __init__(self, network, name):
         self.sandbox, self.name, self.address = network, name, None
-        self.holder = network.spawn(["unshare", "--net", "--mount", "sh", "-c", "echo; exec sleep infinity"], stdout=subprocess.PIPE)
+        self.holder = network.spawn(
+            ["unshare", "--net", "--mount", "sh", "-c", "echo; exec sleep infinity"], stdout=subprocess.PIPE
+        )
         with self.holder.stdout as output:
             assert output.readline(), "a network namespace cannot be made"
         self.enter = ["nsenter", "--target", str(self.holder.pid), "--net", "--mount"]
@@ -90,8 +103,18 @@ class Host:
     def serve_names(self, addresses):
         """Runs a name server with these names, as for `names`. Returns a function that replaces them."""
         (file := self.sandbox.directory / f"{self.name}.zone").touch()
-        server = self.spawn([tool("dnsmasq"), "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
-                             "--local=/#/", f"--addn-hosts={file}"], stderr=subprocess.DEVNULL)
+        server = self.spawn(
+            [
+                tool("dnsmasq"),
+                "--no-daemon",
+                "--conf-file=/dev/null",
+                "--no-resolv",
+                "--no-hosts",
+                "--local=/#/",
+                f"--addn-hosts={file}",
+            ],
+            stderr=subprocess.DEVNULL,
+        )
         until(lambda: ":53 " in self.run("ss -uln"))
 
         def replace(addresses):
@@ -105,7 +128,10 @@ class Host:
         """Adds an interface with these addresses, such as `10.0.0.1/24`, and a cable to a bridge of the switch."""
         self.sandbox.switch.run(f"""ip link show {bridge} || ip link add {bridge} up type bridge mcast_snooping 0
             ip link add {self.name}-{interface} up master {bridge} type veth peer name {interface} netns {self.holder.pid}""")
-        self.run(f"ip link set {interface} up" + "".join(f"; ip address add {address} dev {interface}" for address in addresses))
+        self.run(
+            f"ip link set {interface} up"
+            + "".join(f"; ip address add {address} dev {interface}" for address in addresses)
+        )
         until(lambda: "state UP" in self.run(f"ip link show {interface}"))
         self.address = self.address or next((address.partition("/")[0] for address in addresses), None)
 

@@ -32,13 +32,31 @@ class Machine(Client):
 
     def boot(self):
         own = [kind for kind in NAMESPACES if kind != "--net"]
-        self.process = self.host.sandbox.spawn([
-            "sh", "-c", f'echo $$ > {self.group}/cgroup.procs && exec "$@"', "-", *self.host.enter, "unshare", *own, "--kill-child",
-            pathlib.Path(__file__).with_name("boot_systemd"), self.work, self.system])
+        self.process = self.host.sandbox.spawn(
+            [
+                "sh",
+                "-c",
+                f'echo $$ > {self.group}/cgroup.procs && exec "$@"',
+                "-",
+                *self.host.enter,
+                "unshare",
+                *own,
+                "--kill-child",
+                pathlib.Path(__file__).with_name("boot_systemd"),
+                self.work,
+                self.system,
+            ]
+        )
         children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         systemd = until(lambda: self.process.poll() is not None or children.read_text().strip())
         self.enter = ["nsenter", "--target", str(systemd), *NAMESPACES, "env", f"PATH={ROOTS_PATH}", "bash", "-ec"]
-        until(lambda: self.process.poll() is not None or self.can("grep -x systemd /proc/1/comm; systemctl is-active basic.target"), 60)
+        until(
+            lambda: (
+                self.process.poll() is not None
+                or self.can("grep -x systemd /proc/1/comm; systemctl is-active basic.target")
+            ),
+            60,
+        )
 
     def reboot(self):
         self.can("systemctl reboot")
@@ -55,8 +73,10 @@ class Machine(Client):
 
     def take_name(self, number):
         """Becomes one of the guide's hosts, node1 to node4, which have the addresses 10.0.0.1 and up."""
-        self.run(f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
-                 "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3, 4)))
+        self.run(
+            f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
+            "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3, 4)),
+        )
 
     def install(self):
         """Installs the program under test, the units and their user, without a package."""
@@ -70,7 +90,11 @@ class Machine(Client):
 
     def put(self, source, path):
         with open(source, "rb") as file:
-            run([*self.enter, f"install -D -m {os.stat(source).st_mode & 0o755:o} /dev/stdin {path}"], env=ENVIRONMENT, stdin=file)
+            run(
+                [*self.enter, f"install -D -m {os.stat(source).st_mode & 0o755:o} /dev/stdin {path}"],
+                env=ENVIRONMENT,
+                stdin=file,
+            )
 
     def can(self, script):
         return subprocess.run([*self.enter, script], env=ENVIRONMENT, capture_output=True).returncode == 0
@@ -84,7 +108,10 @@ class Machine(Client):
 
     def restart_with(self, *lines):
         """Adds these lines to the unit, as `systemctl edit` does."""
-        self.run("install -D -m 644 /dev/stdin /etc/systemd/system/unum.service.d/test.conf", "\n".join(["[Service]", *lines]))
+        self.run(
+            "install -D -m 644 /dev/stdin /etc/systemd/system/unum.service.d/test.conf",
+            "\n".join(["[Service]", *lines]),
+        )
         self.run("systemctl daemon-reload; systemctl restart unum")
 
     def replaces(self, signal):
@@ -111,8 +138,10 @@ def booted(network, system, address=None):
     try:
         machine.boot()
         # If even this does not start, the fault is not in our unit.
-        if not machine.can("systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
-                           "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"):
+        if not machine.can(
+            "systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
+            "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"
+        ):
             raise unittest.SkipTest("systemd cannot run a confined unit on this machine")
         yield machine
     finally:

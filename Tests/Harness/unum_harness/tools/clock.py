@@ -19,8 +19,10 @@ STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 
 def library():
     """Where Debian, Ubuntu and Fedora put the library; None if it is not installed."""
-    return next(iter(glob.glob("/usr/lib*/faketime/libfaketimeMT.so.1") + glob.glob(
-        "/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
+    return next(
+        iter(glob.glob("/usr/lib*/faketime/libfaketimeMT.so.1") + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")),
+        None,
+    )
 
 
 def copy_library(path):
@@ -34,7 +36,9 @@ def copy_library(path):
     """
     if not path.exists():
         code = pathlib.Path(library()).read_bytes()
-        path.write_bytes(code.replace(b"timerfd_settime\0", b"timerfd_unused_\0").replace(b"/faketime_sem_", b"/faketime/sem_"))
+        path.write_bytes(
+            code.replace(b"timerfd_settime\0", b"timerfd_unused_\0").replace(b"/faketime_sem_", b"/faketime/sem_")
+        )
     return str(path)
 
 

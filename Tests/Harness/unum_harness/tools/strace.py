@@ -30,7 +30,9 @@ def is_traced(node):
 @contextlib.contextmanager
 def attached(command, nodes):
     """Runs a command of strace on these nodes. At the end, calls that wait go on."""
-    tracer = subprocess.Popen([*command, *(f"--attach={node.process.pid}" for node in nodes)], stderr=subprocess.PIPE, text=True)
+    tracer = subprocess.Popen(
+        [*command, *(f"--attach={node.process.pid}" for node in nodes)], stderr=subprocess.PIPE, text=True
+    )
     try:
         until(lambda: tracer.poll() is not None or all(map(is_traced, nodes)))
         if tracer.poll() is not None:

@@ -108,7 +108,9 @@ class Engine:
                 for mine in (directory, path):
                     os.chown(mine, self.user, self.user)
             except PermissionError as error:
-                raise PermissionError("the containers' user must own their keys, and only root can see to that") from error
+                raise PermissionError(
+                    "the containers' user must own their keys, and only root can see to that"
+                ) from error
         path.replace(directory / KEYS)
 
     # Faults of the network and the clock: the same for all engines, made with the tools of Linux.
@@ -133,7 +135,8 @@ class Engine:
             rules.append(f"-A INPUT -s {self.gossip} -j NFQUEUE --queue-num {QUEUE} --queue-bypass")
             helper = os.path.join(os.path.dirname(__file__), "delay.py")
             self.delays[node] = subprocess.Popen(
-                [*self.inside(node), sys.executable, helper, str(QUEUE), "0", str(delay), str(seed)])
+                [*self.inside(node), sys.executable, helper, str(QUEUE), "0", str(delay), str(seed)]
+            )
         self._filter(node, rules)
 
     def clear(self, node):

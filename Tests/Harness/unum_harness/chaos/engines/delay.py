@@ -54,7 +54,7 @@ def packets(data):
             if name & 0x3FFF == PACKET_HEADER:
                 yield struct.unpack_from("!I", data, position + 4)[0]
             position += max(length + 3 & ~3, 4)
-        data = data[max(size + 3 & ~3, 16):]
+        data = data[max(size + 3 & ~3, 16) :]
 
 
 def main():

@@ -31,7 +31,9 @@ class DockerEngine(Engine):
         except CommandError as error:
             if "No such image" not in str(error):
                 raise
-            raise CommandError(f"Docker has no image {self.image}. Build it with `docker build --tag {self.image} .`") from error
+            raise CommandError(
+                f"Docker has no image {self.image}. Build it with `docker build --tag {self.image} .`"
+            ) from error
         self.gossip_network = self._make_gossip_network()
         self.client_network = self.host.network("client")
         for node, port in enumerate(free_ports(self.count)):
@@ -39,7 +41,13 @@ class DockerEngine(Engine):
             volumes = ["--volume", self.data(node)] if self.keeps else []
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
             volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.encrypts else []
-            options = "--network", self.client_network, *self._clock(node), *env_options(self.environment(node)), *volumes
+            options = (
+                "--network",
+                self.client_network,
+                *self._clock(node),
+                *env_options(self.environment(node)),
+                *volumes,
+            )
             self.nodes.append(self.host.create(f"n{node + 1}", self.image, port, *options))
             self.connect(node)
         docker("start", *(self.name(node) for node in range(self.count)))
@@ -57,7 +65,13 @@ class DockerEngine(Engine):
         clock.copy_library(directory / "libfaketime.so")
         self._set_clock(node)
         variables = clock.variables(FAKETIME_TIMESTAMP_FILE="/clock/offset", FAKETIME_CACHE_DURATION=str(FOR_EVER))
-        return ["--volume", f"{directory}:/clock:ro", "--volume", f"{directory}/preload:/etc/ld.so.preload:ro", *env_options(variables)]
+        return [
+            "--volume",
+            f"{directory}:/clock:ro",
+            "--volume",
+            f"{directory}/preload:/etc/ld.so.preload:ro",
+            *env_options(variables),
+        ]
 
     def cannot(self):
         reasons = super().cannot()
@@ -65,7 +79,17 @@ class DockerEngine(Engine):
             # The first node's files, for a container that ends at once, because one of its settings makes no sense.
             self.skews[0] = 1
             said = output_of(
-                "run", "--rm", "--label", self.host.label, "--network", "none", *self._clock(0), "--env", "HTTP_ADDR=none", self.image)
+                "run",
+                "--rm",
+                "--label",
+                self.host.label,
+                "--network",
+                "none",
+                *self._clock(0),
+                "--env",
+                "HTTP_ADDR=none",
+                self.image,
+            )
             del self.skews[0]
             self._set_clock(0)
             # Only this complaint shows that the program ran. A loader has many messages for a library that does not fit, and
@@ -90,7 +114,9 @@ class DockerEngine(Engine):
             except CommandError as error:
                 if "overlap" not in str(error):
                     raise
-        raise CommandError("no subnet from 10.77.0.0/24 on is free. Remove old unum-chaos networks with `docker network rm`")
+        raise CommandError(
+            "no subnet from 10.77.0.0/24 on is free. Remove old unum-chaos networks with `docker network rm`"
+        )
 
     def down(self):
         for node in list(self.delays):
@@ -144,8 +170,20 @@ class DockerEngine(Engine):
     def start_watch(self, name, nodes):
         """By the nodes' names, because a container that starts again may get another address on the client network."""
         container = Container(f"{self.host.label}-{name}", port=None)
-        docker("run", "--detach", "--no-healthcheck", "--name", container.name, "--label", self.host.label,
-               "--network", self.client_network, self.image, "watch", *map(self.name, nodes))
+        docker(
+            "run",
+            "--detach",
+            "--no-healthcheck",
+            "--name",
+            container.name,
+            "--label",
+            self.host.label,
+            "--network",
+            self.client_network,
+            self.image,
+            "watch",
+            *map(self.name, nodes),
+        )
         self.watches[name] = container
 
     def watch_ended(self, name):

@@ -32,7 +32,9 @@ class NetnsEngine(Engine):
             host.plug(f"{self.client_address(node)[0]}/24", interface="eth1", bridge="client")
         self.client_host = self.network.join("10.78.0.1/24", bridge="client")
         for node, host in enumerate(hosts):
-            self.nodes.append(Node(host, name=f"n{node + 1}", port=HTTP_PORT, program=self.binary, **self.environment(node)))
+            self.nodes.append(
+                Node(host, name=f"n{node + 1}", port=HTTP_PORT, program=self.binary, **self.environment(node))
+            )
             self.start(node)
 
     def down(self):
@@ -41,7 +43,9 @@ class NetnsEngine(Engine):
     def start(self, node):
         skew = {}
         if seconds := self.skews.get(node):
-            skew = clock.variables(LD_PRELOAD=clock.copy_library(self.directory / "libfaketime.so"), FAKETIME=f"{seconds:+d}s")
+            skew = clock.variables(
+                LD_PRELOAD=clock.copy_library(self.directory / "libfaketime.so"), FAKETIME=f"{seconds:+d}s"
+            )
         self.launcher.submit(self.nodes[node].start, wait=False, keep_log=True, **skew).result()
 
     def kill(self, *nodes):
@@ -91,7 +95,9 @@ class NetnsEngine(Engine):
 
     def start_watch(self, name, nodes):
         addresses = [self.client_address(node)[0] for node in nodes]
-        self.watches[name] = self.client_host.spawn([self.binary, "watch", *addresses], log=self.directory / f"{name}.log")
+        self.watches[name] = self.client_host.spawn(
+            [self.binary, "watch", *addresses], log=self.directory / f"{name}.log"
+        )
 
     def watch_ended(self, name):
         return self.watches[name].poll()
