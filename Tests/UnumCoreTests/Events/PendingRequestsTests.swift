@@ -62,7 +62,7 @@ struct PendingRequestsTests {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)], responding: false)
     let before = fixture.node.outbox.counters.dropCount(.unsolicited)
-    let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
+    let ping = try #require(fixture.advance(by: .seconds(1)).sent(.ping, to: Peer(1).address).last)
     let trip = fixture.member(Peer(1))?.roundTrip
     fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1)
     fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce)

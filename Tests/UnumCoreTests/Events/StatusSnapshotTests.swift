@@ -6,7 +6,7 @@ import Testing
 
 struct StatusSnapshotTests {
   @Test func `a member that restarts changes the list, and one that only speaks does not`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     #expect(!fixture.receive(from: Peer(1)).contains(.publishMembers))
     let restarted = Peer(1).record(incarnation: Peer(1).incarnation + 5)
     #expect(fixture.receive(from: Peer(2), rumours: [restarted]).contains(.publishMembers))
@@ -15,7 +15,7 @@ struct StatusSnapshotTests {
   @Test func `members count as current, behind or unheard, by what they sent since the write`() {
     var fixture = NodeFixture { $0.pushes = [] }
     fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
-    fixture.pass(.milliseconds(1_600))
+    fixture.advance(by: .milliseconds(1_600))
     #expect(fixture.status.convergence.current == 3)
     // A datagram in the very instant of the write does not count as heard since.
     fixture.receive(from: Peer(3))
@@ -44,10 +44,10 @@ struct StatusSnapshotTests {
   func `a dead member is replaced only by a higher incarnation under its name`(
     above: UInt64, status: MemberStatus
   ) {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     let dead = Peer(1)
     fixture.responding.removeAll { $0 == dead }
-    let isDead = fixture.pass(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
+    let isDead = fixture.advance(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
     #expect(isDead)
     var successor = Peer(4)
     successor.name = dead.name

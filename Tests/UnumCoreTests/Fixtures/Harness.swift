@@ -49,7 +49,7 @@ struct Harness {
   /// Events so far at one instant, so that a node whose deadline does not move on cannot hang the tests.
   private var burst = (at: Int64(0), events: 0)
   /// Changes the settings of nodes that start from now on.
-  var change: (inout Settings) -> Void = { _ in }
+  var configure: (inout Settings) -> Void = { _ in }
 
   private func now(_ index: Int) -> Now {
     let wall = Int64(NodeFixture.wall) + time + hosts[index].clockError
@@ -94,7 +94,7 @@ struct Harness {
     var settings = Settings()
     settings.seeds = seeds
     settings.monitoredMembers = 0
-    change(&settings)
+    configure(&settings)
     let wall = UInt64(max(Int64(NodeFixture.wall) + time + clockError, 1))
     let disk = hosts.first { $0.name == name }?.disk
     return Node(

@@ -66,10 +66,11 @@ struct NodeFixture {
   var node: Node
   /// Microseconds since the start.
   var time: Int64 = 0
+  var elapsed: Duration { .microseconds(time) }
   /// Peers that ack pings, and ack or nack ping-reqs, by themselves, as active members do.
   var responding: [Peer] = []
-  /// Peers that the responding ones reach, and the node does not.
-  var elsewhere: [Peer] = []
+  /// Peers that the responding peers can reach, but the node cannot.
+  var indirectlyReachable: [Peer] = []
   /// Digests of peers that respond by themselves, if they differ from ours.
   var digests: [Address: UInt64] = [:]
   /// What responding peers say to polls, apart from the nonce. The others ignore polls.
@@ -102,20 +103,20 @@ struct NodeFixture {
   }
 
   /// A node that has known so many peers for two seconds.
-  static func settled(_ peers: Int, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+  static func settled(peers: Int, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(change)
     fixture.join((1...peers).map { Peer($0) })
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     return fixture
   }
 
   /// A node that has known any number of peers from its first moment, and has probed them for five seconds.
-  static func crowded(_ peers: Int, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+  static func preloaded(peers: Int, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(seed: seed, change)
     fixture.responding = (1...peers).map { Peer($0) }
-    let list = Membership(of: [fixture.own] + fixture.responding.map { $0.record() })!
+    let list = Membership(of: [fixture.ownRecord] + fixture.responding.map { $0.record() })!
     fixture.node.preload(list, cookies: [0] + fixture.responding.map(\.cookie))
-    fixture.pass(.seconds(5))
+    fixture.advance(by: .seconds(5))
     return fixture
   }
 
@@ -125,7 +126,7 @@ struct NodeFixture {
   var status: StatusSnapshot { node.status(at: now) }
   /// The hash in the peers' datagrams. Voters are part of it.
   var cluster: UInt64 { node.settings.voters == nil ? NodeFixture.cluster : Hash.of(node.settings.clusterIdentity) }
-  var own: Record { node.context.ownRecord }
+  var ownRecord: Record { node.context.ownRecord }
 
   func member(_ peer: Peer) -> Member? { status.members.first { $0.address == peer.address } }
 
@@ -151,7 +152,7 @@ struct NodeFixture {
       let message = peer.message(.ack, nonce: nonce, digest: digest, rumours: introduction)
       pending.append((time + 2 * NodeFixture.delay, message, peer.address))
     case .pingRequest(let target, let deadline):
-      if let asked = (responding + elsewhere).first(where: { $0.address == target }) {
+      if let asked = (responding + indirectlyReachable).first(where: { $0.address == target }) {
         let body = Message.Body.indirectAck(target: target, incarnation: asked.incarnation)
         let message = peer.message(body, nonce: nonce, digest: digest)
         pending.append((time + 4 * NodeFixture.delay, message, peer.address))
@@ -171,7 +172,7 @@ struct NodeFixture {
 
   /// Lets time pass, and runs everything that comes due.
   @discardableResult
-  mutating func pass(_ duration: Duration) -> [Effect] {
+  mutating func advance(by duration: Duration) -> [Effect] {
     let end = time + duration.microseconds
     var effects: [Effect] = []
     var (instant, events) = (time, 0)
@@ -201,11 +202,11 @@ struct NodeFixture {
   }
 
   /// Lets time pass, a millisecond at a time, until a condition holds; false if it never does.
-  mutating func pass(atMost duration: Duration, until isSo: (NodeFixture) -> Bool) -> Bool {
+  mutating func advance(atMost duration: Duration, until isSo: (NodeFixture) -> Bool) -> Bool {
     let end = time + duration.microseconds
     while !isSo(self) {
       guard time < end else { return false }
-      pass(.milliseconds(1))
+      advance(by: .milliseconds(1))
     }
     return true
   }
@@ -214,15 +215,15 @@ struct NodeFixture {
   mutating func timeline(_ duration: Duration) -> [(at: Int, effect: Effect)] {
     var (line, millisecond, end): ([(at: Int, effect: Effect)], Int, Int) = ([], 0, Int(duration.microseconds / 1000))
     while millisecond < end {
-      let quiet = min(quietMilliseconds, end - millisecond)
+      let quiet = min(millisecondsToNextEvent, end - millisecond)
       millisecond += quiet
-      line += pass(.milliseconds(quiet)).map { (millisecond, $0) }
+      line += advance(by: .milliseconds(quiet)).map { (millisecond, $0) }
     }
     return line
   }
 
   /// The milliseconds until something happens by itself, rounded up; at least one.
-  var quietMilliseconds: Int {
+  var millisecondsToNextEvent: Int {
     let next = min(node.nextDeadline.microseconds, pending.map(\.at).min() ?? .max, time + 3_600_000_000)
     return Int(max(next - time + 999, 1000) / 1000)
   }
@@ -324,7 +325,7 @@ extension [Effect] {
   }
 
   /// The records about a member, in all datagrams, in order.
-  func told(of address: Address) -> [Record] { sent.flatMap(\.message.rumours).filter { $0.address == address } }
+  func rumours(about address: Address) -> [Record] { sent.flatMap(\.message.rumours).filter { $0.address == address } }
 
   /// The reported changes of a member: the new status, and why.
   func changes(of peer: Peer) -> [MemberStatus] {
@@ -336,7 +337,7 @@ extension [Effect] {
 
 extension RoundTrip {
   /// Adds a measurement long after the one before.
-  mutating func measured(_ duration: Duration) {
+  mutating func addSample(_ duration: Duration) {
     recordInterruption(at: Instant(microseconds: 0))
     addMeasurement(duration, at: .distantFuture)
   }

@@ -26,7 +26,7 @@ struct Transcript {
     switch words[0] {
     case "show": shown = Set(words.dropFirst())
     case "set-seconds": setting(words[1], Int64(words[2])!)
-    case "voters": harness.change = { $0.voters = VoterSet(Array(words.dropFirst())) }
+    case "voters": harness.configure = { $0.voters = VoterSet(Array(words.dropFirst())) }
     case "start": start(words)
     case "wipe": harness.wipe(words[1])
     case "add": harness.handle(words[1], .operationRequested(ConsensusOperation(.add(Int64(words[2])!)), RequestID(0)))
@@ -60,7 +60,7 @@ struct Transcript {
 
   private mutating func setting(_ name: String, _ seconds: Int64) {
     precondition(name == "tombstone-lifetime")
-    harness.change = { $0.tombstoneLifetime = .seconds(seconds) }
+    harness.configure = { $0.tombstoneLifetime = .seconds(seconds) }
   }
 
   /// forge <claimed sender> from <source> to <node> says <member> <state> [+ added to its incarnation]

@@ -53,24 +53,24 @@ struct VoterFixture {
     }
     fixture.join((1..<size).map { Peer($0) } + [name == "p0" ? VoterFixture.follower : Peer(10, named: "p0")])
     guard name == "p0" else { return }
-    for seat in 1..<size { report(VoterFixture.pollResponse(seat), from: Peer(seat)) }
+    for seat in 1..<size { respondToPolls(with: VoterFixture.pollResponse(seat), from: Peer(seat)) }
   }
 
   /// A voter that knows that it holds its seat, and has nothing to do.
   static func seated(size: Int = 3, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> VoterFixture {
     var voting = VoterFixture(state(size: size), seed: seed, change)
-    voting.hear(.commit(state(size: size)), from: 1)
+    voting.receive(.commit(state(size: size)), from: 1)
     return voting
   }
 
   /// A voter that has taken over, and the state that it has committed.
   static func proposing(size: Int = 3) throws -> (voting: VoterFixture, ballot: Ballot, state: ConsensusState) {
     var voting = seated(size: size)
-    voting.askForRound()
+    voting.requestNoOpRound()
     let ballot = try voting.takeOver()
     let promised = (1..<size).flatMap { voting.promise(ballot, from: $0, VoterFixture.state(size: size)) }
     let state = try #require(promised.proposals.first)
-    let stored = (1..<size).flatMap { voting.store(state, in: ballot, from: $0) }
+    let stored = (1..<size).flatMap { voting.accept(state, in: ballot, from: $0) }
     try #require(stored.commits == [state])
     return (voting, ballot, state)
   }
@@ -79,15 +79,19 @@ struct VoterFixture {
   var states: [VoterState]? { status?.voters.map(\.state) }
 
   @discardableResult
-  mutating func hear(_ message: ConsensusMessage, from peer: Peer) -> [Effect] {
+  mutating func receive(_ message: ConsensusMessage, from peer: Peer) -> [Effect] {
     fixture.receive(.consensus(message), from: peer)
   }
 
   @discardableResult
-  mutating func hear(_ message: ConsensusMessage, from number: Int) -> [Effect] { hear(message, from: Peer(number)) }
+  mutating func receive(_ message: ConsensusMessage, from number: Int) -> [Effect] {
+    receive(message, from: Peer(number))
+  }
 
   @discardableResult
-  mutating func ask(_ change: ConsensusOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil)
+  mutating func request(
+    _ change: ConsensusOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil
+  )
     -> [Effect]
   {
     requests += 1
@@ -97,13 +101,13 @@ struct VoterFixture {
 
   /// Asks for an operation that takes a round, and changes nothing.
   @discardableResult
-  mutating func askForRound() -> [Effect] { ask(.set(0), if: Stamp(generation: 0, value: -1)) }
+  mutating func requestNoOpRound() -> [Effect] { request(.set(0), if: Stamp(generation: 0, value: -1)) }
 
   /// A voter responds to a poll like this, now and from now on.
   @discardableResult
-  mutating func report(_ response: PollResponse, from peer: Peer) -> [Effect] {
+  mutating func respondToPolls(with response: PollResponse, from peer: Peer) -> [Effect] {
     fixture.pollResponses[peer.address] = response
-    return hear(.pollResponse(response), from: peer)
+    return receive(.pollResponse(response), from: peer)
   }
 
   /// A member gossips this stamp.
@@ -115,12 +119,12 @@ struct VoterFixture {
   }
 
   @discardableResult
-  mutating func pass(_ milliseconds: Int) -> [Effect] { fixture.pass(.milliseconds(milliseconds)) }
+  mutating func advance(by duration: Duration) -> [Effect] { fixture.advance(by: duration) }
 
   /// Waits until the node takes over, and returns its new ballot.
   mutating func takeOver() throws -> Ballot {
     var ballots: [Ballot] = []
-    for _ in 0..<60_000 where ballots.isEmpty { ballots = pass(1).prepares }
+    for _ in 0..<60_000 where ballots.isEmpty { ballots = advance(by: .milliseconds(1)).prepares }
     return try #require(ballots.first)
   }
 
@@ -129,26 +133,26 @@ struct VoterFixture {
   mutating func promise(
     _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: ConsensusState = state()
   ) -> [Effect] {
-    hear(
+    receive(
       .vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)),
       from: seat)
   }
 
   /// A voter has stored a proposal.
   @discardableResult
-  mutating func store(_ state: ConsensusState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
+  mutating func accept(_ state: ConsensusState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
     promise(ballot, from: seat, disk: disk, accepted: ballot, state)
   }
 
   /// A machine with this disk asks for a seat.
   @discardableResult
   mutating func claim(by peer: Peer, disk: UInt64) -> [Effect] {
-    hear(.submit(identity: disk, Batch(id: 1, after: 0, operations: [])), from: peer)
+    receive(.submit(identity: disk, Batch(id: 1, after: 0, operations: [])), from: peer)
   }
 
   /// These peers stop, and the node finds that out.
   @discardableResult
-  mutating func bury(_ peers: Peer...) -> [Effect] {
+  mutating func leave(_ peers: Peer...) -> [Effect] {
     fixture.responding.removeAll { peer in peers.contains { $0.address == peer.address } }
     return peers.flatMap { fixture.receive(from: $0, rumours: [$0.record(.left)]) }
   }
@@ -196,16 +200,16 @@ extension ConsensusState {
 extension [Effect] {
   /// The messages about consensus apart from polls, and where they go.
   var messages: [(message: ConsensusMessage, to: Address)] {
-    allLetters.filter { if case .poll = $0.message { false } else { true } }
+    messagesWithPolls.filter { if case .poll = $0.message { false } else { true } }
   }
 
-  var allLetters: [(message: ConsensusMessage, to: Address)] {
+  var messagesWithPolls: [(message: ConsensusMessage, to: Address)] {
     sent.compactMap { if case .consensus(let message) = $0.message.body { (message, $0.to) } else { nil } }
   }
 
   /// What the messages hold, each once, however often and to however many it was sent.
   private func distinct<Part: Equatable>(_ part: (ConsensusMessage) -> Part?) -> [Part] {
-    allLetters.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+    messagesWithPolls.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
   }
 
   var prepares: [Ballot] { distinct { if case .prepare(let ballot) = $0 { ballot } else { nil } } }
@@ -216,7 +220,7 @@ extension [Effect] {
   var polls: [UInt64] { distinct { if case .poll(let nonce, _) = $0 { nonce } else { nil } } }
   var pollResponses: [PollResponse] { distinct { if case .pollResponse(let response) = $0 { response } else { nil } } }
   /// The time in each question for a forwarding token.
-  var tokenQuestions: [Instant] {
+  var tokenRequests: [Instant] {
     messages.compactMap { if case .forwardingTokenWanted(let sentAt) = $0.message { sentAt } else { nil } }
   }
   var views: [VoterView] { distinct { if case .forwardingToken(_, let view, _) = $0 { view } else { nil } } }

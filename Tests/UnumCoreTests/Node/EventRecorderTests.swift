@@ -7,7 +7,7 @@ import Testing
 struct EventRecorderTests {
   /// Plays a bit of everything: members, writes, a death, noise. Each event is recorded as in a running node.
   private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: EventRecorder) {
-    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: limit))
+    var (fixture, recorder) = (NodeFixture.settled(peers: 4), EventRecorder(limit: limit))
     func happen(_ event: Event) {
       if recorder.needsNewSegment(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
       recorder.append(event, at: fixture.now)
@@ -52,7 +52,7 @@ struct EventRecorderTests {
 
   @Test(arguments: [Write.Change.set(-5), .setBit(3, to: true)], [false, true])
   func `a write is replayed as it was requested`(change: Write.Change, isForced: Bool) {
-    let fixture = NodeFixture.settled(4)
+    let fixture = NodeFixture.settled(peers: 4)
     let write = Event.writeRequested(change, RequestID(7), isForced: isForced)
     var recorder = EventRecorder(limit: 1 << 20)
     recorder.begin(fixture.node, at: fixture.now.monotonic)
@@ -87,7 +87,7 @@ struct EventRecorderTests {
   }
 
   @Test func `one megabyte holds 8,000 plain writes`() {
-    let fixture = NodeFixture.settled(4)
+    let fixture = NodeFixture.settled(peers: 4)
     var recorder = EventRecorder(limit: 1 << 20)
     let now = fixture.now.monotonic
     for _ in 0..<8000 {
@@ -101,7 +101,7 @@ struct EventRecorderTests {
 
   /// A quiet node has some ten events a second, and half of them are datagrams.
   @Test func `one megabyte holds 6,000 events of a quiet node`() {
-    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: 1 << 20))
+    var (fixture, recorder) = (NodeFixture.settled(peers: 4), EventRecorder(limit: 1 << 20))
     let start = fixture.now.monotonic
     let datagram = Event.received(Array(repeating: 0, count: 100), from: Peer(9).address)
     for step in 0..<6000 {
@@ -115,7 +115,7 @@ struct EventRecorderTests {
   }
 
   @Test func `a member list that is large for the limit is not copied at each event`() {
-    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: 2000))
+    var (fixture, recorder) = (NodeFixture.settled(peers: 4), EventRecorder(limit: 2000))
     recorder.begin(fixture.node, at: fixture.now.monotonic)
     fixture.time += 1
     recorder.append(.timePassed, at: fixture.now)
@@ -123,7 +123,7 @@ struct EventRecorderTests {
   }
 
   @Test func `a large member list counts against the limit, but the previous segment always stays`() {
-    var (fixture, recorder) = (NodeFixture.crowded(200), EventRecorder(limit: 20_000))
+    var (fixture, recorder) = (NodeFixture.preloaded(peers: 200), EventRecorder(limit: 20_000))
     let start = fixture.now.monotonic
     for moreFollow in [false, false, true, false] {
       recorder.begin(fixture.node, at: fixture.now.monotonic)

@@ -13,9 +13,9 @@ struct HealthTests {
   func `a node is cut off without a majority of the size, or else without any member`(
     size: Int?, active: Int, expected: Connectivity
   ) {
-    var fixture = NodeFixture.settled(4) { $0.size = size }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = size }
     fixture.responding.removeLast(5 - active)
-    fixture.pass(.seconds(60))
+    fixture.advance(by: .seconds(60))
     let health = fixture.node.health
     #expect(health.state == .ready(expected))
     #expect(health.activeCount == active)
@@ -27,10 +27,10 @@ struct HealthTests {
 
   @Test func `with voters only they count, whatever the size`() {
     var voting = VoterFixture.seated { $0.size = 9 }
-    voting.bury(Peer(2))
+    voting.leave(Peer(2))
     #expect(!voting.fixture.node.health.state.isCutOff)
     voting.fixture.join((30..<36).map { Peer($0) })
-    #expect(voting.bury(Peer(1)).contains(.publishState(.ready(.alone))))
+    #expect(voting.leave(Peer(1)).contains(.publishState(.ready(.alone))))
     _ = voting.fixture.handle(.storeFailed("no room"))
     #expect(voting.fixture.node.health.state.isCutOff, "another fault does not hide it")
   }
@@ -38,7 +38,7 @@ struct HealthTests {
   @Test func `a first node is not cut off, and neither is one that still waits`() {
     for size in [nil, 3] as [Int?] {
       var fixture = NodeFixture { $0.size = size }
-      fixture.pass(.seconds(10))
+      fixture.advance(by: .seconds(10))
       #expect(!fixture.node.health.state.isCutOff)
     }
   }
@@ -46,7 +46,7 @@ struct HealthTests {
   @Test func `a write cannot be forced until the clock is within a second of the stamp`() {
     var fixture = NodeFixture(restored: Stamp(generation: NodeFixture.wall / 1000 + 5_000, value: 1))
     #expect(fixture.node.health.cannotForceReason == .stampAhead(milliseconds: 5_000))
-    fixture.pass(.seconds(4))
+    fixture.advance(by: .seconds(4))
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.health.cannotForceReason == nil)
   }
@@ -59,7 +59,7 @@ struct HealthTests {
   }
 
   @Test func `a write is unreplicated until a member is seen to hold it`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var member = Peer(1)
     var unverifiedPeer = Peer(9)
@@ -73,7 +73,7 @@ struct HealthTests {
 
   @Test(arguments: [4, 6] as [Int64])
   func `a write stays unreplicated if a member's concurrent write loses to it`(value: Int64) {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var member = Peer(1)
     member.stamp = Stamp(generation: 1, value: value)
@@ -82,7 +82,7 @@ struct HealthTests {
   }
 
   @Test func `a write on the disk is not unreplicated`() {
-    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.stored)
     #expect(fixture.node.stamp.value == 5)
@@ -90,9 +90,9 @@ struct HealthTests {
   }
 
   @Test(arguments: [2, 3]) func `a node with all members of its size needs to reach only those`(size: Int) {
-    var fixture = NodeFixture.settled(2) { $0.size = size }
+    var fixture = NodeFixture.settled(peers: 2) { $0.size = size }
     fixture.responding.removeLast()
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     #expect(fixture.node.needsToReach(Peer(1).address))
     #expect(fixture.node.needsToReach(Peer(2).address) == (size == 3))
     #expect(!fixture.node.needsToReach(Peer(9).address))

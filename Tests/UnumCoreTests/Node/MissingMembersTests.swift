@@ -18,7 +18,7 @@ struct MissingMembersTests {
     fixture.join([Peer(1)])
     #expect(fixture.status.rememberedAddresses.isEmpty)
     fixture.responding = []
-    fixture.pass(.seconds(60))
+    fixture.advance(by: .seconds(60))
     #expect(fixture.status.rememberedAddresses.isEmpty)
   }
 
@@ -26,10 +26,10 @@ struct MissingMembersTests {
     let (one, two) = (Peer(1).address.description, Peer(2).address.description)
     #expect(fixture.node.health.missingMembers == [two, one])
     fixture.join([Peer(2)])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     #expect(fixture.node.health.missingMembers.isEmpty)
     fixture.responding = []
-    fixture.pass(.seconds(60))
+    fixture.advance(by: .seconds(60))
     #expect(fixture.node.health.missingMembers == ["p2", one])
   }
 
@@ -43,10 +43,10 @@ struct MissingMembersTests {
   @Test(arguments: [CopyGoal.all, .majority])
   mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal) {
     fixture.join([Peer(2)])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), goal, within: .seconds(1), RequestID(2)))
-    effects += fixture.pass(.seconds(2))
+    effects += fixture.advance(by: .seconds(2))
     let named: [[String]] = effects.results.compactMap {
       if case .copied(let receipt) = $0 { receipt.behind } else { nil }
     }

@@ -16,7 +16,7 @@ struct SummaryReporterTests {
 
   @Test func `changes are reported within a second, in at most one summary a second`() {
     var fixture = NodeFixture()
-    fixture.pass(.milliseconds(5_500))
+    fixture.advance(by: .milliseconds(5_500))
     fixture.join([Peer(1)])
     let line = Self.summaries(fixture.timeline(.seconds(2)))
     #expect(line.map(\.at) == [500])
@@ -34,9 +34,9 @@ struct SummaryReporterTests {
 
   @Test func `a timed write that is only repeated waits for the periodic summary`() {
     var fixture = NodeFixture()
-    fixture.pass(.milliseconds(5_500))
+    fixture.advance(by: .milliseconds(5_500))
     fixture.join([Peer(1)])
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     let counts = [7, 7, 8].map { (value: Int64) in
       let effects = fixture.handle(.writeRequested(.setTimed(value, for: .seconds(60), then: 0), RequestID(1)))
       return Self.summaries(effects.map { (0, $0) } + fixture.timeline(.milliseconds(1_100))).count
@@ -53,7 +53,7 @@ struct SummaryReporterTests {
   @Test func `above 32 members a summary lists only those that changed`() {
     var fixture = NodeFixture()
     fixture.join((1...32).map { Peer($0) })
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     var peer = Peer(7)
     peer.incarnation += 1
     fixture.receive(from: peer, rumours: [peer.record()])
@@ -65,7 +65,7 @@ struct SummaryReporterTests {
   @Test func `a summary of thirty-two members lists all, whoever changed`() {
     var fixture = NodeFixture()
     fixture.join((1...31).map { Peer($0) })
-    let summaries = fixture.pass(.seconds(12)).reports.compactMap {
+    let summaries = fixture.advance(by: .seconds(12)).reports.compactMap {
       if case .summary(let members, _, _) = $0 { members.count } else { nil }
     }
     #expect(!summaries.isEmpty && summaries.allSatisfy { $0 == 32 }, "\(summaries)")
@@ -73,7 +73,7 @@ struct SummaryReporterTests {
 
   @Test func `an interval below a second is kept after a change`() {
     var fixture = NodeFixture { $0.reportInterval = .milliseconds(300) }
-    fixture.pass(.milliseconds(1_000))
+    fixture.advance(by: .milliseconds(1_000))
     fixture.join([Peer(1)])
     let summaries = fixture.timeline(.seconds(1)).filter {
       if case .report(.summary) = $0.effect { true } else { false }

@@ -22,10 +22,10 @@ struct AlarmSetTests {
   }
 
   @Test func `only acks have alarms, in four bytes, and in none while there is no alarm`() throws {
-    var fixture = NodeFixture.crowded(2)
+    var fixture = NodeFixture.preloaded(peers: 2)
     #expect(fixture.handle(.alarmsChanged(Self.alarms)).isEmpty)
     let raised = try ack(to: Peer(1), &fixture)
-    let others = fixture.pass(.seconds(1)).sent
+    let others = fixture.advance(by: .seconds(1)).sent
     #expect(!others.isEmpty)
     #expect(others.allSatisfy { $0.message.alarms?.isEmpty == true })
     _ = fixture.handle(.alarmsChanged([]))
@@ -37,7 +37,7 @@ struct AlarmSetTests {
   }
 
   @Test func `an unverified peer is not told which alarms there are`() throws {
-    var fixture = NodeFixture.crowded(2)
+    var fixture = NodeFixture.preloaded(peers: 2)
     let unverifiedPeer = Peer(9)
     let before = try ack(to: unverifiedPeer, &fixture)
     _ = fixture.handle(.alarmsChanged(Self.alarms))

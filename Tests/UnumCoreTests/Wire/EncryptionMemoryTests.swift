@@ -81,9 +81,9 @@ struct EncryptionMemoryTests {
   }
 
   @Test func `only a response to a request proves its sender`() throws {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     fixture.responding = []
-    let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
+    let ping = try #require(fixture.advance(by: .seconds(1)).sent(.ping, to: Peer(1).address).last)
     #expect(!fixture.receive(from: Peer(1)).contains(.confirmFresh))
     #expect(fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))
   }

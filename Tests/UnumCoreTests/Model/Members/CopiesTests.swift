@@ -11,7 +11,7 @@ struct CopiesTests {
   private static func fixture() -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }
     fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
-    fixture.pass(.milliseconds(1_600))
+    fixture.advance(by: .milliseconds(1_600))
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     fixture.time += 10
     fixture.receive(from: current())
@@ -59,7 +59,7 @@ struct CopiesTests {
   @Test func `a member that responds from elsewhere gets the newer stamp at the address we pinged`() {
     var fixture = Self.fixture()
     let elsewhere = Address(ipv4: 0xCB00_7101, port: 40_000)
-    guard let asked = fixture.pass(.milliseconds(450)).sent(.ping).last,
+    guard let asked = fixture.advance(by: .milliseconds(450)).sent(.ping).last,
       let peer = (1...3).map({ Peer($0) }).first(where: { $0.address == asked.to })
     else {
       Issue.record("no member is probed")
@@ -75,7 +75,7 @@ struct CopiesTests {
     var fixture = Self.fixture()
     // Another process now has this address, and responds as if it were this member.
     fixture.accuse(Peer(3), by: Peer(2))
-    let effects = fixture.pass(.seconds(6))
+    let effects = fixture.advance(by: .seconds(6))
     guard let contact = effects.sent(.join, to: Peer(3).address).last else {
       Issue.record("a dead member is not contacted")
       return

@@ -20,14 +20,14 @@ struct FanoutTests {
   private static let rollout = (0..<220).map { $0.isMultiple(of: 11) ? Record.State.alive : .left }
 
   @Test func `after a rollout a write goes to four members, and a probe has three helpers`() throws {
-    var fixture = NodeFixture.crowded(220) { $0.smallCluster = 0 }
+    var fixture = NodeFixture.preloaded(peers: 220) { $0.smallCluster = 0 }
     let peers = fixture.responding
     for start in stride(from: 1, to: 220, by: 20) {
       let some = peers[start..<min(start + 20, 220)]
       fixture.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
     }
     fixture.responding = peers.filter(\.lives)
-    #expect(fixture.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
+    #expect(fixture.advance(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
     #expect(fixture.node.context.members.activeCount == 21)
     #expect(fixture.node.context.members.count == 221)
     var pushed = [Int]()
@@ -35,19 +35,21 @@ struct FanoutTests {
     for value in 0..<40 {
       let effects = fixture.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
       pushed.append(Set(effects.sent.map(\.to)).count)
-      fixture.pass(.milliseconds(500))
+      fixture.advance(by: .milliseconds(500))
     }
     #expect(pushed == Array(repeating: 4, count: 40))
     // For a while nobody responds but the helpers, and the members that they ping are alive.
     for _ in 0..<20 {
-      fixture.pass(.seconds(1))
+      fixture.advance(by: .seconds(1))
       let responding = fixture.responding
       fixture.responding = []
       var asked: [Address] = []
-      for _ in 0..<700 where asked.count < 3 { asked += fixture.pass(.milliseconds(1)).sent(.pingRequest).map(\.to) }
+      for _ in 0..<700 where asked.count < 3 {
+        asked += fixture.advance(by: .milliseconds(1)).sent(.pingRequest).map(\.to)
+      }
       helpers.append(Set(asked).count)
       fixture.responding = responding
-      fixture.pass(.milliseconds(400))
+      fixture.advance(by: .milliseconds(400))
       fixture.node.detector.suspicions.removeAll()
     }
     #expect(helpers == Array(repeating: 3, count: 20))

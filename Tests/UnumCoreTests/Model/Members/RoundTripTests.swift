@@ -9,32 +9,32 @@ struct RoundTripTests {
     var trip = RoundTrip()
     #expect(trip.estimate == nil)
     #expect(trip.bound == 0)
-    trip.measured(.milliseconds(8))
+    trip.addSample(.milliseconds(8))
     #expect(trip.estimate == .milliseconds(8))
     #expect(trip.bound == 24_000)
   }
 
   @Test func `each further measurement moves the estimate by an eighth, and the deviation by a quarter`() {
     var trip = RoundTrip()
-    trip.measured(.milliseconds(8))
-    trip.measured(.milliseconds(16))
+    trip.addSample(.milliseconds(8))
+    trip.addSample(.milliseconds(16))
     #expect(trip.estimate == .milliseconds(9))
     #expect(trip.bound == 9_000 + 4 * 5_000)
   }
 
   @Test func `a quicker ack moves the estimate halfway, and does not count as deviation`() {
     var trip = RoundTrip()
-    trip.measured(.milliseconds(16))
-    trip.measured(.milliseconds(8))
+    trip.addSample(.milliseconds(16))
+    trip.addSample(.milliseconds(8))
     #expect(trip.estimate == .milliseconds(12))
     #expect(trip.bound == 12_000 + 4 * 6_000)
   }
 
   @Test func `one slow ack is nearly forgotten after four quick ones`() {
     var trip = RoundTrip()
-    trip.measured(.milliseconds(140))
+    trip.addSample(.milliseconds(140))
     #expect(trip.bound == 420_000)
-    for _ in 0..<4 { trip.measured(.milliseconds(1)) }
+    for _ in 0..<4 { trip.addSample(.milliseconds(1)) }
     #expect(trip.bound < 100_000)
   }
 
@@ -56,7 +56,7 @@ struct RoundTripTests {
 
   @Test func `steady round trips end with a bound that is an eighth above the estimate`() {
     var trip = RoundTrip()
-    for _ in 0..<200 { trip.measured(.microseconds(500)) }
+    for _ in 0..<200 { trip.addSample(.microseconds(500)) }
     #expect(trip.estimate == .microseconds(500))
     #expect(trip.bound == 562)
   }
@@ -64,28 +64,28 @@ struct RoundTripTests {
   @Test func `a round trip of zero or less still counts as measured`() {
     for duration in [Duration.zero, .microseconds(-5)] {
       var trip = RoundTrip()
-      for _ in 0..<50 { trip.measured(duration) }
+      for _ in 0..<50 { trip.addSample(duration) }
       #expect(trip.estimate == .microseconds(1))
     }
   }
 
   @Test func `an ack after a day counts as one after a minute`() {
     var trip = RoundTrip()
-    for _ in 0..<200 { trip.measured(.seconds(86_400)) }
+    for _ in 0..<200 { trip.addSample(.seconds(86_400)) }
     #expect(trip.estimate.map { $0 > .seconds(59) && $0 <= .seconds(60) } == true)
     #expect(trip.bound < 300_000_000)
     // And once more, from where the bound is greatest.
     var slow = RoundTrip()
-    for _ in 0..<12 { slow.measured(.seconds(86_400)) }
+    for _ in 0..<12 { slow.addSample(.seconds(86_400)) }
     for _ in 0..<200 {
-      slow.measured(.zero)
-      slow.measured(.seconds(86_400))
+      slow.addSample(.zero)
+      slow.addSample(.seconds(86_400))
     }
     #expect(slow.bound <= 300_000_000)
   }
 
   @Test func `slow acks stretch the timeouts for unmeasured members, and the wait for a page`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
     for second in 1...50 {
       fixture.node.context.members.ackReceived(

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 struct SoftwareVersionTests {
-  private var fixture = NodeFixture.settled(3)
+  private var fixture = NodeFixture.settled(peers: 3)
   private var peer = Peer(1)
 
   private var shown: String? { fixture.member(peer)?.version }

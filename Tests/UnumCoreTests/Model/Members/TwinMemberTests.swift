@@ -47,12 +47,12 @@ struct TwinMemberTests {
   private static func fixture(holding state: Int?) -> (NodeFixture, TwinMember) {
     var fixture = NodeFixture()
     fixture.join([sayer, third])
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     guard let state else { return (fixture, TwinMember(held: nil)) }
     fixture.join([subject], responding: false)
     switch state {
     case 1: fixture.accuse(subject, by: sayer)
-    case 2: #expect(fixture.pass(atMost: .seconds(10)) { $0.member(subject)?.status == .dead })
+    case 2: #expect(fixture.advance(atMost: .seconds(10)) { $0.member(subject)?.status == .dead })
     case 3: fixture.receive(from: subject, rumours: [subject.record(.left)])
     default: break
     }
@@ -154,22 +154,22 @@ struct TwinMemberTests {
     let own = Int(NodeFixture.wall)
     let said = Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member, .unverifiedPeer])
     var (start, _) = Self.fixture(holding: nil)
-    start.pass(.seconds(1))
+    start.advance(by: .seconds(1))
     for one in said {
       var fixture = start
       var twin = TwinSelf(incarnation: own)
       _ = Self.say(one, of: Peer(0), to: &fixture)
       twin.merge(one.claim, from: one.sayer)
-      #expect(fixture.own.incarnation == UInt64(twin.incarnation), "\(one)")
+      #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(one)")
       for other in said {
         var fixture = fixture
         var twin = twin
         _ = Self.say(other, of: Peer(0), to: &fixture)
         twin.merge(other.claim, from: other.sayer)
         // "At most once a period, doubling": a second outbidding may be a period or two away.
-        fixture.pass(.milliseconds(900))
-        if fixture.own.incarnation != UInt64(twin.incarnation) || fixture.own.state != .alive {
-          Issue.record("\(one), \(other): \(fixture.own), the twin has \(twin.incarnation)")
+        fixture.advance(by: .milliseconds(900))
+        if fixture.ownRecord.incarnation != UInt64(twin.incarnation) || fixture.ownRecord.state != .alive {
+          Issue.record("\(one), \(other): \(fixture.ownRecord), the twin has \(twin.incarnation)")
         }
       }
     }
@@ -178,27 +178,27 @@ struct TwinMemberTests {
   @Test func `a leaving node outbids claims about itself with a left record`() {
     var (start, _) = Self.fixture(holding: nil)
     _ = start.handle(.leaveRequested)
-    let own = Int(start.own.incarnation)
-    #expect(start.own.state == .left)
+    let own = Int(start.ownRecord.incarnation)
+    #expect(start.ownRecord.state == .left)
     for said in Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member]) {
       var fixture = start
       var twin = TwinSelf(incarnation: own)
       let effects = Self.say(said, of: Peer(0), to: &fixture)
       twin.merge(said.claim, from: said.sayer, isLeaving: true)
-      #expect(fixture.own.incarnation == UInt64(twin.incarnation), "\(said)")
-      #expect(fixture.own.state == .left, "\(said)")
+      #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(said)")
+      #expect(fixture.ownRecord.state == .left, "\(said)")
       let isOutbid = twin.incarnation > own
-      if isOutbid { #expect(effects.told(of: Peer(0).address).contains(fixture.own), "\(said)") }
+      if isOutbid { #expect(effects.rumours(about: Peer(0).address).contains(fixture.ownRecord), "\(said)") }
     }
   }
 
   @Test(arguments: [(1 << 61) - 1, 1 << 61, 1 << 62])
   func `a node outbids a claim about itself up to a limit, as its twin does`(incarnation: Int) {
     var (fixture, _) = Self.fixture(holding: nil)
-    var twin = TwinSelf(incarnation: Int(fixture.own.incarnation))
+    var twin = TwinSelf(incarnation: Int(fixture.ownRecord.incarnation))
     let said = Said(claim: TwinClaim(incarnation: incarnation, state: 0), sayer: .member)
     _ = Self.say(said, of: Peer(0), to: &fixture)
     twin.merge(said.claim, from: .member)
-    #expect(fixture.own.incarnation == UInt64(twin.incarnation))
+    #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation))
   }
 }

@@ -40,7 +40,7 @@ struct GenerationCeilingTests {
   }
 
   @Test func `a notify above the ceiling changes nothing and its result is the ceiling`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     let ceiling = GenerationCeiling(wall: fixture.now.wall, released: 0).forUnverifiedPeers
     let above = fixture.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
     #expect(above.results == [.aboveCeiling(ceiling)])

@@ -33,7 +33,7 @@ struct AddressClaimsTests {
     var fixture = NodeFixture { $0.reach = .ipv4 }
     fixture.join([Peer(1)])
     let source = Peer(9).address
-    let effects = Self.sendJoin(&fixture, claiming: claimed, from: source) + fixture.pass(.seconds(2))
+    let effects = Self.sendJoin(&fixture, claiming: claimed, from: source) + fixture.advance(by: .seconds(2))
     #expect(effects.sent.allSatisfy { $0.to != claimed })
     #expect(fixture.status.counters.dropCount(.address) == 1)
     #expect(fixture.status.members.count == 2)
@@ -59,7 +59,7 @@ struct AddressClaimsTests {
     let peer = Self.claiming(Self.loopback)
     var effects = fixture.receive(
       .ack, from: peer, source: Peer(2).address, nonce: contact.message.nonce, rumours: [peer.record()])
-    effects += fixture.pass(.milliseconds(50))
+    effects += fixture.advance(by: .milliseconds(50))
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
     #expect(fixture.member(peer) == nil)
   }
@@ -81,7 +81,7 @@ struct AddressClaimsTests {
     var unverifiedPeer = Peer(2)
     unverifiedPeer.cookie = 1
     if isDisturbed { fixture.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }
-    let pings = (asked + fixture.pass(.milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
+    let pings = (asked + fixture.advance(by: .milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
       $0.message.sender.wantsIntroduction
     }
     #expect(pings.map(\.size) == [Wire.introductionSize, Wire.introductionSize, Wire.introductionSize])

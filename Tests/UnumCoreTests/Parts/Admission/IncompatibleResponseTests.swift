@@ -34,7 +34,7 @@ struct IncompatibleResponseTests {
 
   @Test func `a member at whose address another version starts gets a header, and one that understands us ignores it`()
   {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     let member = Peer(1).address
     let header = Header(cluster: NodeFixture.cluster).response(to: Self.longOtherVersion)
     #expect(Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: member)), to: member) == [header])

@@ -12,12 +12,12 @@ struct SampleTests {
     members: Int = 70, running: Int = 30, seed: UInt64 = 1, _ records: [Record] = crowd.map { $0.record() },
     _ change: (inout Settings) -> Void = { _ in }
   ) -> (fixture: NodeFixture, effects: [Effect]) {
-    var fixture = NodeFixture.crowded(members, seed: seed, change)
+    var fixture = NodeFixture.preloaded(peers: members, seed: seed, change)
     fixture.node.detector.probe.stop()
     // A new node would compare its list with that of a random member, and so verify the member.
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     fixture.responding += crowd.prefix(running)
-    let effects = fixture.receive(from: Peer(1), rumours: records) + fixture.pass(.milliseconds(800))
+    let effects = fixture.receive(from: Peer(1), rumours: records) + fixture.advance(by: .milliseconds(800))
     return (fixture, effects)
   }
 
@@ -41,11 +41,11 @@ struct SampleTests {
 
   @Test(arguments: [(33, 30, false), (34, 30, true), (31, 40, false), (32, 40, true)])
   func `nobody is presumed in a cluster that stays small, or was far from large`(listed: Int, new: Int, isSo: Bool) {
-    var fixture = NodeFixture.crowded(listed)
+    var fixture = NodeFixture.preloaded(peers: listed)
     let peers = (1000..<1000 + new).map { Peer($0) }
     fixture.responding += peers
     fixture.receive(from: Peer(1), rumours: peers.map { $0.record() })
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     #expect(fixture.status.members.count == 1 + listed + new)
     #expect(peers.contains { fixture.node.context.isPresumed($0.address) } == isSo)
   }
@@ -66,7 +66,7 @@ struct SampleTests {
     let pinged = Self.toCrowd(effects).map(\.to)
     let sample = try #require(Self.crowd.first { $0.address == pinged.first })
     #expect(Set(pinged).count == 30)
-    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.ownRecord) + Wire.challengeSize
     effects = fixture.receive(
       .ping(target: Peer(0).address), from: sample, nonce: 5, wantsIntroduction: true, padded: size)
     let challenge = try #require(effects.sent.first?.message.challenge)
@@ -75,7 +75,7 @@ struct SampleTests {
   }
 
   @Test func `a suspect, an absurd incarnation and a member that was gone are never presumed`() {
-    var fixture = NodeFixture.crowded(70)
+    var fixture = NodeFixture.preloaded(peers: 70)
     fixture.node.detector.probe.stop()
     fixture.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
     fixture.responding = fixture.responding.filter { $0 != Peer(5) } + Self.crowd
@@ -84,7 +84,7 @@ struct SampleTests {
       Peer(5).record(incarnation: Peer(5).incarnation + 1),
     ]
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() } + doubtful)
-    let pinged = fixture.pass(.milliseconds(200)).sent(.ping).map(\.to)
+    let pinged = fixture.advance(by: .milliseconds(200)).sent(.ping).map(\.to)
     #expect(Self.presumed(fixture).count == 29)
     #expect(doubtful.allSatisfy { pinged.contains($0.address) })
     #expect(
@@ -93,12 +93,13 @@ struct SampleTests {
   }
 
   @Test func `an honest member can introduce a thousand others with a few dozen pings`() {
-    var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var fixture = NodeFixture.preloaded(peers: 70) { $0.turnSpacing = .microseconds(1) }
     var pings = 0
     for batch in 0..<25 {
       let peers = (0..<40).map { Peer(1000 + 40 * batch + $0) }
       fixture.responding += peers
-      let effects = fixture.receive(from: Peer(1), rumours: peers.map { $0.record() }) + fixture.pass(.milliseconds(5))
+      let effects =
+        fixture.receive(from: Peer(1), rumours: peers.map { $0.record() }) + fixture.advance(by: .milliseconds(5))
       pings += effects.sent(.ping).count(where: \.message.sender.wantsIntroduction)
     }
     #expect(fixture.status.members.count == 1071 && pings <= 26, "\(pings)")
@@ -108,21 +109,21 @@ struct SampleTests {
     var (fixture, effects) = Self.told()
     let presumed = Set(Self.presumed(fixture).map(\.address))
     for value in 1...50 as ClosedRange<Int64> {
-      effects += fixture.handle(.setRequested(value, RequestID(1))) + fixture.pass(.milliseconds(500))
+      effects += fixture.handle(.setRequested(value, RequestID(1))) + fixture.advance(by: .milliseconds(500))
     }
     #expect(!effects.sent.contains { presumed.contains($0.to) })
     #expect(
       !effects.contains { if case .notify(.member(let to, _), _, _) = $0 { presumed.contains(to) } else { false } })
-    #expect(presumed.allSatisfy { effects.told(of: $0).isEmpty })
+    #expect(presumed.allSatisfy { effects.rumours(about: $0).isEmpty })
   }
 
   @Test func `the first probe verifies a member, and its first-hand record replaces the reported one`() throws {
-    var fixture = NodeFixture.crowded(70)
+    var fixture = NodeFixture.preloaded(peers: 70)
     fixture.responding += Self.crowd
     var lies = Self.crowd.map { $0.record() }
     for index in lies.indices { lies[index].httpPort = 6379 }
     fixture.receive(from: Peer(1), rumours: lies)
-    let pings = fixture.pass(.seconds(100)).sent(.ping)
+    let pings = fixture.advance(by: .seconds(100)).sent(.ping)
     #expect(Self.presumed(fixture).isEmpty)
     #expect(Self.crowd.allSatisfy { fixture.member($0)?.httpPort == 8080 })
     // One for each probe, and the sample.
@@ -133,7 +134,7 @@ struct SampleTests {
   @Test func `a presumed member that verifies us is verified by our challenge`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
-    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.ownRecord) + Wire.challengeSize
     let sent = fixture.receive(
       .ping(target: Peer(0).address), from: peer, nonce: 5, wantsIntroduction: true, padded: size)
     fixture.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
@@ -149,7 +150,7 @@ struct SampleTests {
     for nonce in 1...20 as ClosedRange<UInt64> {
       let effects = fixture.receive(.pingRequest(target: peer.address, deadline: 40), from: Peer(1), nonce: nonce)
       pings += effects.sent(.ping, to: peer.address).count
-      _ = fixture.pass(.milliseconds(50))
+      _ = fixture.advance(by: .milliseconds(50))
     }
     #expect(pings == 4)
   }
@@ -181,21 +182,21 @@ struct SampleTests {
     var fixture = Self.told(lies).fixture
     let peer = try #require(Self.presumed(fixture).first)
     fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     #expect(!Self.presumed(fixture).contains(peer))
     let member = try #require(fixture.member(peer))
     #expect(member.httpPort == nil)
   }
 
   @Test func `a presumed member that only helpers reach is presumed no longer`() throws {
-    var fixture = NodeFixture.crowded(70)
+    var fixture = NodeFixture.preloaded(peers: 70)
     fixture.responding += Self.crowd
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
-    #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    #expect(fixture.advance(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let peer = try #require(Self.presumed(fixture).first)
     fixture.responding = fixture.responding.filter { $0 != peer }
-    fixture.elsewhere = [peer]
-    fixture.pass(.seconds(100))
+    fixture.indirectlyReachable = [peer]
+    fixture.advance(by: .seconds(100))
     #expect(fixture.node.context.isIndirectOnly(peer.address))
   }
 
@@ -203,10 +204,10 @@ struct SampleTests {
     var fixture = Self.told { $0.witnesses = 200 }.fixture
     let peer = try #require(Self.presumed(fixture).first)
     fixture.responding.removeAll { $0 == peer }
-    fixture.elsewhere = [peer]
-    fixture.elsewhere[0].incarnation += 1
+    fixture.indirectlyReachable = [peer]
+    fixture.indirectlyReachable[0].incarnation += 1
     fixture.receive(from: Peer(1), rumours: [peer.record(.dead, accuser: Peer(1).address)])
-    #expect(fixture.pass(.seconds(5)).changes(of: peer) == [.alive])
+    #expect(fixture.advance(by: .seconds(5)).changes(of: peer) == [.alive])
   }
 
   @Test func `a witness does not try the port of a member that it only presumes`() throws {
@@ -219,11 +220,11 @@ struct SampleTests {
   }
 
   @Test func `the others wait for a sample whose first ping gets lost`() {
-    var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var fixture = NodeFixture.preloaded(peers: 70) { $0.turnSpacing = .microseconds(1) }
     var effects =
-      fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.pass(.milliseconds(100))
+      fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.advance(by: .milliseconds(100))
     fixture.responding += Self.crowd
-    effects += fixture.pass(.milliseconds(150))
+    effects += fixture.advance(by: .milliseconds(150))
     #expect(
       Self.toCrowd(effects).count(where: \.message.sender.wantsIntroduction) <= 3 && Self.presumed(fixture).count >= 28)
   }
@@ -235,20 +236,20 @@ struct SampleTests {
     let acks = (0..<500).flatMap { number in
       let ping = Message.Body.ping(target: Peer(0).address)
       return fixture.receive(ping, from: peers[number % peers.count], nonce: 5, wantsIntroduction: true, padded: 130)
-        .sent(.ack) + fixture.pass(.milliseconds(2)).sent(.ack)
+        .sent(.ack) + fixture.advance(by: .milliseconds(2)).sent(.ack)
     }
     #expect(acks.count == 500)
   }
 
   @Test func `we verify the members that we monitor, and our neighbours, without waiting for their probes`() {
     let others = (1000..<1400).map { Peer($0) }
-    var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
+    var fixture = NodeFixture.preloaded(peers: 70) { $0.monitoredMembers = 3 }
     fixture.node.detector.probe.stop()
     fixture.responding += others
     var effects: [Effect] = []
     for first in stride(from: 0, to: 400, by: 40) {
       effects += fixture.receive(from: Peer(1), rumours: others[first..<first + 40].map { $0.record() })
-      effects += fixture.pass(.seconds(3))
+      effects += fixture.advance(by: .seconds(3))
     }
     let context = fixture.node.context
     #expect(fixture.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
@@ -262,21 +263,21 @@ struct SampleTests {
     var fixture = Self.told().fixture
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
-    effects += fixture.pass(.milliseconds(200))
+    effects += fixture.advance(by: .milliseconds(200))
     #expect(effects.results.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
   }
 
   @Test func `a ghost that is presumed gets a few short pings until it is declared dead`() throws {
-    var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
+    var fixture = NodeFixture.preloaded(peers: 70) { $0.monitoredMembers = 3 }
     fixture.responding += Self.crowd
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
-    #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    #expect(fixture.advance(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let ghost = try #require(
       Self.presumed(fixture).first { !ConnectionMonitor.choose(fixture.node.context).contains($0.address) })
     fixture.responding.removeAll { $0 == ghost }
     var effects: [Effect] = []
     while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 {
-      effects += fixture.pass(.milliseconds(100))
+      effects += fixture.advance(by: .milliseconds(100))
     }
     let sent = effects.sent.filter { $0.to == ghost.address }
     #expect(fixture.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")

@@ -55,11 +55,11 @@ struct SourceRateLimiterTests {
     #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == 2)
     for (time, isValid) in [(Duration.seconds(4), true), (.seconds(9), false)] {
       var later = fixture
-      later.pass(time)
+      later.advance(by: time)
       later.receive(.ack, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
       #expect((later.member(Peer(1)) != nil) == isValid, "\(time)")
     }
-    fixture.pass(.seconds(9))
+    fixture.advance(by: .seconds(9))
     // A later challenge has another nonce.
     flood(&fixture)
     #expect(sendJoin(&fixture, from: Peer(1)).sent.first?.message.nonce != nonce)
@@ -139,7 +139,7 @@ struct SourceRateLimiterTests {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.join([Peer(1), Peer(2)])
     fixture.responding.removeAll { $0 == Peer(1) }
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     _ = fixture.handle(.resolved(seed: 0, [Peer(3).address], failure: nil))
     flood(&fixture)
     // A process that restarted has another cookie.

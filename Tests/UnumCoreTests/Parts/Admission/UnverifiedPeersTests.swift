@@ -20,7 +20,7 @@ struct UnverifiedPeersTests {
     var fixture = NodeFixture()
     fixture.join((2...40).map { Peer($0) }, responding: false)
     fixture.accuse(Peer(3), by: Peer(2))
-    fixture.pass(.milliseconds(50))
+    fixture.advance(by: .milliseconds(50))
     for wantsIntroduction in [false, true] {
       // The datagram only claims to come from a third party's address.
       var message = Peer(99).message(body, nonce: 5)
@@ -42,7 +42,7 @@ struct UnverifiedPeersTests {
       .pull(after: nil, buckets: .init(repeating: 1, count: 16)),
     ]
     for (body, padded) in bodies.flatMap({ [($0, 0), ($0, Wire.introductionSize)] }) {
-      var fixture = NodeFixture.settled(3)
+      var fixture = NodeFixture.settled(peers: 3)
       var message = Peer(1).message(body, nonce: 5)
       message.sender.cookie = 1
       message.sender.wantsIntroduction = wantsIntroduction
@@ -65,7 +65,7 @@ struct UnverifiedPeersTests {
       var settled = NodeFixture(name: String(repeating: "o", count: ownName))
       settled.join([gone], responding: false)
       settled.receive(from: gone, rumours: [gone.record(.left)])
-      settled.pass(.seconds(2))
+      settled.advance(by: .seconds(2))
       for name in 1...Wire.maximumNameLength {
         var fixture = settled
         var unverifiedPeer = Peer(claimed)
@@ -74,7 +74,7 @@ struct UnverifiedPeersTests {
         var effects = fixture.receive(
           .join, from: unverifiedPeer, source: Peer(source).address, nonce: 5, rumours: [unverifiedPeer.record()],
           wantsIntroduction: true, padded: Wire.introductionSize)
-        effects += fixture.pass(.seconds(2))
+        effects += fixture.advance(by: .seconds(2))
         #expect([effects.sent(.ack).count, effects.sent(.notice).count] == [1, 1])
         #expect(!effects.sent(.ping).isEmpty)
         worst = max(worst, effects.sent.reduce(0) { $0 + $1.size })
@@ -85,7 +85,7 @@ struct UnverifiedPeersTests {
 
   /// With the cookie that the member knows us by, a liar could speak to it in our name.
   @Test func `a cookie depends on the address that it is sent to, whoever asks`() throws {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     let liar = Peer(90).address
     var claimed = Peer(1)
     claimed.cookie = 1
@@ -119,7 +119,7 @@ struct UnverifiedPeersTests {
     var unverifiedPeer = Peer(1)
     unverifiedPeer.stamp = Stamp(generation: 1_000, value: 1)
     for body in [Message.Body.gossip, .ping(target: Peer(0).address), .join, .ack, .page(more: false)] {
-      let accusations = [Peer(2).record(.dead), Peer(3).record(), fixture.own]
+      let accusations = [Peer(2).record(.dead), Peer(3).record(), fixture.ownRecord]
       fixture.receive(body, from: unverifiedPeer, nonce: 1, rumours: accusations)
       // Nor is anything sent in a member's name without its cookie, from its address or any other.
       var forged = Peer(2)
@@ -163,7 +163,7 @@ struct UnverifiedPeersTests {
     #expect(effects.sent(.ping, to: address).isEmpty == !isTaken)
     #expect(fixture.node.outbox.counters.dropCount(.address) == (isTaken ? 0 : 1))
     // Nor does the node ask it because of an incarnation that no clock can have reached.
-    fixture.pass(.seconds(5))
+    fixture.advance(by: .seconds(5))
     let absurd = peer.record(incarnation: 1 << 60)
     #expect(fixture.receive(from: reporter, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
   }
@@ -209,8 +209,8 @@ struct UnverifiedPeersTests {
   @Test func `our own datagrams change nothing when they come back, and get no response`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
-    fixture.pass(.seconds(2))
-    let sent = fixture.handle(.setRequested(5, RequestID(1))) + fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
+    let sent = fixture.handle(.setRequested(5, RequestID(1))) + fixture.advance(by: .seconds(2))
     let before = fixture.status.members
     for case .send(let bytes, _) in sent {
       let effects = fixture.handle(.received(bytes, from: Peer(0).address))

@@ -37,10 +37,10 @@ struct VerificationTests {
       .join, from: liar, source: source, nonce: 5, rumours: [liar.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     for nonce in pings {
-      effects += fixture.pass(.milliseconds(70))
+      effects += fixture.advance(by: .milliseconds(70))
       effects += fixture.receive(.ping(target: Peer(0).address), from: liar, source: source, nonce: nonce)
     }
-    effects += fixture.pass(.seconds(3))
+    effects += fixture.advance(by: .seconds(3))
     #expect(fixture.status.members.count == 1)
     // The node asks at the claimed address as often as the claim pays for, and then tells the address where it came
     // from.
@@ -119,12 +119,12 @@ struct VerificationTests {
   @Test func `a newcomer that claims the node's own address gets a notice`() throws {
     var fixture = NodeFixture()
     var impostor = Peer(0)
-    impostor.incarnation = fixture.own.incarnation - 5
+    impostor.incarnation = fixture.ownRecord.incarnation - 5
     let effects = fixture.receive(
       .join, from: impostor, source: Peer(2).address, nonce: 5, rumours: [impostor.record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(Self.notices(effects).map(\.to) == [Peer(2).address])
-    #expect(fixture.own.incarnation == NodeFixture.wall)
+    #expect(fixture.ownRecord.incarnation == NodeFixture.wall)
   }
 
   @Test func `a node reports it when the owner of its address says that the address is taken`() {
@@ -132,7 +132,7 @@ struct VerificationTests {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     let contact = fixture.handle(.resolved(seed: 0, [Peer(5).address], failure: nil)).sent(.join)[0]
     var owner = Peer(0)
-    owner.incarnation = fixture.own.incarnation - 5
+    owner.incarnation = fixture.ownRecord.incarnation - 5
     // A notice that responds to no join of ours is ignored.
     fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99)
     #expect(fixture.node.health.state.addressComplaint == nil)
@@ -148,7 +148,7 @@ struct VerificationTests {
       var fixture = NodeFixture()
       let source = isSelf ? Peer(1).address : Peer(90).address
       var effects = fixture.receive(body, from: Peer(1), source: source, nonce: 5, padded: padded)
-      effects += fixture.pass(.seconds(2))
+      effects += fixture.advance(by: .seconds(2))
       #expect(effects.sent(.ping, to: Peer(1).address).count == pings, "\(body) of \(padded) bytes")
       #expect(effects.sent(.notice).count == (padded > 0 ? 1 : 0))
     }
@@ -175,19 +175,19 @@ struct VerificationTests {
     let contact = try #require(resolved.sent(.join, to: Peer(0).address).first)
     #expect(fixture.status.state.waitReason != nil)
     var owner = Peer(0)
-    owner.incarnation = fixture.own.incarnation + 5
+    owner.incarnation = fixture.ownRecord.incarnation + 5
     fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
     #expect(fixture.node.health.state.addressComplaint == AddressComplaint(problem: .taken, reporter: owner.address))
     #expect(fixture.status.state.waitReason != nil)
   }
 
   @Test func `a member that restarted is recognised after its first ping`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.responding[0].cookie = 0xABCD
     let restarted = fixture.responding[0]
     let first = fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 5)
     #expect(first.sent.map(\.message.body) == [.ping(target: restarted.address)])
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     #expect(fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 6).sent(.ack).count == 1)
   }
 
@@ -197,7 +197,7 @@ struct VerificationTests {
     var peer = Peer(1)
     peer.name = String(repeating: "p", count: Wire.maximumNameLength)
     fixture.join([peer], responding: false)
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
     peer.incarnation = peer.incarnation + 1
     peer.cookie = 1
     let effects = fixture.receive(
@@ -245,7 +245,7 @@ struct VerificationTests {
   }
 
   @Test func `a member that sends a newer incarnation is asked for its record at once`() throws {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     var peer = Peer(1)
     peer.incarnation += 1_000
     let ping = try #require(fixture.receive(from: peer).sent(.ping, to: peer.address).first)
@@ -261,7 +261,7 @@ struct VerificationTests {
 
   /// Verifies an address that two senders claim, and returns the notices that go out if nobody responds there.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
-    var context = NodeFixture.settled(1).node.context
+    var context = NodeFixture.settled(peers: 1).node.context
     var verifications = AddressVerifier()
     for (source, join) in claims {
       let claim = AddressVerifier.Claim(incarnation: 5, source: source, join: join, credit: 300)

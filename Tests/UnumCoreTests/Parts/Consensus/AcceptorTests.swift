@@ -14,11 +14,11 @@ struct AcceptorTests {
     voting.fixture.syncsAtOnce = false
     let promised = VoterFixture.record(VoterFixture.disk(0), promised: higher)
     let accepted = VoterFixture.record(VoterFixture.disk(0), promised: higher, accepted: higher, next)
-    let asked = voting.hear(.prepare(higher), from: 2) + voting.hear(.prepare(higher), from: 2)
+    let asked = voting.receive(.prepare(higher), from: 2) + voting.receive(.prepare(higher), from: 2)
     #expect(asked.storedVotes == [promised])
     #expect(asked.votes.isEmpty)
     // It comes while the disk is busy, so the first sync says nothing about it.
-    let proposed = voting.hear(.accept(higher, next), from: 2)
+    let proposed = voting.receive(.accept(higher, next), from: 2)
     #expect(proposed.storedVotes.isEmpty)
     #expect(proposed.votes.isEmpty)
     #expect(voting.fixture.node.votes == atStart)
@@ -33,10 +33,10 @@ struct AcceptorTests {
 
   @Test func `a lower ballot is told the promise, and changes nothing`() {
     var voting = VoterFixture.seated()
-    let promised = voting.hear(.prepare(higher), from: 2).votes
+    let promised = voting.receive(.prepare(higher), from: 2).votes
     #expect(promised.map(\.promised) == [higher])
     for message in [ConsensusMessage.prepare(VoterFixture.ballot), .accept(VoterFixture.ballot, next)] {
-      let effects = voting.hear(message, from: 1)
+      let effects = voting.receive(message, from: 1)
       #expect(effects.votes == promised)
       #expect(effects.storedVotes.isEmpty)
     }
@@ -44,76 +44,76 @@ struct AcceptorTests {
 
   @Test func `a late round does not replace a newer one, but a higher ballot does`() {
     var voting = VoterFixture.seated()
-    voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 7)), from: 1)
-    #expect(voting.hear(.accept(VoterFixture.ballot, next), from: 1).votes.map(\.state.round) == [7])
+    voting.receive(.accept(VoterFixture.ballot, VoterFixture.state(round: 7)), from: 1)
+    #expect(voting.receive(.accept(VoterFixture.ballot, next), from: 1).votes.map(\.state.round) == [7])
     #expect(
-      voting.hear(.accept(higher, next), from: 2).votes == [
+      voting.receive(.accept(higher, next), from: 2).votes == [
         VoterFixture.record(100, promised: higher, accepted: higher, next)
       ])
   }
 
   @Test func `a stamp is shown when it is committed, not when it is stored`() {
     var voting = VoterFixture.seated()
-    let stored = voting.hear(.accept(VoterFixture.ballot, next), from: 1)
+    let stored = voting.receive(.accept(VoterFixture.ballot, next), from: 1)
     #expect(stored.published.isEmpty)
     #expect(stored.sent.allSatisfy { $0.message.stamp == VoterFixture.stamp })
     #expect(stored.contains(.storeVotes(VoterFixture.record(100, next), VoterFixture.stamp)))
-    #expect(voting.hear(.commit(next), from: 1).published == [next.stamp])
+    #expect(voting.receive(.commit(next), from: 1).published == [next.stamp])
   }
 
   @Test func `the shown stamp goes to the disk with the next round, or by itself when none comes`() {
     var voting = VoterFixture.seated()
-    voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    #expect((voting.hear(.commit(next), from: 1) + voting.pass(50)).storedVotes.isEmpty)
+    voting.receive(.accept(VoterFixture.ballot, next), from: 1)
+    #expect((voting.receive(.commit(next), from: 1) + voting.advance(by: .milliseconds(50))).storedVotes.isEmpty)
     let last = VoterFixture.state(round: 7, stamp: Stamp(generation: 5, value: 47))
     #expect(
-      voting.hear(.accept(VoterFixture.ballot, last), from: 1).contains(
+      voting.receive(.accept(VoterFixture.ballot, last), from: 1).contains(
         .storeVotes(VoterFixture.record(100, last), next.stamp)))
-    #expect((voting.hear(.commit(last), from: 1) + voting.pass(99)).storedVotes.isEmpty)
-    #expect(voting.pass(1).contains(.storeVotes(VoterFixture.record(100, last), last.stamp)))
-    #expect(voting.pass(1000).storedVotes.isEmpty)
+    #expect((voting.receive(.commit(last), from: 1) + voting.advance(by: .milliseconds(99))).storedVotes.isEmpty)
+    #expect(voting.advance(by: .milliseconds(1)).contains(.storeVotes(VoterFixture.record(100, last), last.stamp)))
+    #expect(voting.advance(by: .seconds(1)).storedVotes.isEmpty)
   }
 
   @Test func `a voter whose stored stamp is not committed asks for a round, once its proposer is gone`() {
     var voting = VoterFixture.seated()
-    voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    #expect(voting.pass(5000).batches.isEmpty)
-    let effects = voting.bury(Peer(1)) + voting.pass(30)
+    voting.receive(.accept(VoterFixture.ballot, next), from: 1)
+    #expect(voting.advance(by: .seconds(5)).batches.isEmpty)
+    let effects = voting.leave(Peer(1)) + voting.advance(by: .milliseconds(30))
     #expect(effects.prepares.count == 1)
   }
 
   @Test func `a voter whose disk reports an error votes for nothing new, and refuses its clients`() {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
-    voting.hear(.prepare(higher), from: 2)
+    voting.receive(.prepare(higher), from: 2)
     _ = voting.fixture.handle(.storeFailed("no room"))
     #expect(voting.fixture.node.health.state.diskFailure == "no room")
-    let later = voting.fixture.handle(.stored) + voting.hear(.accept(higher, next), from: 2)
+    let later = voting.fixture.handle(.stored) + voting.receive(.accept(higher, next), from: 2)
     #expect(later.votes.isEmpty)
     #expect(later.storedVotes.isEmpty)
     #expect(voting.states?.first == .diskFailed)
-    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring("no room"))])
+    #expect(voting.request(.add(1)).results == [.notReady(.notStoring("no room"))])
   }
 
   @Test func `a disk that hangs has failed until its sync ends`() {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
-    voting.hear(.prepare(higher), from: 2)
-    voting.pass(7999)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.working])
-    voting.pass(1)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.hung])
+    voting.receive(.prepare(higher), from: 2)
+    voting.advance(by: .milliseconds(7999))
+    #expect(voting.receive(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.working])
+    voting.advance(by: .milliseconds(1))
+    #expect(voting.receive(.poll(nonce: 1), from: 1).pollResponses.map(\.disk) == [.hung])
     let reason = "no answer for 30 s"
-    voting.pass(27_000)
+    voting.advance(by: .seconds(27))
     #expect(voting.fixture.node.health.state.diskFailure == reason)
     #expect(voting.states?.first == .diskHung)
-    #expect(voting.ask(.add(1)).results == [.notReady(.notStoring(reason))])
+    #expect(voting.request(.add(1)).results == [.notReady(.notStoring(reason))])
     let late = voting.fixture.handle(.stored)
     #expect(late.votes.map(\.promised) == [higher])
     #expect(voting.fixture.node.health.state.diskFailure == nil)
     #expect(voting.fixture.node.state == .ready(.synchronised))
     #expect(voting.states?.first == .voting)
-    #expect(voting.hear(.accept(higher, next), from: 2).storedVotes.count == 1)
+    #expect(voting.receive(.accept(higher, next), from: 2).storedVotes.count == 1)
   }
 
   // MARK: Whom it listens to
@@ -132,7 +132,7 @@ struct AcceptorTests {
     forger.cookie += 1
     let before = voting.fixture.node.consensus?.voter
     for unverifiedPeer in [Peer(50, named: "p2"), forger] {
-      let effects = (everything + [.tokenWanted]).flatMap { voting.hear($0, from: unverifiedPeer) }
+      let effects = (everything + [.tokenWanted]).flatMap { voting.receive($0, from: unverifiedPeer) }
       #expect(effects.messages.isEmpty)
       #expect(effects.storedVotes.isEmpty)
       #expect(effects.published.isEmpty)
@@ -143,7 +143,7 @@ struct AcceptorTests {
   @Test func `a member that does not vote is refused what only voters may say`() {
     var voting = VoterFixture.seated()
     let before = voting.fixture.node.consensus?.voter
-    #expect(everything.flatMap { voting.hear($0, from: VoterFixture.follower) }.published.isEmpty)
+    #expect(everything.flatMap { voting.receive($0, from: VoterFixture.follower) }.published.isEmpty)
     #expect(voting.fixture.node.consensus?.voter == before)
     #expect(voting.fixture.node.counters.dropCount(.notMember) == UInt64(everything.count))
   }
@@ -152,7 +152,7 @@ struct AcceptorTests {
     var voting = VoterFixture.seated()
     var successor = Peer(2)
     successor.incarnation += 1
-    #expect(voting.hear(.prepare(higher), from: successor).storedVotes.isEmpty)
+    #expect(voting.receive(.prepare(higher), from: successor).storedVotes.isEmpty)
   }
 
   @Test func `ballots, rounds and generations above the ceiling are refused, and so is what fits other voters`() {
@@ -178,7 +178,7 @@ struct AcceptorTests {
       .token(ForwardingToken(process: 1, expires: .distantFuture), view),
     ]
     let before = voting.fixture.node.consensus?.voter
-    for message in wrong { voting.hear(message, from: 2) }
+    for message in wrong { voting.receive(message, from: 2) }
     #expect(voting.fixture.node.consensus?.voter == before)
     #expect(voting.fixture.node.stamp == VoterFixture.stamp)
     #expect(voting.fixture.node.counters.dropCount(.stamp) == UInt64(wrong.count))
@@ -187,11 +187,11 @@ struct AcceptorTests {
   @Test func `a ballot at the ceiling is not the last`() throws {
     var (voting, other) = (VoterFixture.seated(), VoterFixture.seated())
     let ceiling = voting.fixture.node.context.ceiling.forMembers
-    voting.hear(.prepare(Ballot(counter: ceiling, seat: 2, random: 0)), from: 2)
-    voting.ask(.add(1))
+    voting.receive(.prepare(Ballot(counter: ceiling, seat: 2, random: 0)), from: 2)
+    voting.request(.add(1))
     let ballot = Ballot(counter: try voting.takeOver().counter, seat: 2, random: 0)
-    other.pass(20)
+    other.advance(by: .milliseconds(20))
     #expect(ballot.counter == ceiling + 1)
-    #expect(other.hear(.prepare(ballot), from: 2).votes.map(\.promised) == [ballot])
+    #expect(other.receive(.prepare(ballot), from: 2).votes.map(\.promised) == [ballot])
   }
 }

@@ -8,10 +8,10 @@ struct EffectOrderTests {
   /// The effects of the vote that commits a client's addition, as words, without repetitions.
   private func committing(whileAnotherWaits: Bool) throws -> [String] {
     var (voting, ballot, _) = try VoterFixture.proposing()
-    let state = try #require(voting.ask(.add(1)).proposals.first)
+    let state = try #require(voting.request(.add(1)).proposals.first)
     voting.fixture.syncsAtOnce = false
-    if whileAnotherWaits { voting.ask(.add(1)) }
-    let words = voting.store(state, in: ballot, from: 1).compactMap { effect in
+    if whileAnotherWaits { voting.request(.add(1)) }
+    let words = voting.accept(state, in: ballot, from: 1).compactMap { effect in
       switch effect {
       case .publish: "publish"
       case .storeVotes: "store"

@@ -7,7 +7,7 @@ import Testing
 /// The voter's side.
 struct ForwardDeduplicatorTests {
   private func forwardingToken(from voting: inout VoterFixture) throws -> ForwardingToken {
-    try #require(voting.hear(.tokenWanted, from: VoterFixture.follower).forwardingTokens.first)
+    try #require(voting.receive(.tokenWanted, from: VoterFixture.follower).forwardingTokens.first)
   }
 
   private func forward(
@@ -17,7 +17,7 @@ struct ForwardDeduplicatorTests {
     let forward = ForwardedBatch(
       id: ForwardID(process: process, number: number), forwardingToken: forwardingToken, timeout: timeout,
       operations: [.init(.add(1))])
-    return voting.hear(.forward(forward), from: VoterFixture.follower)
+    return voting.receive(.forward(forward), from: VoterFixture.follower)
   }
 
   /// Commits the batch that these effects submit, on top of this state.
@@ -26,7 +26,7 @@ struct ForwardDeduplicatorTests {
     -> [Effect]
   {
     state = state.next(applying: try #require(effects.batches.first))
-    return voting.hear(.commit(state), from: 1)
+    return voting.receive(.commit(state), from: 1)
   }
 
   @Test func `a batch is taken once, and its verdict is repeated until the forwarding token expires`() throws {
@@ -39,11 +39,11 @@ struct ForwardDeduplicatorTests {
     #expect(committed.batches.isEmpty)
     // The follower shows the stamp before it responds to its client.
     #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
-    voting.pass(3999)
+    voting.advance(by: .milliseconds(3999))
     let again = forward(1, forwardingToken, to: &voting)
     #expect(again.verdicts == committed.verdicts)
     #expect(again.batches.isEmpty)
-    voting.pass(1)
+    voting.advance(by: .milliseconds(1))
     let expired = forward(1, forwardingToken, to: &voting)
     #expect(expired.verdicts == [.unknown(.timeout)])
     #expect(expired.batches.isEmpty)
@@ -53,7 +53,7 @@ struct ForwardDeduplicatorTests {
     var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
     let forwardingToken = try forwardingToken(from: &voting)
     let taken = forward(1, forwardingToken, timeout: .seconds(30), to: &voting)
-    #expect(voting.pass(20_000).verdicts.isEmpty)
+    #expect(voting.advance(by: .seconds(20)).verdicts.isEmpty)
     #expect(forward(1, forwardingToken, to: &voting).verdicts.isEmpty)
     try commit(taken, on: &state, &voting)
     #expect(forward(1, forwardingToken, to: &voting).verdicts == [.applied(before: VoterFixture.stamp)])
@@ -61,9 +61,9 @@ struct ForwardDeduplicatorTests {
 
   @Test func `a forwarding token comes with what its voter has measured`() {
     var voting = VoterFixture.seated()
-    voting.bury(Peer(2))
+    voting.leave(Peer(2))
     #expect(
-      voting.hear(.tokenWanted, from: VoterFixture.follower).views == [
+      voting.receive(.tokenWanted, from: VoterFixture.follower).views == [
         VoterView(states: [.voting, .voting, .away], proposer: 1)
       ])
   }
@@ -88,11 +88,11 @@ struct ForwardDeduplicatorTests {
   @Test func `an earlier batch stays out until its own forwarding token expires, even if a later one's has`() throws {
     var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
     let early = try forwardingToken(from: &voting)
-    voting.pass(2000)
+    voting.advance(by: .seconds(2))
     let late = try forwardingToken(from: &voting)
     try commit(forward(1, late, to: &voting), on: &state, &voting)
     try commit(forward(2, early, to: &voting), on: &state, &voting)
-    voting.pass(3000)
+    voting.advance(by: .seconds(3))
     #expect(forward(1, late, to: &voting).messages.isEmpty)
     // Another follower, or this one after a restart, has its own numbers.
     #expect(forward(1, late, process: 2, to: &voting).batches.count == 1)
@@ -109,7 +109,7 @@ struct ForwardDeduplicatorTests {
 
   @Test func `a batch that found no room is not taken when it comes again`() throws {
     var (voting, state) = (VoterFixture.seated { $0.maximumWaitingWrites = 1 }, VoterFixture.state())
-    let (forwardingToken, own) = (try forwardingToken(from: &voting), voting.ask(.add(1)))
+    let (forwardingToken, own) = (try forwardingToken(from: &voting), voting.request(.add(1)))
     #expect(forward(1, forwardingToken, to: &voting).verdicts == [.notApplied(.timeout)])
     try commit(own, on: &state, &voting)
     let again = forward(1, forwardingToken, to: &voting)
@@ -150,21 +150,22 @@ struct ForwarderTests {
     VoterFixture, ForwardedBatch
   ) {
     var voting = VoterFixture(name: "follower", seed: seed)
-    #expect(voting.ask(change).tokenQuestions.count == 3)
-    let forward = try #require(voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
+    #expect(voting.request(change).tokenRequests.count == 3)
+    let forward = try #require(voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
     return (voting, forward)
   }
 
   @Test func `a verdict gives clients their results, and brings the forwarding token for those that wait`() throws {
     var (voting, forward) = try forwarding()
-    #expect((voting.ask(.add(2)) + voting.ask(.read)).messages.isEmpty)
-    let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    #expect((voting.request(.add(2)) + voting.request(.read)).messages.isEmpty)
+    let effects = voting.receive(
+      .verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
     #expect(effects.results == [.done(Stamp(generation: 4, value: 46))])
     let next = try #require(effects.forwards.first)
     #expect(
       next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1)
         && next.forwardingToken == forwardingToken(2))
-    let refused = voting.hear(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
+    let refused = voting.receive(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
     #expect(refused.results == [.notApplied(.noSeat), .notApplied(.noSeat)])
   }
 
@@ -173,22 +174,23 @@ struct ForwarderTests {
     var effects: [Effect] = []
     for _ in 0..<39 {
       effects +=
-        [1, 2].flatMap { voting.hear(.token(forwardingToken(7), .healthy), from: $0) } + voting.pass(50)
+        [1, 2].flatMap { voting.receive(.token(forwardingToken(7), .healthy), from: $0) }
+        + voting.advance(by: .milliseconds(50))
     }
-    effects += voting.pass(49)
+    effects += voting.advance(by: .milliseconds(49))
     #expect(effects.messages.count > 5)
     #expect(effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
     #expect(effects.results.isEmpty)
-    #expect(voting.pass(1).results == [.unknown(.timeout)])
-    #expect(voting.pass(1000).forwards.isEmpty)
+    #expect(voting.advance(by: .milliseconds(1)).results == [.unknown(.timeout)])
+    #expect(voting.advance(by: .seconds(1)).forwards.isEmpty)
   }
 
   @Test func `the voter gets a little less time than the client gives`() {
     for (given, passed) in [(1000, 900), (30_000, 29_700)] {
       var voting = VoterFixture(name: "follower")
-      voting.ask(.add(1), within: .milliseconds(given))
+      voting.request(.add(1), within: .milliseconds(given))
       #expect(
-        voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+        voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
           .milliseconds(passed)
         ])
     }
@@ -196,9 +198,9 @@ struct ForwarderTests {
 
   @Test func `a short timeout does not cut short the other operations of its batch`() {
     var voting = VoterFixture(name: "follower")
-    for seconds in [1, 30, 2] { voting.ask(.add(1), within: .seconds(seconds)) }
+    for seconds in [1, 30, 2] { voting.request(.add(1), within: .seconds(seconds)) }
     #expect(
-      voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+      voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
         .milliseconds(29_700)
       ])
   }
@@ -206,12 +208,15 @@ struct ForwarderTests {
   @Test(arguments: [true, false])
   func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
     var voting = VoterFixture(name: "follower")
-    voting.ask(.add(1), within: .seconds(60))
-    voting.hear(.token(forwardingToken(1), .healthy), from: 1)
-    #expect((voting.pass(4999) + voting.hear(.token(forwardingToken(2), .healthy), from: 2)).results.isEmpty)
+    voting.request(.add(1), within: .seconds(60))
+    voting.receive(.token(forwardingToken(1), .healthy), from: 1)
+    #expect(
+      (voting.advance(by: .milliseconds(4999)) + voting.receive(.token(forwardingToken(2), .healthy), from: 2)).results
+        .isEmpty)
     let effects =
       isSilent
-      ? voting.pass(1) : voting.hear(.token(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
+      ? voting.advance(by: .milliseconds(1))
+      : voting.receive(.token(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
     #expect(effects.results == [.unknown(.timeout)])
   }
 
@@ -219,54 +224,54 @@ struct ForwarderTests {
   func `of two voters with a quorum, a follower shows the view of the one that hears more`(order: [Int]) {
     var voting = VoterFixture(name: "follower")
     let partial = VoterView(states: [.cutOff, .voting, .voting], proposer: 1)
-    for seat in order { voting.hear(.token(forwardingToken(1), seat == 1 ? .healthy : partial), from: seat) }
+    for seat in order { voting.receive(.token(forwardingToken(1), seat == 1 ? .healthy : partial), from: seat) }
     #expect(voting.states == VoterView.healthy.states)
   }
 
   @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
     var voting = VoterFixture(name: "follower")
     let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
-    voting.hear(.token(forwardingToken(1), isolated), from: 1)
-    voting.hear(
+    voting.receive(.token(forwardingToken(1), isolated), from: 1)
+    voting.receive(
       .token(
         forwardingToken(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)),
       from: 2)
     #expect(voting.states == isolated.states)
     #expect(voting.status?.proposer == "p1")
     #expect(voting.status?.problem == nil)
-    #expect(voting.pass(1999).messages.isEmpty)
-    #expect(voting.pass(1).messages.count == 3)
+    #expect(voting.advance(by: .milliseconds(1999)).messages.isEmpty)
+    #expect(voting.advance(by: .milliseconds(1)).messages.count == 3)
     // Nobody responds any more.
-    #expect(voting.pass(500).messages.count == 3)
-    voting.pass(2500)
+    #expect(voting.advance(by: .milliseconds(500)).messages.count == 3)
+    voting.advance(by: .milliseconds(2500))
     #expect(voting.states == [.cutOff, .cutOff, .cutOff])
     #expect(voting.status?.proposer == nil)
-    #expect(voting.ask(.add(1)).results == [.notApplied(.noMajority)])
+    #expect(voting.request(.add(1)).results == [.notApplied(.noMajority)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
     var voting = VoterFixture(name: "follower")
-    voting.hear(.token(forwardingToken(2), .healthy), from: 2)
-    #expect(voting.bury(Peer(1)).messages.count == 2)
+    voting.receive(.token(forwardingToken(2), .healthy), from: 2)
+    #expect(voting.leave(Peer(1)).messages.count == 2)
     #expect(voting.states == [.voting, .away, .voting])
     #expect(voting.status?.proposer == nil)
   }
 
   @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
     var (voting, _) = try forwarding()
-    voting.ask(.add(2))
-    #expect(voting.bury(Peer(1)).results == [.unknown(.timeout)])
+    voting.request(.add(2))
+    #expect(voting.leave(Peer(1)).results == [.unknown(.timeout)])
     #expect(
-      voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+      voting.receive(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.add(2))]
       ])
   }
 
   @Test func `reads go to another voter when theirs is gone`() throws {
     var (voting, _) = try forwarding(.read)
-    #expect(voting.bury(Peer(1)).results.isEmpty)
+    #expect(voting.leave(Peer(1)).results.isEmpty)
     #expect(
-      voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+      voting.receive(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.read)]
       ]
     )
@@ -278,77 +283,79 @@ struct ForwarderTests {
     let verdict = { (id: ForwardID) in ConsensusMessage.verdict(id, .notApplied(.timeout), forwardingToken(2)) }
     let ids = [earlier.id, ForwardID(process: forward.id.process, number: forward.id.number - 1)]
     #expect(
-      (ids.flatMap { voting.hear(verdict($0), from: 1) } + voting.hear(verdict(forward.id), from: 2)).results.isEmpty)
-    #expect(voting.hear(verdict(forward.id), from: 1).results.count == 1)
+      (ids.flatMap { voting.receive(verdict($0), from: 1) } + voting.receive(verdict(forward.id), from: 2)).results
+        .isEmpty)
+    #expect(voting.receive(verdict(forward.id), from: 1).results.count == 1)
   }
 
   @Test func `an operation that never got a forwarding token is not applied`() {
     var voting = VoterFixture(name: "follower")
     voting.fixture.join([VoterFixture.follower])
     let asked =
-      voting.ask(.add(1)) + voting.hear(.token(forwardingToken(1), .healthy), from: VoterFixture.follower)
+      voting.request(.add(1)) + voting.receive(.token(forwardingToken(1), .healthy), from: VoterFixture.follower)
     let effects =
-      asked + voting.hear(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
-      + voting.pass(2500)
+      asked + voting.receive(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
+      + voting.advance(by: .milliseconds(2500))
     #expect(effects.forwards.isEmpty)
     #expect(effects.results == [.notApplied(.notBootstrapped)])
   }
 
   @Test func `an old forwarding token is not used, because its voter may have died since`() throws {
     var (voting, forward) = try forwarding()
-    voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    voting.pass(21)
-    #expect(voting.ask(.add(1)).tokenQuestions.count == 3)
+    voting.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    voting.advance(by: .milliseconds(21))
+    #expect(voting.request(.add(1)).tokenRequests.count == 3)
   }
 
   @Test(arguments: [(1999, false), (2000, true)])
   func `a busy follower chooses its voter anew after two seconds`(elapsed: Int, choosesAnew: Bool) throws {
     var voting = VoterFixture(name: "follower")
-    voting.ask(.add(1), within: .seconds(30))
-    let forward = try #require(voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
-    voting.pass(elapsed)
-    voting.ask(.add(1))
-    let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    voting.request(.add(1), within: .seconds(30))
+    let forward = try #require(voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
+    voting.advance(by: .milliseconds(elapsed))
+    voting.request(.add(1))
+    let effects = voting.receive(
+      .verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
     #expect(effects.forwards.isEmpty == choosesAnew)
-    #expect(effects.tokenQuestions.count == (choosesAnew ? 3 : 0))
+    #expect(effects.tokenRequests.count == (choosesAnew ? 3 : 0))
   }
 
   @Test func `a late response to an earlier question does not choose the voter`() throws {
     var voting = VoterFixture(name: "follower")
-    let first = try #require(voting.ask(.add(1)).tokenQuestions.first)
+    let first = try #require(voting.request(.add(1)).tokenRequests.first)
     let response = { (time: Instant) in
       ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, requestSentAt: time)
     }
-    let forward = try #require(voting.hear(response(first), from: 1).forwards.first)
-    voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    voting.pass(80)
-    voting.hear(response(first), from: 2)
-    let second = try #require(voting.ask(.add(1)).tokenQuestions.first)
-    #expect(voting.hear(response(first), from: 2).forwards.isEmpty)
-    #expect(voting.hear(response(second), from: 1).messages.map(\.to) == [Peer(1).address])
+    let forward = try #require(voting.receive(response(first), from: 1).forwards.first)
+    voting.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    voting.advance(by: .milliseconds(80))
+    voting.receive(response(first), from: 2)
+    let second = try #require(voting.request(.add(1)).tokenRequests.first)
+    #expect(voting.receive(response(first), from: 2).forwards.isEmpty)
+    #expect(voting.receive(response(second), from: 1).messages.map(\.to) == [Peer(1).address])
   }
 
   @Test(arguments: [true, false])
   func `a response counts although its question was repeated, unless that operation has ended`(hasEnded: Bool) throws {
     var voting = VoterFixture(name: "follower")
-    let first = try #require(voting.ask(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenQuestions.first)
-    try #require(!voting.pass(80).tokenQuestions.isEmpty)
-    voting.ask(.add(1))
-    let effects = voting.hear(.forwardingToken(forwardingToken(1), .healthy, requestSentAt: first), from: 1)
+    let first = try #require(voting.request(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenRequests.first)
+    try #require(!voting.advance(by: .milliseconds(80)).tokenRequests.isEmpty)
+    voting.request(.add(1))
+    let effects = voting.receive(.forwardingToken(forwardingToken(1), .healthy, requestSentAt: first), from: 1)
     #expect(effects.forwards.isEmpty == hasEnded)
   }
 
   @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
     var voting = VoterFixture(name: "follower")
-    voting.hear(.token(forwardingToken(1), .healthy), from: 1)
-    voting.pass(2000)
-    voting.ask(.add(1))
+    voting.receive(.token(forwardingToken(1), .healthy), from: 1)
+    voting.advance(by: .seconds(2))
+    voting.request(.add(1))
     #expect(
-      voting.hear(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).results == [
+      voting.receive(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).results == [
         .notApplied(.disksLost)
       ])
     #expect(
-      voting.ask(.add(1)).results.isEmpty
-        && voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
+      voting.request(.add(1)).results.isEmpty
+        && voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
   }
 }

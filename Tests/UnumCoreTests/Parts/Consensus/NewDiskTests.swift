@@ -10,19 +10,19 @@ struct NewDiskTests {
   /// A voter on a new disk that has heard the commit which gives it its seat, but not the proposal.
   private func seatedByCommit() -> (voting: VoterFixture, effects: [Effect]) {
     var voting = VoterFixture(.blank)
-    voting.pass(3000)
-    voting.hear(.prepare(Self.ballot), from: 1)
-    let effects = voting.hear(.commit(VoterFixture.state()), from: 1)
+    voting.advance(by: .seconds(3))
+    voting.receive(.prepare(Self.ballot), from: 1)
+    let effects = voting.receive(.commit(VoterFixture.state()), from: 1)
     return (voting, effects)
   }
 
   @Test func `a new disk is not ready, and is not shown as voting, until it has synced a vote`() {
     var (voting, _) = seatedByCommit()
     voting.fixture.syncsAtOnce = false
-    voting.hear(.accept(Self.ballot, VoterFixture.state()), from: 1)
+    voting.receive(.accept(Self.ballot, VoterFixture.state()), from: 1)
     #expect(voting.fixture.node.state.unreadyReason == .withoutSeat)
     #expect(voting.states?.first == .noSeat)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
+    #expect(voting.receive(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
     _ = voting.fixture.handle(.stored)
     #expect(voting.fixture.node.state == .ready(.synchronised))
     #expect(voting.states?.first == .voting)
@@ -36,16 +36,16 @@ struct NewDiskTests {
     var voting = VoterFixture.seated()
     var later = VoterFixture.state(round: 20)
     later.seats[0].holder = 999
-    voting.hear(.vote(VoterFixture.record(VoterFixture.disk(1), later)), from: 1)
-    #expect(voting.hear(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
+    voting.receive(.vote(VoterFixture.record(VoterFixture.disk(1), later)), from: 1)
+    #expect(voting.receive(.poll(nonce: 1), from: 1).pollResponses.map(\.holdsSeat) == [false])
     #expect(voting.status?.problem == .noSeat)
-    voting.hear(.accept(Self.ballot, VoterFixture.state(round: 8)), from: 1)
-    #expect(voting.hear(.poll(nonce: 2), from: 1).pollResponses.map(\.holdsSeat) == [true])
+    voting.receive(.accept(Self.ballot, VoterFixture.state(round: 8)), from: 1)
+    #expect(voting.receive(.poll(nonce: 2), from: 1).pollResponses.map(\.holdsSeat) == [true])
   }
 
   private func cluster() -> Harness {
     var harness = Harness()
-    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     for name in ["a", "b", "c", "f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(3))
     return harness

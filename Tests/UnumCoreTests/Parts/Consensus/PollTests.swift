@@ -11,7 +11,7 @@ struct PollTests {
   private func reading(size: Int = 3) throws -> (VoterFixture, UInt64) {
     var voting = VoterFixture.seated(size: size)
     voting.fixture.pollResponses = [:]
-    let nonce = try #require(voting.ask(.read).polls.first)
+    let nonce = try #require(voting.request(.read).polls.first)
     return (voting, nonce)
   }
 
@@ -21,30 +21,30 @@ struct PollTests {
     var (voting, nonce) = try reading(size: 5)
     let state = VoterFixture.state(size: 5)
     let first = [1, 1].flatMap {
-      voting.hear(.pollResponse(VoterFixture.pollResponse($0, nonce: nonce, state)), from: $0)
+      voting.receive(.pollResponse(VoterFixture.pollResponse($0, nonce: nonce, state)), from: $0)
     }
     #expect(first.results.isEmpty)
-    let second = voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2)
+    let second = voting.receive(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2)
     #expect(second.results == [.done(VoterFixture.stamp)])
-    let all = first + second + voting.pass(3000)
+    let all = first + second + voting.advance(by: .seconds(3))
     #expect(all.messages.isEmpty)
     #expect(all.storedVotes.isEmpty)
   }
 
   @Test func `a read does not join a poll that began before it, and an old response does not count`() throws {
     var (voting, nonce) = try reading()
-    #expect(voting.ask(.read).polls.isEmpty)
-    let first = voting.hear(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, state)), from: 1)
+    #expect(voting.request(.read).polls.isEmpty)
+    let first = voting.receive(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, state)), from: 1)
     let next = try #require(first.polls.first)
     #expect(first.results.count == 1)
     #expect(next != nonce)
-    #expect(voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2).results.isEmpty)
-    #expect(voting.hear(.pollResponse(VoterFixture.pollResponse(2, nonce: next, state)), from: 2).results.count == 1)
+    #expect(voting.receive(.pollResponse(VoterFixture.pollResponse(2, nonce: nonce, state)), from: 2).results.isEmpty)
+    #expect(voting.receive(.pollResponse(VoterFixture.pollResponse(2, nonce: next, state)), from: 2).results.count == 1)
   }
 
   @Test func `two processes use different nonces`() {
     var (one, other) = (VoterFixture.seated(seed: 1), VoterFixture.seated(seed: 2))
-    #expect(one.ask(.read).polls != other.ask(.read).polls)
+    #expect(one.request(.read).polls != other.request(.read).polls)
   }
 
   @Test(arguments: ["round", "ballot", "disk"])
@@ -59,7 +59,7 @@ struct PollTests {
       case ("disk", 1): response.identity = 777
       default: response.round -= 1
       }
-      effects = voting.hear(.pollResponse(response), from: seat)
+      effects = voting.receive(.pollResponse(response), from: seat)
     }
     #expect(effects.results.isEmpty)
     #expect(effects.batches.map(\.operations) == [[.init(.read)]])
@@ -68,34 +68,34 @@ struct PollTests {
   @Test(arguments: [true, false])
   func `a read does not wait long for a third voter that could decide its poll`(isGone: Bool) throws {
     var (voting, nonce) = try reading()
-    if isGone { voting.bury(Peer(2)) }
-    let differing = voting.hear(
+    if isGone { voting.leave(Peer(2)) }
+    let differing = voting.receive(
       .pollResponse(VoterFixture.pollResponse(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
-    #expect((isGone ? differing : voting.pass(10)).batches.map(\.operations) == [[.init(.read)]])
+    #expect((isGone ? differing : voting.advance(by: .milliseconds(10))).batches.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a poll is sent again to those that have not responded`() throws {
     var (voting, nonce) = try reading(size: 5)
-    voting.hear(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
-    let again = voting.pass(10)
+    voting.receive(.pollResponse(VoterFixture.pollResponse(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
+    let again = voting.advance(by: .milliseconds(10))
     #expect(again.polls == [nonce])
-    #expect(again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
+    #expect(again.messagesWithPolls.map(\.to) == [2, 3, 4].map { Peer($0).address })
   }
 
   @Test func `the bootstrap serves no read, because it may be unfinished`() throws {
     let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
     var voting = VoterFixture(bootstrap)
-    for seat in [1, 2] { voting.report(VoterFixture.pollResponse(seat, bootstrap), from: Peer(seat)) }
-    #expect((voting.ask(.read) + voting.pass(1500)).results.isEmpty)
+    for seat in [1, 2] { voting.respondToPolls(with: VoterFixture.pollResponse(seat, bootstrap), from: Peer(seat)) }
+    #expect((voting.request(.read) + voting.advance(by: .milliseconds(1500))).results.isEmpty)
   }
 
   @Test func `a majority with an older stamp than the node shows serves no read, and is reported while idle`() {
     var voting = VoterFixture.seated()
-    for seat in [1, 2] { voting.report(VoterFixture.pollResponse(seat, state), from: Peer(seat)) }
+    for seat in [1, 2] { voting.respondToPolls(with: VoterFixture.pollResponse(seat, state), from: Peer(seat)) }
     voting.gossip(Stamp(generation: 13, value: 55))
     var idle = voting
-    #expect((voting.ask(.read) + voting.pass(2000)).results == [.notApplied(.belowKnown)])
-    idle.pass(1100)
+    #expect((voting.request(.read) + voting.advance(by: .seconds(2))).results == [.notApplied(.belowKnown)])
+    idle.advance(by: .milliseconds(1100))
     #expect(idle.status?.problem == .belowKnown)
   }
 
@@ -104,8 +104,8 @@ struct PollTests {
     taken.seats[0].holder = 777
     var voting = VoterFixture(taken)
     voting.fixture.pollResponses = [:]
-    #expect(voting.ask(.read, within: .milliseconds(1)).results.isEmpty)
-    #expect(voting.pass(1).results == [.notApplied(.noSeat)])
+    #expect(voting.request(.read, within: .milliseconds(1)).results.isEmpty)
+    #expect(voting.advance(by: .milliseconds(1)).results == [.notApplied(.noSeat)])
   }
 
   @Test func `the member list shows who proposes, who votes and who follows`() {
@@ -116,21 +116,21 @@ struct PollTests {
   @Test func `a voter responds to a poll at once, with what its disk has synced`() {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
-    voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
+    voting.receive(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
     let expected = PollResponse(
       nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5,
       highestBallot: VoterFixture.ballot,
       disk: .working,
       holdsSeat: true, isProposing: false, responsiveSeats: SeatSet(bits: 0b111))
-    #expect(voting.hear(.poll(nonce: 7), from: 2).pollResponses == [expected])
+    #expect(voting.receive(.poll(nonce: 7), from: 2).pollResponses == [expected])
   }
 
   @Test func `a confirmed poll shows a stamp whose commit was lost`() {
     var voting = VoterFixture.seated()
     let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 46))
-    voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    voting.report(VoterFixture.pollResponse(2, next), from: Peer(2))
-    let effects = voting.pass(1100)
+    voting.receive(.accept(VoterFixture.ballot, next), from: 1)
+    voting.respondToPolls(with: VoterFixture.pollResponse(2, next), from: Peer(2))
+    let effects = voting.advance(by: .milliseconds(1100))
     #expect(effects.published == [next.stamp])
     #expect(effects.batches.isEmpty)
   }
@@ -143,32 +143,32 @@ struct PollTests {
   @Test func `a read that is waiting for its poll is refused when the quorum is lost`() {
     var voting = VoterFixture.seated()
     voting.fixture.pollResponses = [:]
-    voting.ask(.read, within: .seconds(60))
-    #expect(voting.pass(4500).results == [.notApplied(.noMajority)])
+    voting.request(.read, within: .seconds(60))
+    #expect(voting.advance(by: .milliseconds(4500)).results == [.notApplied(.noMajority)])
   }
 
   // MARK: Who can vote
 
   @Test func `an idle voter polls each other voter once a second`() {
     var voting = VoterFixture.seated()
-    voting.pass(1500)
-    #expect(voting.pass(10_000).allLetters.count == 20)
+    voting.advance(by: .milliseconds(1500))
+    #expect(voting.advance(by: .seconds(10)).messagesWithPolls.count == 20)
   }
 
   @Test
   func `members that stop responding to polls are cut off after four seconds, and operations are refused at once`() {
     var voting = VoterFixture.seated()
     voting.fixture.pollResponses = [:]
-    voting.pass(3999)
+    voting.advance(by: .milliseconds(3999))
     #expect(voting.states == [.voting, .voting, .voting])
     #expect(voting.status?.proposer == "p1")
-    voting.pass(251)
+    voting.advance(by: .milliseconds(251))
     #expect(voting.states == [.cutOff, .cutOff, .cutOff])
     #expect(voting.status?.proposer == nil)
-    let refused = voting.ask(.add(1)) + voting.ask(.read)
+    let refused = voting.request(.add(1)) + voting.request(.read)
     #expect(refused.results == [.notApplied(.noMajority), .notApplied(.noMajority)])
     voting.fixture.pollResponses[Peer(2).address] = VoterFixture.pollResponse(2)
-    voting.pass(252)
+    voting.advance(by: .milliseconds(252))
     #expect(voting.states == [.voting, .cutOff, .voting])
     #expect(voting.status?.problem == nil)
   }
@@ -176,10 +176,10 @@ struct PollTests {
   @Test func `a vote counts as a response`() {
     var voting = VoterFixture.seated()
     voting.fixture.pollResponses = [:]
-    voting.pass(3000)
+    voting.advance(by: .seconds(3))
     voting.promise(VoterFixture.ballot, from: 1)
     voting.promise(VoterFixture.ballot, from: 2, disk: 777)
-    voting.pass(3000)
+    voting.advance(by: .seconds(3))
     #expect(voting.states == [.voting, .voting, .cutOff])
   }
 
@@ -187,12 +187,12 @@ struct PollTests {
     var voting = VoterFixture.seated(size: 5)
     var responses = (0..<5).map { VoterFixture.pollResponse($0) }
     (responses[1].disk, responses[2].disk, responses[3].identity) = (.hung, .failed, 777)
-    for seat in 1...3 { voting.report(responses[seat], from: Peer(seat)) }
+    for seat in 1...3 { voting.respondToPolls(with: responses[seat], from: Peer(seat)) }
     #expect(
       voting.states == [.voting, .diskHung, .diskFailed, .noSeat, .voting] && voting.status?.problem == .noMajority)
     // It knows a later round than we do, in which it has got the seat.
     responses[3].round = 6
-    voting.report(responses[3], from: Peer(3))
+    voting.respondToPolls(with: responses[3], from: Peer(3))
     #expect(voting.states?[3] == .voting)
     #expect(voting.status?.problem == nil)
   }
@@ -203,10 +203,12 @@ struct PollTests {
     for seat in [1, 2] {
       var response = VoterFixture.pollResponse(seat)
       response.disk = disk
-      voting.report(response, from: Peer(seat))
+      voting.respondToPolls(with: response, from: Peer(seat))
     }
-    #expect(voting.pass(5500).prepares.isEmpty)
-    #expect((voting.report(VoterFixture.pollResponse(2), from: Peer(2)) + voting.pass(30)).prepares.count == 1)
+    #expect(voting.advance(by: .milliseconds(5500)).prepares.isEmpty)
+    #expect(
+      (voting.respondToPolls(with: VoterFixture.pollResponse(2), from: Peer(2)) + voting.advance(by: .milliseconds(30)))
+        .prepares.count == 1)
   }
 
   @Test func `a voter that kept its disk says that disks are lost when two of three come back empty`() {
@@ -215,12 +217,12 @@ struct PollTests {
       var response = VoterFixture.pollResponse(seat)
       response.identity = 777 + UInt64(seat)
       response.holdsSeat = false
-      voting.report(response, from: Peer(seat))
+      voting.respondToPolls(with: response, from: Peer(seat))
       #expect(voting.status?.problem == problem)
     }
-    #expect(voting.ask(.add(1)).results == [.notApplied(.disksLost)])
+    #expect(voting.request(.add(1)).results == [.notApplied(.disksLost)])
     // A voter that is away may come back with its disk.
-    voting.bury(Peer(2))
+    voting.leave(Peer(2))
     #expect(voting.status?.problem == .noMajority)
   }
 
@@ -230,7 +232,7 @@ struct PollTests {
     var response = VoterFixture.pollResponse(2)
     (response.identity, response.holdsSeat) = (777, false)
     voting.fixture.join([namesake])
-    voting.report(response, from: namesake)
+    voting.respondToPolls(with: response, from: namesake)
     #expect(voting.states?[2] == .voting)
   }
 
@@ -240,11 +242,11 @@ struct PollTests {
     for index in responses.indices {
       (responses[index].highestBallot, responses[index].impasse) = (VoterFixture.ballot, .belowKnown)
     }
-    voting.report(responses[1], from: Peer(2))
+    voting.respondToPolls(with: responses[1], from: Peer(2))
     #expect(voting.status?.problem == nil)
-    voting.report(responses[0], from: Peer(1))
-    #expect(voting.ask(.add(1)).results == [.notApplied(.belowKnown)])
-    voting.hear(.commit(VoterFixture.state(round: 6)), from: 1)
+    voting.respondToPolls(with: responses[0], from: Peer(1))
+    #expect(voting.request(.add(1)).results == [.notApplied(.belowKnown)])
+    voting.receive(.commit(VoterFixture.state(round: 6)), from: 1)
     #expect(voting.status?.problem == nil)
   }
 
@@ -252,8 +254,8 @@ struct PollTests {
     var (voting, ballot, _) = try VoterFixture.proposing()
     var response = VoterFixture.pollResponse(1)
     response.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
-    voting.report(response, from: Peer(1))
+    voting.respondToPolls(with: response, from: Peer(1))
     #expect(voting.status?.proposer == "p1")
-    #expect(voting.ask(.add(1)).proposals.isEmpty)
+    #expect(voting.request(.add(1)).proposals.isEmpty)
   }
 }

@@ -11,7 +11,7 @@ struct ProposerTests {
   /// A voter that has begun a ballot for this change, and has only its own promise.
   private func preparing(for change: ConsensusOperation.Change = .add(1)) throws -> (VoterFixture, Ballot) {
     var voting = VoterFixture.seated()
-    voting.ask(change)
+    voting.request(change)
     let ballot = try voting.takeOver()
     return (voting, ballot)
   }
@@ -27,7 +27,7 @@ struct ProposerTests {
     #expect(promised.storedVotes.map(\.state) == [state])
     #expect(promised.results.isEmpty)
     #expect(promised.published.isEmpty)
-    let stored = voting.store(state, in: ballot, from: 2)
+    let stored = voting.accept(state, in: ballot, from: 2)
     let shown = try #require(stored.firstIndex(of: .publish(state.stamp)))
     #expect(stored[shown...].contains(.complete(RequestID(1), .done(state.stamp))))
     #expect(stored.commits == [state])
@@ -36,7 +36,7 @@ struct ProposerTests {
     #expect(voting.status?.ballot == 4)
     #expect(voting.status?.round == 6)
     // It keeps its ballot.
-    let again = voting.ask(.add(1))
+    let again = voting.request(.add(1))
     #expect(again.prepares.isEmpty)
     #expect(again.proposals.map(\.round) == [7])
   }
@@ -44,8 +44,8 @@ struct ProposerTests {
   @Test func `the proposer's own vote counts only after its own sync`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     voting.fixture.syncsAtOnce = false
-    let state = try #require(voting.ask(.add(1)).proposals.first)
-    #expect(voting.store(state, in: ballot, from: 1).commits.isEmpty)
+    let state = try #require(voting.request(.add(1)).proposals.first)
+    #expect(voting.accept(state, in: ballot, from: 1).commits.isEmpty)
     #expect(voting.fixture.handle(.stored).results == [.done(state.stamp)])
   }
 
@@ -68,16 +68,16 @@ struct ProposerTests {
     var (voting, ballot) = try preparing()
     #expect(voting.promise(ballot, from: 1, disk: newDisk, .blank).proposals.isEmpty)
     let state = try #require(voting.promise(ballot, from: 2).proposals.first)
-    #expect(voting.store(state, in: ballot, from: 1, disk: newDisk).commits.isEmpty)
-    #expect(voting.store(state, in: ballot, from: 2).commits == [state])
+    #expect(voting.accept(state, in: ballot, from: 1, disk: newDisk).commits.isEmpty)
+    #expect(voting.accept(state, in: ballot, from: 2).commits == [state])
   }
 
   @Test func `a disk votes once, under however many names`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing(size: 5)
-    let state = try #require(voting.ask(.add(1)).proposals.first)
+    let state = try #require(voting.request(.add(1)).proposals.first)
     #expect(
-      [1, 1, 2].flatMap { voting.store(state, in: ballot, from: $0, disk: VoterFixture.disk(1)) }.commits.isEmpty)
-    #expect(voting.store(state, in: ballot, from: 2).commits == [state])
+      [1, 1, 2].flatMap { voting.accept(state, in: ballot, from: $0, disk: VoterFixture.disk(1)) }.commits.isEmpty)
+    #expect(voting.accept(state, in: ballot, from: 2).commits == [state])
   }
 
   @Test func `responses to an earlier ballot or round do not count`() throws {
@@ -85,9 +85,9 @@ struct ProposerTests {
     #expect(voting.promise(VoterFixture.ballot, from: 1).proposals.isEmpty)
     let first = try #require(voting.promise(ballot, from: 1).proposals.first)
     #expect(voting.promise(ballot, from: 2, VoterFixture.state(round: first.round)).commits.isEmpty)
-    voting.store(first, in: ballot, from: 1)
-    #expect(voting.ask(.add(1)).proposals.count == 1)
-    #expect(voting.store(first, in: ballot, from: 2).commits.isEmpty)
+    voting.accept(first, in: ballot, from: 1)
+    #expect(voting.request(.add(1)).proposals.count == 1)
+    #expect(voting.accept(first, in: ballot, from: 2).commits.isEmpty)
   }
 
   @Test func `a read is not served from the promises, nor from the proposer's memory`() throws {
@@ -97,8 +97,8 @@ struct ProposerTests {
     #expect(promised.results.isEmpty)
     #expect(promised.published.isEmpty)
     #expect(
-      voting.store(try #require(promised.proposals.first), in: ballot, from: 1).results == [.done(uncommitted.stamp)])
-    let again = voting.ask(.read) + voting.ask(.set(1), if: .initial)
+      voting.accept(try #require(promised.proposals.first), in: ballot, from: 1).results == [.done(uncommitted.stamp)])
+    let again = voting.request(.read) + voting.request(.set(1), if: .initial)
     #expect(again.results.isEmpty)
     #expect(again.proposals.count == 1)
   }
@@ -109,11 +109,11 @@ struct ProposerTests {
     for id: UInt64 in [1, 2] {
       let message = ConsensusMessage.submit(
         identity: 101, Batch(id: id, after: state.round, operations: [.init(.add(1))]))
-      state = try #require(voting.hear(message, from: 1).proposals.first)
-      voting.store(state, in: ballot, from: 1)
+      state = try #require(voting.receive(message, from: 1).proposals.first)
+      voting.accept(state, in: ballot, from: 1)
       submitted.append(message)
     }
-    let again = submitted.flatMap { voting.hear($0, from: 1) }
+    let again = submitted.flatMap { voting.receive($0, from: 1) }
     #expect(state.stamp.value == 47)
     #expect(again.proposals.isEmpty)
     #expect(again.commits == [state])
@@ -121,19 +121,19 @@ struct ProposerTests {
 
   @Test func `a proposer asks again until it has its quorum, and stops at a higher ballot`() throws {
     var (voting, ballot) = try preparing()
-    #expect(voting.pass(10).prepares == [ballot])
+    #expect(voting.advance(by: .milliseconds(10)).prepares == [ballot])
     let proposals = voting.promise(ballot, from: 1).proposals
-    #expect(voting.pass(10).proposals == proposals)
+    #expect(voting.advance(by: .milliseconds(10)).proposals == proposals)
     let refused = voting.promise(Ballot(counter: 9, seat: 2, random: 0), from: 1)
     #expect(refused.batches.count == 1)
     #expect(refused.messages.map(\.to) == [Peer(2).address])
-    #expect(voting.pass(30).proposals.isEmpty)
+    #expect(voting.advance(by: .milliseconds(30)).proposals.isEmpty)
     #expect(voting.status?.proposer == "p2")
   }
 
   @Test func `the wait before a resend doubles, up to a quarter of a second`() throws {
     var (voting, _) = try preparing()
-    let times = (1...900).filter { _ in !voting.pass(1).prepares.isEmpty }
+    let times = (1...900).filter { _ in !voting.advance(by: .milliseconds(1)).prepares.isEmpty }
     #expect(times == [10, 30, 70, 150, 310, 560, 810])
   }
 
@@ -152,15 +152,15 @@ struct ProposerTests {
   {
     var voting = VoterFixture.seated()
     voting.gossip(later.stamp)
-    voting.ask(.add(1))
+    voting.request(.add(1))
     let ballot = try voting.takeOver()
-    let stuck = voting.promise(ballot, from: 1) + voting.pass(2000)
+    let stuck = voting.promise(ballot, from: 1) + voting.advance(by: .seconds(2))
     #expect(stuck.proposals.isEmpty)
     #expect(stuck.prepares == [ballot])
     #expect(voting.status?.problem == .belowKnown)
-    #expect(voting.ask(.add(1)).results == [.notApplied(.belowKnown)])
+    #expect(voting.request(.add(1)).results == [.notApplied(.belowKnown)])
     let state = try #require(voting.promise(ballot, from: 2, later).proposals.first)
-    voting.store(state, in: ballot, from: 2)
+    voting.accept(state, in: ballot, from: 2)
     #expect(state.stamp == later.stamp)
     #expect(voting.status?.problem == nil)
   }
@@ -176,7 +176,7 @@ struct ProposerTests {
 
   @Test func `a proposer that has come to show a later stamp than its own prepares anew`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
-    let effects = voting.gossip(later.stamp) + voting.ask(.add(1))
+    let effects = voting.gossip(later.stamp) + voting.request(.add(1))
     #expect(effects.proposals.isEmpty)
     #expect(effects.prepares.map(\.counter) == [ballot.counter + 1])
   }
@@ -184,10 +184,10 @@ struct ProposerTests {
   @Test func `a batch that knows of a round that the disks have forgotten is applied once`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     let message = ConsensusMessage.submit(identity: 101, Batch(id: 1, after: 20, operations: [.init(.add(1))]))
-    let state = try #require(voting.hear(message, from: 1).proposals.first)
-    voting.store(state, in: ballot, from: 1)
+    let state = try #require(voting.receive(message, from: 1).proposals.first)
+    voting.accept(state, in: ballot, from: 1)
     #expect(state.round == 21)
-    #expect(voting.hear(message, from: 1).proposals.isEmpty)
+    #expect(voting.receive(message, from: 1).proposals.isEmpty)
   }
 
   // MARK: Bootstrap
@@ -195,12 +195,12 @@ struct ProposerTests {
   @Test func `the bootstrap needs the promises of all, and all must store it`() throws {
     var voting = VoterFixture(.blank)
     let ballot = try voting.takeOver()
-    #expect((voting.promise(ballot, from: 1, .blank) + voting.ask(.add(1))).proposals.isEmpty)
+    #expect((voting.promise(ballot, from: 1, .blank) + voting.request(.add(1))).proposals.isEmpty)
     let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
     #expect(voting.promise(ballot, from: 2, .blank).proposals == [bootstrap])
-    #expect(voting.store(bootstrap, in: ballot, from: 1).commits.isEmpty)
+    #expect(voting.accept(bootstrap, in: ballot, from: 1).commits.isEmpty)
     #expect(voting.status?.problem == .notBootstrapped)
-    let stored = voting.store(bootstrap, in: ballot, from: 2)
+    let stored = voting.accept(bootstrap, in: ballot, from: 2)
     #expect(stored.commits == [bootstrap])
     #expect(stored.proposals.map(\.stamp) == [Stamp(generation: 1, value: 43)])
   }
@@ -220,9 +220,9 @@ struct ProposerTests {
     var voting = VoterFixture(.blank)
     voting.gossip(VoterFixture.stamp)
     let ballot = try voting.takeOver()
-    let effects = [1, 2].flatMap { voting.promise(ballot, from: $0, .blank) } + voting.pass(2000)
+    let effects = [1, 2].flatMap { voting.promise(ballot, from: $0, .blank) } + voting.advance(by: .seconds(2))
     #expect(effects.proposals.isEmpty)
-    #expect(voting.ask(.add(1)).results == [.notApplied(.disksLost)])
+    #expect(voting.request(.add(1)).results == [.notApplied(.disksLost)])
   }
 
   @Test func `one disk under two names bootstraps nothing, nor do two members with one name`() throws {
@@ -232,7 +232,7 @@ struct ProposerTests {
     let namesake = Peer(20, named: "p1")
     voting.fixture.join([namesake])
     #expect(voting.promise(ballot, from: 1, .blank).proposals.isEmpty)
-    #expect(voting.bury(namesake).proposals.map(\.holders) == [[100, 101, newDisk]])
+    #expect(voting.leave(namesake).proposals.map(\.holders) == [[100, 101, newDisk]])
   }
 
   // MARK: Reconfiguration
@@ -247,8 +247,8 @@ struct ProposerTests {
       #expect(state.holders == holders)
       #expect(state.stamp == VoterFixture.stamp)
       // The old disk has no vote in the last two.
-      if holders[2] != 102 { #expect(voting.store(state, in: ballot, from: 2).commits.isEmpty) }
-      effects = voting.store(state, in: ballot, from: 1)
+      if holders[2] != 102 { #expect(voting.accept(state, in: ballot, from: 2).commits.isEmpty) }
+      effects = voting.accept(state, in: ballot, from: 1)
       #expect(effects.commits == [state])
     }
     #expect(effects.proposals.isEmpty)
@@ -257,30 +257,30 @@ struct ProposerTests {
   @Test func `a seat whose disk was needed for the round after the claim is not vacated`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     let trial = try #require(voting.claim(by: Peer(2), disk: newDisk).proposals.first)
-    let effects = voting.store(trial, in: ballot, from: 2)
+    let effects = voting.accept(trial, in: ballot, from: 2)
     #expect(effects.commits == [trial])
     #expect(effects.proposals.isEmpty)
   }
 
   @Test func `a seat is not vacated if those that did without it have gone since`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing(size: 5)
-    voting.bury(Peer(2))
+    voting.leave(Peer(2))
     var response = VoterFixture.pollResponse(1)
     response.identity = newDisk
-    voting.report(response, from: Peer(1))
+    voting.respondToPolls(with: response, from: Peer(1))
     let trial = try #require(voting.claim(by: Peer(1), disk: newDisk).proposals.first)
-    voting.store(trial, in: ballot, from: 3)
-    voting.bury(Peer(3))
-    let effects = voting.store(trial, in: ballot, from: 4)
+    voting.accept(trial, in: ballot, from: 3)
+    voting.leave(Peer(3))
+    let effects = voting.accept(trial, in: ballot, from: 4)
     #expect(effects.commits == [trial])
     #expect(effects.proposals.isEmpty)
   }
 
   @Test func `a round that began before the claim does not show that the seat can be spared`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
-    let earlier = try #require(voting.ask(.add(1)).proposals.first)
+    let earlier = try #require(voting.request(.add(1)).proposals.first)
     voting.claim(by: Peer(2), disk: newDisk)
-    #expect(voting.store(earlier, in: ballot, from: 1).proposals.map(\.holders) == [[100, 101, 102]])
+    #expect(voting.accept(earlier, in: ballot, from: 1).proposals.map(\.holders) == [[100, 101, 102]])
   }
 
   @Test func `no seat changes in a ballot's first round`() throws {
@@ -291,17 +291,17 @@ struct ProposerTests {
 
   @Test func `a round changes one seat at most`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing(size: 5)
-    let state = try #require(voting.askForRound().proposals.first)
+    let state = try #require(voting.requestNoOpRound().proposals.first)
     for seat in [3, 4] { voting.claim(by: Peer(seat), disk: newDisk + UInt64(seat)) }
-    let trial = try #require([1, 2].flatMap { voting.store(state, in: ballot, from: $0) }.proposals.first)
-    let proposals = [1, 2].flatMap { voting.store(trial, in: ballot, from: $0) }.proposals
+    let trial = try #require([1, 2].flatMap { voting.accept(state, in: ballot, from: $0) }.proposals.first)
+    let proposals = [1, 2].flatMap { voting.accept(trial, in: ballot, from: $0) }.proposals
     #expect(proposals.map(\.holders) == [[100, 101, 102, Seat.vacant, 104]])
   }
 
   @Test func `the operations of a disk without a seat are not applied`() throws {
     var (voting, _, state) = try VoterFixture.proposing()
     let batch = Batch(id: 1, after: state.round, operations: [.init(.add(1))])
-    #expect(voting.hear(.submit(identity: newDisk, batch), from: 2).proposals.map(\.stamp) == [VoterFixture.stamp])
+    #expect(voting.receive(.submit(identity: newDisk, batch), from: 2).proposals.map(\.stamp) == [VoterFixture.stamp])
   }
 
   @Test func `no seat goes to a disk that has another`() throws {
@@ -315,7 +315,7 @@ struct ProposerTests {
     voting.fixture.join([namesake])
     #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty)
     #expect(voting.status?.duplicated == ["p2"])
-    voting.bury(namesake)
+    voting.leave(namesake)
     #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty)
     #expect(voting.status?.duplicated == [])
   }
@@ -324,9 +324,9 @@ struct ProposerTests {
   @Test func `no seat is vacated if the others would be too few`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     let trial = try #require(voting.claim(by: Peer(2), disk: newDisk).proposals.first)
-    let vacated = try #require(voting.store(trial, in: ballot, from: 1).proposals.first)
+    let vacated = try #require(voting.accept(trial, in: ballot, from: 1).proposals.first)
     voting.fixture.join([Peer(20, named: "p2")])
-    #expect(voting.store(vacated, in: ballot, from: 1).proposals.isEmpty)
+    #expect(voting.accept(vacated, in: ballot, from: 1).proposals.isEmpty)
     #expect(voting.claim(by: Peer(1), disk: newDisk + 1).proposals.isEmpty)
   }
 }

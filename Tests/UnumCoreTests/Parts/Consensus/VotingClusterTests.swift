@@ -8,7 +8,7 @@ struct VotingClusterTests {
   /// These voters and the follower f, three seconds after their start.
   private func cluster(_ voters: [String] = ["a", "b", "c"], initial: Stamp = .initial) -> Harness {
     var harness = Harness()
-    harness.change = { $0.voters = VoterSet(voters, initial: initial) }
+    harness.configure = { $0.voters = VoterSet(voters, initial: initial) }
     for name in voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(3))
     return harness
@@ -187,7 +187,7 @@ struct VotingClusterTests {
 
   @Test func `no disk promises anything before all voters have met`() {
     var harness = Harness()
-    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(10))
@@ -199,7 +199,7 @@ struct VotingClusterTests {
 
   @Test func `readiness needs neither the bootstrap nor a quorum`() {
     var harness = Harness()
-    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.run(.seconds(3))
     #expect(harness["a"].state == .ready(.alone))

@@ -6,14 +6,14 @@ import Testing
 
 struct ConnectionKeepAliveTests {
   private let member = Peer(1).address
-  private var fixture = NodeFixture.settled(1) {
+  private var fixture = NodeFixture.settled(peers: 1) {
     $0.monitoredMembers = 3
     $0.notifyFanout = 0
   }
 
   /// The seconds until the node's next post to the member, rounded up; nil if there is none in 100 s.
   private mutating func secondsUntilPost() -> Int? {
-    (1...100).first { _ in fixture.pass(.seconds(1)).notifiedMembers.contains(member) }
+    (1...100).first { _ in fixture.advance(by: .seconds(1)).notifiedMembers.contains(member) }
   }
 
   private mutating func deliver() { _ = fixture.handle(.notifyDelivered(member)) }
@@ -24,7 +24,7 @@ struct ConnectionKeepAliveTests {
     deliver()
     #expect(secondsUntilPost() == 20)
     deliver()
-    fixture.pass(.seconds(15))
+    fixture.advance(by: .seconds(15))
     // As if the ticker had chosen the member.
     deliver()
     #expect(secondsUntilPost() == 20)
@@ -45,7 +45,7 @@ struct ConnectionKeepAliveTests {
       #expect(secondsUntilPost() == wait)
     }
     deliver()
-    fixture.pass(.seconds(lifetime))
+    fixture.advance(by: .seconds(lifetime))
     deliver()
     endConnection()
     #expect(secondsUntilPost() == lastWait)
@@ -65,12 +65,12 @@ struct ConnectionKeepAliveTests {
     restarted.incarnation += 1
     fixture.responding = [restarted]
     fixture.receive(from: restarted, rumours: [restarted.record()])
-    #expect(fixture.pass(.milliseconds(200)).notifiedMembers == [member])
+    #expect(fixture.advance(by: .milliseconds(200)).notifiedMembers == [member])
   }
 
   @Test mutating func `a member that has just left gets no post`() {
     deliver()
-    fixture.pass(.milliseconds(19_950))
+    fixture.advance(by: .milliseconds(19_950))
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     #expect(secondsUntilPost() == nil)
   }

@@ -7,7 +7,7 @@ import Testing
 struct ConnectionMonitorTests {
   /// A node that has known five peers for two seconds, and monitors three of them.
   private static func fixture(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
-    NodeFixture.settled(5) {
+    NodeFixture.settled(peers: 5) {
       $0.monitoredMembers = 3
       change(&$0)
     }
@@ -90,7 +90,7 @@ struct ConnectionMonitorTests {
     var fixture = NodeFixture { $0.monitoredMembers = 3 }
     let peers = (1...5).map { Peer($0) }
     var effects = fixture.join(peers)
-    effects += fixture.pass(.milliseconds(150))
+    effects += fixture.advance(by: .milliseconds(150))
     let monitored = Self.monitored(by: fixture)
     #expect(monitored.count == 3)
     #expect(effects.contains(.keepConnections(monitored)))
@@ -101,7 +101,7 @@ struct ConnectionMonitorTests {
     var fixture = Self.fixture()
     let leaver = try Self.victim(of: fixture)
     fixture.receive(from: leaver, rumours: [leaver.record(.left)])
-    fixture.pass(.milliseconds(150))
+    fixture.advance(by: .milliseconds(150))
     #expect(Self.monitored(by: fixture).count == 3)
     #expect(!Self.monitored(by: fixture).contains(leaver.address))
   }
@@ -110,7 +110,7 @@ struct ConnectionMonitorTests {
     var fixture = NodeFixture { $0.monitoredMembers = 3 }
     var choices: [Int] = []
     for millisecond in 0..<2_600 {
-      var effects = fixture.pass(.milliseconds(1))
+      var effects = fixture.advance(by: .milliseconds(1))
       if millisecond % 50 == 0 { effects += fixture.join([Peer(1 + millisecond / 50)]) }
       if effects.contains(where: { if case .keepConnections = $0 { true } else { false } }) {
         choices.append(millisecond)
@@ -131,7 +131,7 @@ struct ConnectionMonitorTests {
     // Again, while it is asked.
     #expect(fixture.handle(.connectionEnded(victim.address)).isEmpty)
     #expect(fixture.handle(.dialCompleted(victim.address, isOpen: false)).isEmpty)
-    #expect(fixture.pass(.seconds(3)).changes(of: victim) == [])
+    #expect(fixture.advance(by: .seconds(3)).changes(of: victim) == [])
   }
 
   @Test func `a member that is silent and whose port refuses is accused with evidence, and soon dead`() throws {
@@ -139,14 +139,14 @@ struct ConnectionMonitorTests {
     let victim = try Self.victim(of: fixture)
     fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
     let line = fixture.timeline(.milliseconds(200))
     let changes = line.filter { ![$0.effect].changes(of: victim).isEmpty }
     #expect(changes.map { [$0.effect].changes(of: victim) } == [[.suspect], [.dead]])
     #expect(changes.first?.at == 29 && changes.last?.at == 69, "\(changes)")
     // The others hear of it at once, and with the evidence.
-    let told = line.filter { $0.at == 29 }.map(\.effect).told(of: victim.address)
+    let told = line.filter { $0.at == 29 }.map(\.effect).rumours(about: victim.address)
     #expect(told.count >= 3)
     #expect(told.allSatisfy { $0.hasEvidence && $0.accuser == Peer(0).address })
     // Without an ack for any of four pings.
@@ -165,7 +165,7 @@ struct ConnectionMonitorTests {
     _ = fixture.handle(.connectionEnded(victim.address))
     if let isOpen { _ = fixture.handle(.dialCompleted(victim.address, isOpen: isOpen)) }
     let start = fixture.time
-    #expect(fixture.pass(atMost: .seconds(5)) { $0.member(victim)?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(5)) { $0.member(victim)?.status == .dead })
     #expect(fixture.time - start > 800_000)
   }
 
@@ -176,10 +176,10 @@ struct ConnectionMonitorTests {
     _ = fixture.handle(.connectionEnded(victim.address))
     for dials in [1, 1, 0] {
       _ = fixture.handle(.dialCompleted(victim.address, isOpen: true))
-      #expect(Self.dials(fixture.pass(.milliseconds(11))).count == dials)
+      #expect(Self.dials(fixture.advance(by: .milliseconds(11))).count == dials)
     }
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
-    #expect(fixture.pass(.milliseconds(100)).changes(of: victim) == [.suspect, .dead])
+    #expect(fixture.advance(by: .milliseconds(100)).changes(of: victim) == [.suspect, .dead])
   }
 
   @Test func `the end of a connection to a member that we do not monitor is ignored`() throws {
@@ -217,9 +217,9 @@ struct ConnectionMonitorTests {
     var fixture = Self.fixture()
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
     _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
-    fixture.pass(.milliseconds(5))
+    fixture.advance(by: .milliseconds(5))
     fixture.responding.removeAll { $0 == Peer(1) }
-    let effects = fixture.pass(.milliseconds(400))
+    let effects = fixture.advance(by: .milliseconds(400))
     #expect(effects.changes(of: Peer(1)) == [])
     #expect(effects.sent(.ping, to: Peer(1).address).count <= 10)
   }
@@ -230,10 +230,10 @@ struct ConnectionMonitorTests {
     fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
-    fixture.pass(.milliseconds(25))
+    fixture.advance(by: .milliseconds(25))
     let other = try #require((1...5).map { Peer($0) }.first { $0 != victim })
     fixture.receive(from: other, rumours: [victim.record(incarnation: victim.incarnation + 1)])
-    #expect(fixture.pass(.milliseconds(300)).changes(of: victim) == [])
+    #expect(fixture.advance(by: .milliseconds(300)).changes(of: victim) == [])
   }
 
   @Test func `a far member has the time of its own round trip to respond`() throws {
@@ -259,7 +259,7 @@ struct ConnectionMonitorTests {
     record.hasEvidence = true
     #expect(Self.dials(fixture.receive(from: Peer(2), rumours: [record])) == [Peer(1).address])
     _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
-    #expect(fixture.pass(.milliseconds(45)).changes(of: Peer(1)) == [.dead])
+    #expect(fixture.advance(by: .milliseconds(45)).changes(of: Peer(1)) == [.dead])
   }
 
   @Test func `a member that is silent without a refusal is probed next`() throws {
@@ -267,7 +267,7 @@ struct ConnectionMonitorTests {
     let victim = try Self.victim(of: fixture)
     fixture.responding.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
-    #expect(fixture.pass(atMost: .milliseconds(450)) { $0.node.detector.probe.attempt?.target == victim.address })
+    #expect(fixture.advance(atMost: .milliseconds(450)) { $0.node.detector.probe.attempt?.target == victim.address })
   }
 
   @Test func `evidence does not count against a member that responds, or whose port is open`() {
@@ -276,7 +276,7 @@ struct ConnectionMonitorTests {
       if isOpen { fixture.responding.removeAll { $0 == Peer(1) } }
       fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
       _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: isOpen))
-      #expect(fixture.pass(.milliseconds(450)).changes(of: Peer(1)) == [])
+      #expect(fixture.advance(by: .milliseconds(450)).changes(of: Peer(1)) == [])
     }
   }
 
@@ -285,17 +285,17 @@ struct ConnectionMonitorTests {
     fixture.responding.removeAll { $0 == Peer(1) }
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
     // No response from the port: the pings soon become as rare as usual.
-    let pings = fixture.pass(.milliseconds(400)).sent(.ping, to: Peer(1).address).count
+    let pings = fixture.advance(by: .milliseconds(400)).sent(.ping, to: Peer(1).address).count
     #expect((16...21).contains(pings), "\(pings)")
     _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
-    #expect(fixture.pass(.milliseconds(11)).changes(of: Peer(1)) == [.dead])
+    #expect(fixture.advance(by: .milliseconds(11)).changes(of: Peer(1)) == [.dead])
   }
 
   @Test func `a member that is already suspect is checked again when evidence arrives`() {
     var fixture = Self.fixture()
     fixture.responding.removeAll { $0 == Peer(1) }
     fixture.accuse(Peer(1), by: Peer(3))
-    #expect(Self.dials(fixture.pass(.milliseconds(5))).isEmpty)
+    #expect(Self.dials(fixture.advance(by: .milliseconds(5))).isEmpty)
     #expect(Self.dials(fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])) == [Peer(1).address])
   }
 
@@ -314,21 +314,21 @@ struct ConnectionMonitorTests {
     }
     let peers = (1...100).map { Peer($0) }
     fixture.join(peers)
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.responding = []
     var dials = 0
     for peer in peers.dropFirst(2) {
       dials += Self.dials(fixture.receive(from: Peer(2), rumours: [Self.accusation(of: peer)])).count
     }
     #expect(dials == 64)
-    let later = Self.dials(fixture.pass(.seconds(1))).count
+    let later = Self.dials(fixture.advance(by: .seconds(1))).count
     #expect((5...10).contains(later), "\(later)")
   }
 
   @Test func `a suspect that responded earlier is dialled when evidence arrives`() {
-    var fixture = NodeFixture.settled(5)
+    var fixture = NodeFixture.settled(peers: 5)
     fixture.accuse(Peer(1), by: Peer(3))
-    fixture.pass(.milliseconds(300))
+    fixture.advance(by: .milliseconds(300))
     fixture.responding.removeAll { $0 == Peer(1) }
     var record = Peer(1).record(.suspect, accuser: Peer(2).address)
     record.hasEvidence = true
@@ -349,7 +349,7 @@ struct ConnectionMonitorTests {
       var pings = 0
       for _ in 0..<60_000 {
         fixture.responding = pings % cycle == 0 ? [] : responding
-        pings += fixture.pass(.milliseconds(1)).sent(.ping).count
+        pings += fixture.advance(by: .milliseconds(1)).sent(.ping).count
       }
       #expect(
         needed.contains(fixture.node.detector.probe.pingsNeeded(Settings())),

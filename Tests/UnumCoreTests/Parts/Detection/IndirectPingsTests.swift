@@ -6,7 +6,7 @@ import Testing
 
 struct IndirectPingsTests {
   @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     fixture.responding = []
     let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
@@ -17,9 +17,9 @@ struct IndirectPingsTests {
   }
 
   @Test func `a helper that considers the target dead sends a nack at once, and no ping`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.responding.removeAll { $0 == Peer(2) }
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     let sent = fixture.receive(request, from: Peer(1), nonce: 77).sent
     #expect(sent.filter { $0.to == Peer(2).address }.isEmpty)
@@ -27,7 +27,7 @@ struct IndirectPingsTests {
   }
 
   @Test func `a helper sends a nack at 80 % of the asker's deadline, and still relays a late ack`() throws {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.responding = []
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
@@ -39,7 +39,7 @@ struct IndirectPingsTests {
   }
 
   @Test func `unacknowledged relays expire, and make room for later ones`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.responding.removeAll { $0 == Peer(2) }
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
     func isServed(_ asker: Peer = Peer(1)) -> Bool {
@@ -50,12 +50,12 @@ struct IndirectPingsTests {
     // More is a flood. It takes nothing from others, and the node keeps nothing of it for longer than a few seconds.
     let served = (1...400).count { _ in isServed() }
     #expect((20...60).contains(served), "\(served) of 400")
-    fixture.pass(.milliseconds(100))
+    fixture.advance(by: .milliseconds(100))
     #expect(!isServed())
     #expect(isServed(Peer(3)))
     // The node still pings it, or it would have died of its silence by then.
     fixture.responding.append(Peer(2))
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     #expect(isServed())
   }
 
@@ -92,10 +92,10 @@ struct IndirectPingsTests {
 
   @Test(arguments: [(60, true), (80, false)])
   func `only in a small cluster does a helper go on to probe a silent target`(members: Int, isProbed: Bool) {
-    var fixture = NodeFixture.crowded(members)
+    var fixture = NodeFixture.preloaded(peers: members)
     let target = fixture.responding.remove(at: 30)
     fixture.receive(.pingRequest(target: target.address, deadline: 100), from: Peer(1), nonce: 7)
-    #expect(fixture.pass(.milliseconds(250)).sent(.pingRequest).isEmpty != isProbed)
+    #expect(fixture.advance(by: .milliseconds(250)).sent(.pingRequest).isEmpty != isProbed)
   }
 }
 

@@ -6,13 +6,13 @@ struct ProbeTests {
   /// Lets one peer fall silent, and lets time pass until it is probed.
   private static func untilProbed(_ fixture: inout NodeFixture, _ peer: Peer) {
     fixture.responding.removeAll { $0.address == peer.address }
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
     // The first ping went out in this millisecond.
     fixture.time = (fixture.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
   }
 
   @Test func `a probe pings at 0, 70, 140 and 210 ms, asks three helpers at 100 and 200 ms, and fails at 350 ms`() {
-    var fixture = NodeFixture.settled(6)
+    var fixture = NodeFixture.settled(peers: 6)
     Self.untilProbed(&fixture, Peer(1))
     let line = fixture.timeline(.milliseconds(350))
     #expect(line.filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }.map(\.at) == [70, 140, 210])
@@ -25,15 +25,15 @@ struct ProbeTests {
 
   @Test func `an ack for any of the pings ends the probe`() throws {
     for acknowledged in 0..<4 {
-      var fixture = NodeFixture.settled(6)
+      var fixture = NodeFixture.settled(peers: 6)
       fixture.responding.removeAll { $0 == Peer(1) }
       let line = fixture.timeline(.seconds(8))
       let pings = line.filter { !([$0.effect].sent(.ping, to: Peer(1).address).isEmpty) }
       try #require(pings.count > 4)
       // Once more, up to just after that ping.
-      fixture = NodeFixture.settled(6)
+      fixture = NodeFixture.settled(peers: 6)
       fixture.responding.removeAll { $0 == Peer(1) }
-      fixture.pass(.milliseconds(pings[acknowledged].at))
+      fixture.advance(by: .milliseconds(pings[acknowledged].at))
       fixture.receive(.ack, from: Peer(1), nonce: [pings[acknowledged].effect].sent[0].message.nonce)
       #expect(fixture.node.detector.probe.attempt?.target != Peer(1).address)
       #expect(fixture.node.outbox.counters.failedProbes == 0)
@@ -41,10 +41,10 @@ struct ProbeTests {
   }
 
   @Test func `a helper's indirect ack ends the probe`() throws {
-    var fixture = NodeFixture.settled(6)
+    var fixture = NodeFixture.settled(peers: 6)
     Self.untilProbed(&fixture, Peer(1))
-    fixture.pass(.milliseconds(99))
-    let request = try #require(fixture.pass(.milliseconds(1)).sent(.pingRequest).first)
+    fixture.advance(by: .milliseconds(99))
+    let request = try #require(fixture.advance(by: .milliseconds(1)).sent(.pingRequest).first)
     let helper = try #require(fixture.responding.first { $0.address == request.to })
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     // An ack about another member, or from a member that we did not ask, does not count.
@@ -52,15 +52,15 @@ struct ProbeTests {
     #expect(fixture.node.detector.probe.attempt?.target == Peer(1).address)
     fixture.receive(ack, from: helper, nonce: request.message.nonce)
     #expect(fixture.node.detector.probe.attempt == nil)
-    #expect(fixture.pass(.milliseconds(300)).changes(of: Peer(1)) == [])
+    #expect(fixture.advance(by: .milliseconds(300)).changes(of: Peer(1)) == [])
   }
 
   @Test func `every second probe walks in address order, the others through a shuffled round of all`() throws {
-    var fixture = NodeFixture.settled(6)
+    var fixture = NodeFixture.settled(peers: 6)
     var targets: [Address] = []
     var last: Instant?
     for _ in 0..<40_000 where targets.count < 48 {
-      fixture.pass(.milliseconds(1))
+      fixture.advance(by: .milliseconds(1))
       guard let attempt = fixture.node.detector.probe.attempt, attempt.started != last else { continue }
       last = attempt.started
       targets.append(attempt.target)
@@ -86,7 +86,7 @@ struct ProbeTests {
 
   /// The members probed one after the other at this local health, and where the walk was each time.
   private static func probes(_ count: Int, at health: Int) -> [(target: Address, walk: Address?)] {
-    var fixture = NodeFixture.settled(8)
+    var fixture = NodeFixture.settled(peers: 8)
     var probes: [(target: Address, walk: Address?)] = []
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
@@ -94,7 +94,7 @@ struct ProbeTests {
       fixture.node.detector.probe.worsenHealth(
         by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
       // Up to the next deadline, so that a ping goes out at the end.
-      let effects = fixture.pass(.microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
+      let effects = fixture.advance(by: .microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
       let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
       let walk = fixture.node.context.members.activeMember(atOffset: period / 2, after: Peer(0).address)
       probes += effects.sent(.ping).map { ($0.to, walk) }
@@ -115,52 +115,52 @@ struct ProbeTests {
   }
 
   @Test func `a failed probe leaves local health alone if the helpers responded`() {
-    var fixture = NodeFixture.settled(6)
+    var fixture = NodeFixture.settled(peers: 6)
     Self.untilProbed(&fixture, Peer(1))
-    fixture.pass(.milliseconds(351))
+    fixture.advance(by: .milliseconds(351))
     #expect(fixture.member(Peer(1))?.status == .suspect)
     #expect(fixture.status.localHealth == 0)
   }
 
   @Test func `silence from helpers that we just heard worsens local health, and slows probes down`() throws {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     Self.untilProbed(&fixture, Peer(1))
     let helpers = fixture.responding
     fixture.responding = []
     for helper in helpers { fixture.receive(from: helper) }
-    fixture.pass(.milliseconds(351))
+    fixture.advance(by: .milliseconds(351))
     #expect(fixture.status.localHealth == 2)
     // The next probe takes three times as long.
     fixture.node.detector.suspicions.removeAll()
-    let begun = fixture.pass(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
+    let begun = fixture.advance(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
     #expect(begun)
     #expect(fixture.node.detector.probe.attempt?.stretch == 3)
-    fixture.pass(.milliseconds(3 * 350 - 5))
+    fixture.advance(by: .milliseconds(3 * 350 - 5))
     #expect(fixture.node.outbox.counters.failedProbes == 1)
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     #expect(fixture.node.outbox.counters.failedProbes == 2)
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
-    var fixture = NodeFixture.settled(3) { $0.indirectPingOffsets = [.milliseconds(300)] }
+    var fixture = NodeFixture.settled(peers: 3) { $0.indirectPingOffsets = [.milliseconds(300)] }
     fixture.responding = []
     // At the third failure no helper would be left, which rightly worsens local health.
-    #expect(fixture.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
+    #expect(fixture.advance(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
     #expect(fixture.status.localHealth == 0)
   }
 
   @Test func `an acknowledged probe restores health, one point at a time`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.node.detector.probe.worsenHealth(by: 3, fixture.node.settings)
     #expect(fixture.status.localHealth == 3)
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.status.localHealth == 2 })
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.status.localHealth == 0 })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.status.localHealth == 2 })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.status.localHealth == 0 })
     fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
     #expect(fixture.status.localHealth == fixture.node.settings.maximumLocalHealth)
   }
 
   @Test func `the times of a probe follow the measured round trip`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
     fixture.node.context.members.updateObservations(at: index) {
       for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) }
@@ -182,38 +182,38 @@ struct ProbeTests {
   }
 
   @Test func `a member that returns cancels a probe that began during the partition`() {
-    var fixture = NodeFixture.settled(6)
+    var fixture = NodeFixture.settled(peers: 6)
     Self.untilProbed(&fixture, Peer(1))
-    fixture.pass(.milliseconds(300))
+    fixture.advance(by: .milliseconds(300))
     var peer = Peer(1)
     peer.incarnation += 1
     fixture.receive(from: peer, rumours: [peer.record()])
     #expect(fixture.node.detector.probe.attempt == nil)
-    #expect(fixture.pass(.milliseconds(60)).changes(of: peer) == [])
+    #expect(fixture.advance(by: .milliseconds(60)).changes(of: peer) == [])
     #expect(fixture.node.outbox.counters.failedProbes == 0)
   }
 
   @Test func `one ack that waited in a stopped process's socket stretches no probe for long`() {
     var roundTrip = RoundTrip()
-    for _ in 0..<20 { roundTrip.measured(.milliseconds(1)) }
-    roundTrip.measured(.seconds(30))
+    for _ in 0..<20 { roundTrip.addSample(.milliseconds(1)) }
+    roundTrip.addSample(.seconds(30))
     #expect(roundTrip.bound < 200_000)
-    for _ in 0..<20 { roundTrip.measured(.milliseconds(1)) }
+    for _ in 0..<20 { roundTrip.addSample(.milliseconds(1)) }
     #expect(roundTrip.bound < 70_000)
     // After a few acks the node accepts that a network is slow.
-    for _ in 0..<20 { roundTrip.measured(.milliseconds(400)) }
+    for _ in 0..<20 { roundTrip.addSample(.milliseconds(400)) }
     #expect(roundTrip.bound > 400_000)
   }
 
   @Test func `an acknowledged probe of a slow member does not hold up the next one`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     for peer in 1...3 {
       let index = fixture.node.context.members.index(of: Peer(peer).address)!
       fixture.node.context.members.updateObservations(at: index) {
         for _ in 0..<50 { $0.ackReceived(after: .milliseconds(700)) }
       }
     }
-    let probes = fixture.pass(.seconds(4)).sent(.ping).count
+    let probes = fixture.advance(by: .seconds(4)).sent(.ping).count
     // One in each period, although each had ten times as long.
     #expect((9...12).contains(probes), "\(probes) in 4 s")
   }
@@ -231,15 +231,15 @@ struct ProbeTests {
   @Test func `a helper that could not reach the target at first may still send an indirect ack`() throws {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.responding.removeAll { $0 == Peer(1) }
     var request: Sent?
-    for _ in 0..<8_000 where request == nil { request = fixture.pass(.milliseconds(1)).sent(.pingRequest).first }
+    for _ in 0..<8_000 where request == nil { request = fixture.advance(by: .milliseconds(1)).sent(.pingRequest).first }
     let nonce = try #require(request).message.nonce
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     fixture.receive(.nack, from: Peer(2), nonce: nonce)
     fixture.receive(ack, from: Peer(2), nonce: nonce)
-    fixture.pass(.milliseconds(300))
+    fixture.advance(by: .milliseconds(300))
     #expect(fixture.status.counters.failedProbes == 0)
     #expect(fixture.member(Peer(1))?.status == .alive)
   }
@@ -247,16 +247,16 @@ struct ProbeTests {
   @Test func `the next round of probes starts as soon as the last one ends`() {
     var fixture = NodeFixture { $0.probesInOrder = false }
     fixture.join([Peer(1)])
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     let pings = fixture.timeline(.seconds(8)).filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
     #expect(pings.count == 20, "\(pings.map(\.at))")
   }
 
   @Test func `cancelling ends a probe if it names the target or nobody, but not another member`() {
     for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
-      var fixture = NodeFixture.settled(1)
+      var fixture = NodeFixture.settled(peers: 1)
       fixture.responding = []
-      #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+      #expect(fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
       fixture.node.detector.probe.cancel(address)
       #expect((fixture.node.detector.probe.attempt == nil) == isVoided)
     }
@@ -264,7 +264,7 @@ struct ProbeTests {
 
   @Test(arguments: [true, false])
   func `a failed probe of an alive member worsens local health, but one of a suspect does not`(isSuspect: Bool) {
-    var fixture = NodeFixture.settled(2) {
+    var fixture = NodeFixture.settled(peers: 2) {
       $0.helpers = 0
       $0.suspicionMaximum = .seconds(60)
       $0.confirmations = 0
@@ -273,17 +273,17 @@ struct ProbeTests {
     fixture.responding.removeAll { $0 == Peer(1) }
     if isSuspect { fixture.accuse(Peer(1), by: Peer(2)) }
     #expect(fixture.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
     #expect(fixture.member(Peer(1))?.status == .suspect)
     #expect(fixture.status.localHealth == (isSuspect ? 0 : 1))
   }
 
   @Test func `a probe fails at once on a misdirected response, but only from the target's address`() throws {
-    var fixture = NodeFixture.settled(5)
+    var fixture = NodeFixture.settled(peers: 5)
     fixture.responding.removeAll { $0 == Peer(1) }
     var probing: Sent?
     for _ in 0..<8_000 where probing == nil {
-      probing = fixture.pass(.milliseconds(1)).sent(.ping, to: Peer(1).address).first
+      probing = fixture.advance(by: .milliseconds(1)).sent(.ping, to: Peer(1).address).first
     }
     let nonce = try #require(probing).message.nonce
     for source in [Peer(9).address, Peer(2).address] {
@@ -295,7 +295,7 @@ struct ProbeTests {
   }
 
   @Test func `local health is capped at eight`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
     #expect(fixture.status.localHealth == 8)
   }

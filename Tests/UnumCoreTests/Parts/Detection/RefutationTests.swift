@@ -4,7 +4,7 @@ import Testing
 
 struct RefutationTests {
   @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first response`() throws {
-    var fixture = NodeFixture.settled(4)
+    var fixture = NodeFixture.settled(peers: 4)
     fixture.accuse(Peer(2), by: Peer(3))
     var restarted = Peer(2)
     restarted.cookie = 1
@@ -108,14 +108,14 @@ struct RefutationTests {
   func `a node refutes any claim against it, and spreads that in its next datagrams`(state: Record.State) {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)])
-    fixture.pass(.seconds(1))
-    let before = fixture.own.incarnation
-    var accusation = fixture.own
+    fixture.advance(by: .seconds(1))
+    let before = fixture.ownRecord.incarnation
+    var accusation = fixture.ownRecord
     accusation.state = state
     let effects = fixture.receive(from: Peer(1), rumours: [accusation])
-    #expect(fixture.own.incarnation == before + 1)
-    #expect(fixture.own.state == .alive)
-    #expect(effects.told(of: fixture.own.address).contains(fixture.own))
+    #expect(fixture.ownRecord.incarnation == before + 1)
+    #expect(fixture.ownRecord.state == .alive)
+    #expect(effects.rumours(about: fixture.ownRecord.address).contains(fixture.ownRecord))
     #expect(effects.reports == [.refuted(state.status, incarnation: before + 1)])
     #expect(fixture.node.outbox.counters.refutations == 1)
     // A suspicion or a death worsens its local health; a goodbye in its name does not.
@@ -125,28 +125,28 @@ struct RefutationTests {
   @Test func `an outdated accusation costs no new incarnation, and gets our current record in response`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
-    fixture.pass(.seconds(1))
-    var old = fixture.own
+    fixture.advance(by: .seconds(1))
+    var old = fixture.ownRecord
     old.state = .dead
     old.incarnation -= 1
-    let before = fixture.own
+    let before = fixture.ownRecord
     let effects = fixture.receive(from: Peer(1), rumours: [old])
-    #expect(fixture.own == before)
+    #expect(fixture.ownRecord == before)
     #expect(effects.sent(.gossip, to: Peer(1).address).first?.message.rumours.first == before)
   }
 
   @Test func `a claim near the highest incarnation is not outbid, so room to refute remains`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)])
-    let before = fixture.own.incarnation
+    let before = fixture.ownRecord.incarnation
     for claim in [Wire.maximumIncarnation, Wire.maximumIncarnation - 1, Wire.maximumIncarnation / 2] {
       fixture.receive(from: Peer(1), rumours: [Peer(0).record(incarnation: claim)])
-      fixture.pass(.seconds(1))
+      fixture.advance(by: .seconds(1))
     }
-    #expect(fixture.own.incarnation == before)
+    #expect(fixture.ownRecord.incarnation == before)
     let accusation = Peer(0).record(.suspect, incarnation: before, accuser: Peer(1).address)
     fixture.receive(from: Peer(1), rumours: [accusation])
-    #expect(fixture.own.incarnation == before + 1)
+    #expect(fixture.ownRecord.incarnation == before + 1)
   }
 
   @Test func `a node refutes the worst of the claims against it`() {
@@ -168,19 +168,19 @@ struct RefutationTests {
   }
 
   @Test func `in a fight over its address a node spreads no record of itself until it may outbid`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     for _ in 0..<6 {
-      let claim = Peer(0).record(.suspect, incarnation: fixture.own.incarnation + 1, accuser: Peer(1).address)
+      let claim = Peer(0).record(.suspect, incarnation: fixture.ownRecord.incarnation + 1, accuser: Peer(1).address)
       fixture.receive(from: Peer(1), rumours: [claim])
-      let isOutbid = fixture.pass(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
+      let isOutbid = fixture.advance(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
       #expect(isOutbid)
     }
     // Our last record has been passed on as often as any news is.
-    fixture.pass(.seconds(4))
-    let claim = Peer(0).record(.alive, incarnation: fixture.own.incarnation + 1)
+    fixture.advance(by: .seconds(4))
+    let claim = Peer(0).record(.alive, incarnation: fixture.ownRecord.incarnation + 1)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 5, rumours: [claim])
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
-    #expect(effects.told(of: Peer(0).address).isEmpty, "their record outranks it, so it helps nobody")
+    #expect(effects.rumours(about: Peer(0).address).isEmpty, "their record outranks it, so it helps nobody")
   }
 
   @Test func `a response to a suspect carries the accusation to its advertised address, whatever the source`() {

@@ -114,7 +114,7 @@ struct SuspicionTests {
   private static func silent() -> NodeFixture {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.responding.removeFirst()
     return fixture
   }
@@ -127,7 +127,7 @@ struct SuspicionTests {
   @Test(arguments: [(0, 1_400...1_500), (1, 832...932), (2, 500...600)])
   func `a silent suspect is dead when its time is over`(confirmations: Int, expected: ClosedRange<Int>) throws {
     var fixture = Self.silent()
-    #expect(fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
+    #expect(fixture.advance(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
     for number in 2..<2 + confirmations { fixture.accuse(Peer(1), by: Peer(number)) }
     let died = try #require(Self.change(&fixture, to: .dead))
     #expect(expected.contains(died), "\(died) ms")
@@ -142,7 +142,7 @@ struct SuspicionTests {
       effects += fixture.receive(from: Peer(reporter), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
     }
     #expect(fixture.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
-    #expect(effects.told(of: Peer(1).address).allSatisfy { $0.accuser == Peer(2).address })
+    #expect(effects.rumours(about: Peer(1).address).allSatisfy { $0.accuser == Peer(2).address })
     // With our own missed pings that makes two, not enough for the shortest time.
     let died = try #require(Self.change(&fixture, to: .dead))
     #expect(died > 700, "\(died) ms")
@@ -162,7 +162,7 @@ struct SuspicionTests {
     for nonce in 1...30 as ClosedRange<UInt64> {
       effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(4), nonce: nonce)
     }
-    let accusations = effects.told(of: Peer(1).address).filter {
+    let accusations = effects.rumours(about: Peer(1).address).filter {
       $0.state == .suspect && $0.incarnation == refuted.incarnation
     }
     #expect(!accusations.isEmpty)
@@ -173,7 +173,7 @@ struct SuspicionTests {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
     for number in 2...4 { fixture.accuse(Peer(1), by: Peer(number)) }
-    let effects = fixture.pass(.seconds(60))
+    let effects = fixture.advance(by: .seconds(60))
     #expect(effects.changes(of: Peer(1)) == [])
     #expect(fixture.member(Peer(1))?.status == .suspect)
     // Each ping tells it so, so that it can refute.
@@ -198,7 +198,7 @@ struct SuspicionTests {
     // With a single accuser, the other members would have to wait 1.4 s.
     let line = fixture.timeline(.seconds(2))
     let own = line.first { event in
-      [event.effect].told(of: target).contains { $0.state == .suspect && $0.accuser == Peer(0).address }
+      [event.effect].rumours(about: target).contains { $0.state == .suspect && $0.accuser == Peer(0).address }
     }
     let confirmed = try #require(own).at
     #expect((400...500).contains(confirmed), "\(confirmed) ms")
@@ -211,13 +211,13 @@ struct SuspicionTests {
     var fixture = NodeFixture()
     fixture.join((1...5).map { Peer($0) })
     var effects = fixture.accuse(Peer(1), by: Peer(2))
-    effects += fixture.pass(.seconds(10))
-    #expect(!effects.told(of: Peer(1).address).contains { $0.accuser == Peer(0).address })
+    effects += fixture.advance(by: .seconds(10))
+    #expect(!effects.rumours(about: Peer(1).address).contains { $0.accuser == Peer(0).address })
   }
 
   @Test func `a suspect that refutes is alive again at once, and the suspicion is forgotten`() {
     var fixture = Self.silent()
-    #expect(fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
+    #expect(fixture.advance(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
     var peer = Peer(1)
     peer.incarnation += 1
     #expect(fixture.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
@@ -242,7 +242,7 @@ struct SuspicionTests {
       #expect(held.incarnation == record.incarnation)
       #expect(held.name == "p1")
       #expect(held.httpPort == 8080)
-      #expect(effects.told(of: peer.address).allSatisfy { $0.name == "p1" && $0.httpPort == 8080 })
+      #expect(effects.rumours(about: peer.address).allSatisfy { $0.name == "p1" && $0.httpPort == 8080 })
       let ping = try #require(effects.sent(.ping, to: peer.address).first { $0.message.sender.wantsIntroduction })
       record.state = .alive
       record.accuser = nil

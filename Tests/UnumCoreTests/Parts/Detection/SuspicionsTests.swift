@@ -6,25 +6,25 @@ import Testing
 
 struct SuspicionsTests {
   @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() {
-    var fixture = NodeFixture.settled(3) {
+    var fixture = NodeFixture.settled(peers: 3) {
       // Our pings of the suspect come too late to accuse.
       $0.suspectPingInterval = .seconds(30)
       $0.suspicionMaximum = .seconds(60)
     }
     fixture.responding = []
-    #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+    #expect(fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
     guard let target = fixture.node.detector.probe.attempt?.target else { return }
     let reporter = (1...3).map { Peer($0) }.first { $0.address != target }!
     let accused = (1...3).map { Peer($0) }.first { $0.address == target }!
     fixture.accuse(accused, by: reporter)
     #expect(fixture.status.counters.suspicions == 1)
-    fixture.pass(.milliseconds(400))
+    fixture.advance(by: .milliseconds(400))
     #expect(fixture.node.detector.suspicions[target]?.accusers == [reporter.address, Peer(0).address])
     #expect(fixture.status.counters.suspicions == 1)
   }
 
   @Test func `a rumour of death shortens a suspicion as much as full confirmation does`() throws {
-    var fixture = NodeFixture.settled(5)
+    var fixture = NodeFixture.settled(peers: 5)
     fixture.responding.removeFirst()
     fixture.accuse(Peer(1), by: Peer(2))
     let said = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])

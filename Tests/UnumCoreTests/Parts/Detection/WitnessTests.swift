@@ -9,7 +9,7 @@ struct WitnessTests {
 
   /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not respond to it.
   private static func bystander(seed: UInt64 = 1) -> NodeFixture {
-    var fixture = NodeFixture.crowded(200, seed: seed) {
+    var fixture = NodeFixture.preloaded(peers: 200, seed: seed) {
       $0.witnesses = 0
       $0.notifyInterval = .seconds(1000)
     }
@@ -32,13 +32,13 @@ struct WitnessTests {
   }
 
   @Test(arguments: [100, 1000]) func `a member has about eight witnesses at any size`(size: Int) {
-    let fixture = NodeFixture.crowded(size)
+    let fixture = NodeFixture.preloaded(peers: size)
     let pressed = (1...20_000).count { Suspicions.isWitness(of: Peer($0).address, fixture.node.context) }
     #expect((6.5...9.5).contains(Double(pressed * size) / 20_000))
   }
 
   @Test func `a witness presses at once, and needs four pings`() {
-    var fixture = NodeFixture.crowded(200) { $0.witnesses = 201 }
+    var fixture = NodeFixture.preloaded(peers: 200) { $0.witnesses = 201 }
     fixture.node.detector.probe.stop()
     fixture.responding.removeAll { $0 == Self.suspect }
     #expect(
@@ -73,7 +73,7 @@ struct WitnessTests {
     var fixture = Self.bystander()
     fixture.responding.append(Self.suspect)
     fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
-    fixture.pass(.milliseconds(500))
+    fixture.advance(by: .milliseconds(500))
     fixture.responding.removeLast()
     fixture.receive(from: Peer(1), rumours: [Self.suspect.record(.dead, incarnation: Self.suspect.incarnation + 9)])
     let (pings, death) = Self.watch(&fixture, for: .seconds(4))
@@ -90,9 +90,10 @@ struct WitnessTests {
   @Test func `three accusers make a bystander check, and a later verdict needs no second ping`() {
     var fixture = Self.bystander()
     fixture.receive(from: Peer(1), rumours: (1...3).map { Self.claim(.suspect, by: $0) })
-    #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.missedPings == 1 })
+    #expect(
+      fixture.advance(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.missedPings == 1 })
     #expect(fixture.member(Self.suspect)?.status == .suspect)
-    let effects = fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + fixture.pass(.milliseconds(150))
+    let effects = fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + fixture.advance(by: .milliseconds(150))
     #expect(effects.changes(of: Self.suspect) == [.dead])
     #expect(effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
@@ -104,13 +105,13 @@ struct WitnessTests {
       var copy = fixture
       let (pings, death) = Self.watch(&fixture, for: .seconds(1))
       #expect(pings.count == 1 && death == max(pings[0] + 350, 500))
-      #expect(!copy.pass(.seconds(1)).contains { if case .dial = $0 { true } else { false } })
+      #expect(!copy.advance(by: .seconds(1)).contains { if case .dial = $0 { true } else { false } })
     }
   }
 
   @Test(arguments: [(60, 400), (200, 800)])
   func `if all acks are slow, a large cluster probes less often`(members: Int, period: Int) {
-    var fixture = NodeFixture.crowded(members)
+    var fixture = NodeFixture.preloaded(peers: members)
     for second in 1...200 {
       fixture.node.context.members.ackReceived(
         fromMemberAt: 1, after: .microseconds(124_445), at: start + .seconds(second))
@@ -133,14 +134,14 @@ struct WitnessTests {
   }
 
   @Test func `a bystander whose pings often get lost checks three times`() {
-    var fixture = NodeFixture.crowded(200) { $0.witnesses = 0 }
+    var fixture = NodeFixture.preloaded(peers: 200) { $0.witnesses = 0 }
     // Each probe is acknowledged at its second ping.
     let peers = fixture.responding
     for _ in 0..<10 {
       fixture.responding = []
-      while fixture.pass(.milliseconds(1)).sent(.ping).isEmpty {}
+      while fixture.advance(by: .milliseconds(1)).sent(.ping).isEmpty {}
       fixture.responding = peers
-      fixture.pass(.milliseconds(100))
+      fixture.advance(by: .milliseconds(100))
     }
     fixture.node.detector.probe.stop()
     fixture.responding.removeAll { $0 == Self.suspect }

@@ -7,7 +7,7 @@ struct AntiEntropyTests {
   private static func fixture(_ peers: ClosedRange<Int>) -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }
     fixture.join(peers.map { Peer($0) }, responding: true)
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     return fixture
   }
 
@@ -85,9 +85,9 @@ struct AntiEntropyTests {
 
   /// The first pull of a node among 200 members, whose lists all differ from its own after a join.
   private static func firstPull(age: Int, seed: UInt64) -> (milliseconds: Int, to: Address)? {
-    var fixture = NodeFixture.crowded(200, seed: seed) { $0.turnSpacing = .milliseconds(20) }
+    var fixture = NodeFixture.preloaded(peers: 200, seed: seed) { $0.turnSpacing = .milliseconds(20) }
     fixture.node.detector.probe.stop()
-    fixture.pass(.seconds(age))
+    fixture.advance(by: .seconds(age))
     for peer in fixture.responding { fixture.digests[peer.address] = 1 }
     fixture.receive(from: Peer(2))
     fixture.join([Peer(900)])
@@ -119,18 +119,18 @@ struct AntiEntropyTests {
   @Test func `a mismatch that has ended causes no pull`() {
     var fixture = Self.fixture(1...3)
     fixture.receive(from: Peer(2), digest: 1)
-    #expect(fixture.pass(.seconds(10)).sent(.pull).isEmpty)
+    #expect(fixture.advance(by: .seconds(10)).sent(.pull).isEmpty)
   }
 
   /// A stage that has just sent a pull to peer 2.
   private static func pulling(_ peers: ClosedRange<Int>) -> (NodeFixture, Sent?) {
     var fixture = fixture(peers)
     // By then the node is no longer a newcomer.
-    fixture.pass(.seconds(11))
+    fixture.advance(by: .seconds(11))
     fixture.digests[Peer(2).address] = 1
     // The node probes each of six within 4.8 s, and the difference then lasts for two.
     for _ in 0..<8_000 {
-      if let pull = fixture.pass(.milliseconds(1)).sent(.pull).first { return (fixture, pull) }
+      if let pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first { return (fixture, pull) }
     }
     return (fixture, nil)
   }
@@ -159,7 +159,8 @@ struct AntiEntropyTests {
       return record
     }
     let accusation = Record(
-      address: Peer(0).address, incarnation: fixture.own.incarnation, state: .suspect, name: "self", httpPort: 8080,
+      address: Peer(0).address, incarnation: fixture.ownRecord.incarnation, state: .suspect, name: "self",
+      httpPort: 8080,
       accuser: Peer(2).address)
     let effects = fixture.receive(
       .page(more: true), from: Peer(2), nonce: nonce, digest: 1, rumours: [accusation] + page)
@@ -199,7 +200,7 @@ struct AntiEntropyTests {
   @Test func `a node asks three times for a lost page, then tries another peer, and gives up after three`() throws {
     var (fixture, pull) = Self.pulling(1...6)
     var asked = [try #require(pull).to]
-    asked += fixture.pass(.milliseconds(2_500)).sent(.pull).map(\.to)
+    asked += fixture.advance(by: .milliseconds(2_500)).sent(.pull).map(\.to)
     #expect(asked.count == 9)
     for index in stride(from: 0, to: asked.count - 2, by: 3) {
       #expect(Set(asked[index..<index + 3]).count == 1)
@@ -240,8 +241,8 @@ struct AntiEntropyTests {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
     fixture.join((1...4).map { Peer($0) })
     fixture.responding.removeAll { $0 == Peer(1) }
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
-    let effects = fixture.pass(.seconds(70))
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    let effects = fixture.advance(by: .seconds(70))
     #expect(effects.reports.contains(.memberForgotten(name: "p1", Peer(1).address)))
     fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
     #expect(fixture.member(Peer(1)) == nil)
@@ -254,7 +255,7 @@ struct AntiEntropyTests {
     #expect(fixture.member(Peer(9)) == nil)
     #expect(fixture.node.outbox.counters.dropCount(.full) == 1)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     fixture.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
     fixture.meet([Peer(8)], reportedBy: Peer(1))
     #expect(fixture.member(Peer(2)) == nil)
@@ -268,7 +269,7 @@ struct AntiEntropyTests {
     var effects: [Effect] = []
     var pulls = 0
     for _ in 0..<5_000 {
-      effects += fixture.pass(.milliseconds(1))
+      effects += fixture.advance(by: .milliseconds(1))
       guard let pull = effects.sent(.pull).last else { continue }
       pulls += 1
       // Every peer sends the same record again and again, so the cursor never moves on.
@@ -318,9 +319,9 @@ struct AntiEntropyTests {
   }
 
   @Test func `each pull is counted once`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.digests[Peer(2).address] = 1
-    let pulls = fixture.pass(.seconds(20)).sent(.pull).count
+    let pulls = fixture.advance(by: .seconds(20)).sent(.pull).count
     #expect(pulls > 0)
     #expect(fixture.node.outbox.counters.pulls == UInt64(pulls))
   }
@@ -343,7 +344,7 @@ struct AntiEntropyTests {
 
   /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for encryption.
   @Test func `a pull of the maximum size gets a page that leaves room for encryption`() {
-    var fixture = NodeFixture.settled(60)
+    var fixture = NodeFixture.settled(peers: 60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.
       var bytes = Wire.encode(
@@ -365,7 +366,7 @@ struct AntiEntropyTests {
     fixture.digests[Peer(1).address] = 1
     var pages = 0
     for _ in 0..<8_000 {
-      for pull in fixture.pass(.milliseconds(1)).sent(.pull) {
+      for pull in fixture.advance(by: .milliseconds(1)).sent(.pull) {
         guard pages < 50 else { break }
         pages += 1
         // Tombstones of unknown addresses: none is stored, and each comes after the last in address order.

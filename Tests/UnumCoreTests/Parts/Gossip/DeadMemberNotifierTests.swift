@@ -7,9 +7,9 @@ import Testing
 struct DeadMemberNotifierTests {
   /// A node whose first peer has died.
   private static func withDeadPeer(peers: Int) -> NodeFixture {
-    var fixture = NodeFixture.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
+    var fixture = NodeFixture.settled(peers: peers) { $0.tombstoneLifetime = .seconds(60) }
     fixture.responding.removeFirst()
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     return fixture
   }
 
@@ -20,7 +20,7 @@ struct DeadMemberNotifierTests {
   @Test(arguments: [(1, 8), (2, 8), (3, 2)])
   func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
     var fixture = Self.withDeadPeer(peers: peers)
-    #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(16))) == posts)
+    #expect(Self.posts(to: Peer(1), fixture.advance(by: .seconds(16))) == posts)
   }
 
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
@@ -29,7 +29,7 @@ struct DeadMemberNotifierTests {
     restarted.address = Peer(1).address.with(port: 7947)
     fixture.join([restarted])
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    let effects = fixture.pass(.seconds(16))
+    let effects = fixture.advance(by: .seconds(16))
     #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
   }
 
@@ -41,14 +41,14 @@ struct DeadMemberNotifierTests {
     for responses in 1...9 {
       _ = fixture.handle(.notifyDelivered(Peer(2).address))
       _ = fixture.handle(.notifyDelivered(dead))
-      fixture.pass(.seconds(20))
+      fixture.advance(by: .seconds(20))
       #expect(fixture.node.health.blockedMember?.address == (responses > 1 ? dead : nil))
     }
     fixture.join([Peer(3)])
     #expect(fixture.node.health.blockedMember?.address == dead)
-    fixture.pass(.seconds(11))
+    fixture.advance(by: .seconds(11))
     #expect(fixture.node.health.blockedMember == nil)
-    fixture.pass(.seconds(40))
+    fixture.advance(by: .seconds(40))
     #expect(fixture.member(Peer(1)) == nil)
   }
 
@@ -58,7 +58,7 @@ struct DeadMemberNotifierTests {
     _ = fixture.handle(.datagramDropped(.encrypted, from: dead))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
-    fixture.pass(.seconds(31))
+    fixture.advance(by: .seconds(31))
     // An unverified peer's datagram says nothing about the members.
     _ = fixture.handle(.datagramDropped(.encrypted, from: Peer(9).address))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
@@ -73,23 +73,23 @@ struct DeadMemberNotifierTests {
     returned.incarnation += 1
     fixture.receive(from: returned, rumours: [returned.record()])
     #expect(fixture.member(Peer(1))?.status == .alive)
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.node.health.blockedMember == nil)
   }
 
   @Test func `a blocked member stays so among many that are really dead`() {
-    var fixture = NodeFixture.settled(10)
+    var fixture = NodeFixture.settled(peers: 10)
     fixture.responding.removeFirst(7)
-    #expect(fixture.pass(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
+    #expect(fixture.advance(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
     for _ in 0..<100 {
-      if Self.posts(to: Peer(1), fixture.pass(.seconds(2))) > 0 {
+      if Self.posts(to: Peer(1), fixture.advance(by: .seconds(2))) > 0 {
         _ = fixture.handle(.notifyDelivered(Peer(1).address))
       }
       #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
     }
     for _ in 0..<5 {
-      fixture.pass(.seconds(10))
+      fixture.advance(by: .seconds(10))
       _ = fixture.handle(.notifyDelivered(Peer(2).address))
     }
     #expect(fixture.node.health.blockedMember?.address == Peer(2).address)

@@ -16,7 +16,7 @@ struct DirectMailTests {
     }
     fixture.join(Array(others.prefix(members)))
     fixture.receive(.ping(target: Peer(0).address), from: others[0], nonce: 1)
-    fixture.pass(.seconds(8))
+    fixture.advance(by: .seconds(8))
     return fixture
   }
 
@@ -30,7 +30,7 @@ struct DirectMailTests {
     var writer = others[3]
     writer.stamp = Stamp(generation: generation, value: 1)
     var rounds = [0: fixture.receive(.directMail, from: writer).sent(.gossip).count]
-    for millisecond in 1...duration { rounds[millisecond] = fixture.pass(.milliseconds(1)).sent(.gossip).count }
+    for millisecond in 1...duration { rounds[millisecond] = fixture.advance(by: .milliseconds(1)).sent(.gossip).count }
     return rounds.filter { $0.value > 0 }
   }
 
@@ -40,7 +40,7 @@ struct DirectMailTests {
     #expect(Set(sent.map(\.to)) == Set(Self.others.map(\.address)))
     #expect(sent.count == 8)
     #expect(sent.allSatisfy { $0.message.body == .directMail && $0.message.stamp.value == 7 })
-    let repeats = fixture.pass(.milliseconds(300))
+    let repeats = fixture.advance(by: .milliseconds(300))
     #expect(repeats.sent(.gossip).count == 8)
     #expect(repeats.sent(.directMail).isEmpty)
   }
@@ -61,7 +61,7 @@ struct DirectMailTests {
     #expect(sent.dropFirst(8).map(\.to) == [peer.address, peer.address])
     // Once its link is mended, it says so.
     peer.isLossy = false
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     fixture.receive(from: peer)
     #expect(Self.write(8, to: &fixture).count == 8)
   }
@@ -74,7 +74,7 @@ struct DirectMailTests {
     while probes < 20 {
       let asked = fixture.receive(.ping(target: Peer(0).address), from: Self.others[0], nonce: 1)
       guard asked.sent(.ack).first?.message.sender.isLossy == true else { break }
-      probes += fixture.pass(.milliseconds(10)).sent(.ping).count
+      probes += fixture.advance(by: .milliseconds(10)).sent(.ping).count
     }
     #expect((3...5).contains(probes))
   }
@@ -102,12 +102,12 @@ struct DirectMailTests {
     var fixture = Self.fixture()
     fixture.responding = []
     var pings: [Sent] = []
-    while pings.isEmpty { pings = fixture.pass(.milliseconds(1)).sent(.ping) }
-    fixture.pass(.milliseconds(100))
+    while pings.isEmpty { pings = fixture.advance(by: .milliseconds(1)).sent(.ping) }
+    fixture.advance(by: .milliseconds(100))
     let peer = Self.others.first { $0.address == pings[0].to }
     if let peer { fixture.receive(.ack, from: peer, nonce: pings[0].message.nonce) }
     fixture.responding = Self.others
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     #expect(Self.write(7, to: &fixture).count == 8)
   }
 
@@ -130,9 +130,9 @@ struct DirectMailTests {
     var lossy = Self.fixture()
     // One ping gets lost, and the next one of the same probe is acknowledged.
     lossy.responding = []
-    while lossy.pass(.milliseconds(1)).sent(.ping).isEmpty {}
+    while lossy.advance(by: .milliseconds(1)).sent(.ping).isEmpty {}
     lossy.responding = Self.others
-    lossy.pass(.seconds(1))
+    lossy.advance(by: .seconds(1))
     var large = Self.fixture { $0.smallCluster = 7 }
     for sent in [Self.write(7, to: &lossy), Self.write(7, to: &large)] {
       #expect(sent.count == 4)
@@ -143,7 +143,7 @@ struct DirectMailTests {
   @Test func `when the limit leaves no room for more copies, all get one`() {
     var fixture = Self.fixture { $0.pushBurst = $0.pushReserve + 17 }
     #expect(Self.write(6, to: &fixture).count == 8)
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     var peer = Self.others[2]
     peer.isLossy = true
     peer.stamp = fixture.status.stamp
@@ -154,16 +154,16 @@ struct DirectMailTests {
   @Test func `a write that began by fan-out is not sent to all later`() {
     var fixture = Self.fixture { $0.pushBurst = $0.pushReserve + 12 }
     #expect(Self.write(7, to: &fixture).count == 8)
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     #expect(Self.write(8, to: &fixture).count == 4)
-    #expect(fixture.pass(.milliseconds(300)).sent(.directMail).isEmpty)
+    #expect(fixture.advance(by: .milliseconds(300)).sent(.directMail).isEmpty)
   }
 
   @Test(arguments: [(4, Message.Body.directMail), (5, .gossip)])
   func `mail may use the reserve only if it takes no more datagrams than a push`(members: Int, body: Message.Body) {
     var fixture = Self.fixture(members: members) { $0.pushBurst = $0.pushReserve + 4 }
     _ = Self.write(6, to: &fixture)
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     #expect(Self.write(7, to: &fixture).map(\.message.body) == Array(repeating: body, count: 4))
   }
 
@@ -171,7 +171,7 @@ struct DirectMailTests {
   @Test func `mail may not use the reserve if a lossy member would get only one copy`() {
     var fixture = Self.fixture(members: 4) { $0.pushBurst = $0.pushReserve + 4 }
     _ = Self.write(6, to: &fixture)
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     var peer = Self.others[2]
     peer.isLossy = true
     peer.stamp = fixture.status.stamp
@@ -187,7 +187,7 @@ struct DirectMailTests {
     var peer = Self.others[2]
     peer.stamp = fixture.status.stamp
     _ = fixture.receive(from: peer)
-    let sent = fixture.pass(.milliseconds(1)).sent(.directMail)
+    let sent = fixture.advance(by: .milliseconds(1)).sent(.directMail)
     #expect(sent.count == 7)
     #expect(!sent.contains { $0.to == peer.address })
   }
@@ -197,7 +197,7 @@ struct DirectMailTests {
     var fixture = Self.fixture()
     var sent: [Int] = []
     for value in 0..<100 {
-      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1))) + fixture.pass(.milliseconds(2))
+      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1))) + fixture.advance(by: .milliseconds(2))
       sent.append(effects.sent(.gossip).count + effects.sent(.directMail).count)
     }
     #expect(sent.prefix(20).allSatisfy { $0 == 8 } && sent.contains(4), "\(sent)")
@@ -207,14 +207,14 @@ struct DirectMailTests {
   @Test func `news of members does not wait for the repeats of a write`() {
     var fixture = Self.fixture()
     fixture.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)])
-    fixture.pass(.milliseconds(2))
+    fixture.advance(by: .milliseconds(2))
     #expect(Self.receiveMail(1, on: &fixture, for: 9).values.reduce(0, +) == 4)
   }
 
   @Test func `outdated direct mail draws no reply if a newer write overtook it, but outdated gossip does`() {
     var fixture = Self.fixture()
     for value in 1...2 as ClosedRange<Int64> { _ = Self.write(value, to: &fixture) }
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     #expect(fixture.receive(.gossip, from: Self.others[3]).sent(.gossip).count == 1)
     #expect(fixture.receive(.directMail, from: Self.others[3]).sent(.gossip).isEmpty)
     _ = Self.write(3, to: &fixture)

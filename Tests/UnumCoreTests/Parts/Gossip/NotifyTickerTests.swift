@@ -8,7 +8,7 @@ struct NotifyTickerTests {
   @Test func `every two seconds two members and all extra peers are notified over HTTP`() {
     var fixture = NodeFixture { $0.notifyPeers = ["one", "two"] }
     fixture.join((1...5).map { Peer($0) })
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     let line = fixture.timeline(.seconds(6)).compactMap { at, effect in
       if case .notify(let target, let stamp, _) = effect { (at: at, target: target, stamp: stamp) } else { nil }
@@ -26,7 +26,7 @@ struct NotifyTickerTests {
   }
 
   @Test func `a stamp above the ceiling for unverified peers is posted, and accepted by those that already hold it`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     var peer = Peer(1)
     peer.stamp = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
     func results(to stamp: Stamp) -> [RequestResult] {
@@ -37,15 +37,15 @@ struct NotifyTickerTests {
     #expect(results(to: peer.stamp) == [.done(peer.stamp)])
     let greater = Stamp(generation: peer.stamp.generation, value: 2)
     #expect(results(to: greater) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
-    #expect(Self.notifies(fixture.pass(.seconds(2))) == 2)
+    #expect(Self.notifies(fixture.advance(by: .seconds(2))) == 2)
   }
 
   @Test func `each member gets its share of the notifies, whether it is monitored or not`() {
-    var fixture = NodeFixture.settled(7) { $0.monitoredMembers = 3 }
+    var fixture = NodeFixture.settled(peers: 7) { $0.monitoredMembers = 3 }
     var posts: [Address: Int] = [:]
     var pairs = Set<Set<Address>>()
     for _ in 0..<700 {
-      let members = fixture.pass(.seconds(2)).notifiedMembers
+      let members = fixture.advance(by: .seconds(2)).notifiedMembers
       if members.count == 2 { pairs.insert(Set(members)) }
       for member in members {
         posts[member, default: 0] += 1
@@ -59,7 +59,7 @@ struct NotifyTickerTests {
 
   @Test func `a lone node notifies its extra peers`() {
     var fixture = NodeFixture { $0.notifyPeers = ["one"] }
-    #expect(Self.notifies(fixture.pass(.seconds(6))) == 3)
+    #expect(Self.notifies(fixture.advance(by: .seconds(6))) == 3)
   }
 
   @Test func `a member that has never sent us an ack gets no notify`() {
@@ -73,8 +73,8 @@ struct NotifyTickerTests {
   }
 
   @Test func `a node that leaves posts to nobody`() {
-    var fixture = NodeFixture.settled(2) { $0.notifyPeers = ["one"] }
+    var fixture = NodeFixture.settled(peers: 2) { $0.notifyPeers = ["one"] }
     _ = fixture.handle(.leaveRequested)
-    #expect(Self.notifies(fixture.pass(.seconds(5))) == 0)
+    #expect(Self.notifies(fixture.advance(by: .seconds(5))) == 0)
   }
 }

@@ -12,14 +12,14 @@ struct PathMTUTests {
     fixture.join(peers)
     for peer in peers { fixture.digests[peer.address] = 1 }
     var pull: Sent?
-    for _ in 0..<8_000 where pull == nil { pull = fixture.pass(.milliseconds(1)).sent(.pull).first }
+    for _ in 0..<8_000 where pull == nil { pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first }
     return (fixture, try #require(pull))
   }
 
   /// The next pull within so long.
   private static func nextPull(_ fixture: inout NodeFixture, within milliseconds: Int) throws -> Sent {
     var pull: Sent?
-    for _ in 0..<milliseconds where pull == nil { pull = fixture.pass(.milliseconds(1)).sent(.pull).first }
+    for _ in 0..<milliseconds where pull == nil { pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first }
     return try #require(pull)
   }
 
@@ -57,7 +57,7 @@ struct PathMTUTests {
     let small = fixture.time
     var sizes: [(at: Int64, size: Int)] = []
     while fixture.time < small + 90_000_000 {
-      guard let pull = fixture.pass(.milliseconds(1)).sent(.pull).first else { continue }
+      guard let pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first else { continue }
       sizes.append((fixture.time - small, pull.size))
       let news = Peer(100 + sizes.count).record()
       _ = Self.page(&fixture, for: pull, more: false, [news])
@@ -77,13 +77,13 @@ struct PathMTUTests {
   @Test func `probes and acks stay small however much news there is, and gossip is large`() {
     var fixture = NodeFixture { $0.smallCluster = 300 }
     fixture.join((1...4).map { Peer($0) })
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     var effects: [Effect] = []
     for start in stride(from: 100, to: 300, by: 20) {
       effects += fixture.meet((start..<start + 20).map { Peer($0) }, reportedBy: Peer(1))
     }
     effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 9)
-    effects += fixture.pass(.seconds(2))
+    effects += fixture.advance(by: .seconds(2))
     let sizes = { (kind: Message.Kind) in effects.sent(kind).map(\.size) }
     #expect(sizes(.ping).contains { $0 > 450 })
     #expect(sizes(.ack).contains { $0 > 450 })

@@ -7,8 +7,8 @@ import Testing
 struct RumourPushTests {
   /// A node with so many members, which have nothing to tell.
   private static func fixture(_ members: Int) -> NodeFixture {
-    var fixture = NodeFixture.crowded(members) { $0.notifyInterval = .seconds(1000) }
-    fixture.pass(.seconds(3))
+    var fixture = NodeFixture.preloaded(peers: members) { $0.notifyInterval = .seconds(1000) }
+    fixture.advance(by: .seconds(3))
     return fixture
   }
 
@@ -23,7 +23,8 @@ struct RumourPushTests {
     for number in 1...1000 {
       let record = Self.restart(2, times: UInt64(number))
       fixture.responding[1].incarnation = record.incarnation
-      let sent = (fixture.receive(from: Peer(1), rumours: [record]) + fixture.pass(.milliseconds(5))).sent(.gossip)
+      let sent = (fixture.receive(from: Peer(1), rumours: [record]) + fixture.advance(by: .milliseconds(5))).sent(
+        .gossip)
       pushes += sent.count
       if !sent.isEmpty { lastNews = number }
       #expect(number - lastNews <= 41)
@@ -39,7 +40,7 @@ struct RumourPushTests {
       effects += fixture.receive(from: Peer(1), rumours: (first..<first + 30).map { Self.restart($0) })
     }
     for index in 1..<241 { fixture.responding[index].incarnation += 1 }
-    let pushes = (effects + fixture.pass(.seconds(3))).sent(.gossip)
+    let pushes = (effects + fixture.advance(by: .seconds(3))).sent(.gossip)
     // One round for the first datagram, and nine for the others. A large cluster has no repeats.
     #expect(pushes.count == 4 * 10)
     #expect(Set(pushes.flatMap(\.message.rumours).map(\.address)).count == 240)
@@ -59,7 +60,7 @@ struct RumourPushTests {
       let record = Self.restart(2, times: UInt64(number))
       fixture.responding[1].incarnation = record.incarnation
       #expect(fixture.receive(from: Peer(1), rumours: [record]).sent(.gossip).count == 4)
-      fixture.pass(.milliseconds(250))
+      fixture.advance(by: .milliseconds(250))
     }
   }
 
@@ -68,37 +69,37 @@ struct RumourPushTests {
     var record = fixture.responding[1].record(.suspect, accuser: Peer(1).address)
     record.hasEvidence = hasEvidence
     let suspicion = fixture.receive(from: Peer(1), rumours: [record])
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     fixture.responding[1].incarnation += 1
     let refutation = fixture.receive(from: Peer(1), rumours: [fixture.responding[1].record()])
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     return [suspicion, refutation].map { !$0.sent(.gossip).isEmpty }
   }
 
   @Test func `a member that keeps flapping causes no more pushes, until it has been steady for a while`() {
     var fixture = Self.fixture(10)
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(
       (0..<4).map { _ in Self.flap(&fixture) } == [[true, true], [true, true], [false, false], [false, false]])
     #expect(Self.flap(&fixture, hasEvidence: true) == [true, false])
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(Self.flap(&fixture) == [true, true])
   }
 
   @Test func `of newcomers that follow each other only the first is pushed, and the others ride along`() {
     var fixture = Self.fixture(10)
     var effects: [Effect] = []
-    for number in 20..<30 { effects += fixture.join([Peer(number)]) + fixture.pass(.milliseconds(500)) }
+    for number in 20..<30 { effects += fixture.join([Peer(number)]) + fixture.advance(by: .milliseconds(500)) }
     #expect(effects.sent(.gossip).count == 12)
-    #expect(!effects.told(of: Peer(29).address).isEmpty)
+    #expect(!effects.rumours(about: Peer(29).address).isEmpty)
   }
 
   @Test func `in a large cluster a newcomer is announced only if it comes alone`() {
     var fixture = Self.fixture(70)
-    let effects = fixture.join([Peer(200), Peer(201)]) + fixture.pass(.seconds(1))
+    let effects = fixture.join([Peer(200), Peer(201)]) + fixture.advance(by: .seconds(1))
     #expect(effects.changes(of: Peer(201)) == [.alive])
-    #expect(effects.told(of: Peer(201).address).isEmpty)
+    #expect(effects.rumours(about: Peer(201).address).isEmpty)
     #expect(effects.sent(.gossip).count == 4)
-    #expect(!effects.told(of: Peer(200).address).isEmpty)
+    #expect(!effects.rumours(about: Peer(200).address).isEmpty)
   }
 }

@@ -88,7 +88,7 @@ struct RumourQueueTests {
         Rumour(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
       var sent = 0
       for _ in 0..<30 {
-        sent += fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).told(of: peer.address).count
+        sent += fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).rumours(about: peer.address).count
       }
       #expect(sent == expected, "\(peers) peers")
     }

@@ -15,7 +15,7 @@ struct StampPushTests {
     }
     fixture.join(others)
     fixture.receive(.ping(target: Peer(0).address), from: others[0], nonce: 1)
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     return fixture
   }
 
@@ -23,7 +23,7 @@ struct StampPushTests {
   private static func rounds(_ fixture: inout NodeFixture, for duration: Int) -> [Int: Int] {
     var rounds: [Int: Int] = [:]
     for millisecond in 1...duration {
-      let sent = fixture.pass(.milliseconds(1)).sent(.gossip).count
+      let sent = fixture.advance(by: .milliseconds(1)).sent(.gossip).count
       if sent > 0 { rounds[millisecond] = sent }
     }
     return rounds
@@ -47,7 +47,7 @@ struct StampPushTests {
         $0.smallCluster = 0
       }
       fixture.join(Self.others)
-      fixture.pass(.seconds(2))
+      fixture.advance(by: .seconds(2))
       let first = fixture.handle(.setRequested(7, RequestID(1))).sent(.gossip).map(\.to)
       #expect(first.contains(Self.others[0].address) && first.contains(Self.others[7].address))
       others.formUnion(first)
@@ -123,10 +123,10 @@ struct StampPushTests {
     var fixture = Self.fixture()
     fixture.responding = []
     _ = fixture.handle(.setRequested(7, RequestID(1)))
-    fixture.pass(.milliseconds(11))
+    fixture.advance(by: .milliseconds(11))
     let second = fixture.handle(.setRequested(8, RequestID(2)))
     #expect(second.sent(.gossip).count == 4)
-    let later = fixture.pass(.milliseconds(60)).sent(.gossip)
+    let later = fixture.advance(by: .milliseconds(60)).sent(.gossip)
     #expect(later.count == 4)
     #expect(later.allSatisfy { $0.message.stamp.value == 8 })
   }
@@ -135,7 +135,7 @@ struct StampPushTests {
   @Test func `in a stream a write is repeated once, after 30 ms, unless the next one comes first`() {
     var fixture = Self.fixture()
     _ = fixture.handle(.setRequested(0, RequestID(1)))
-    fixture.pass(.milliseconds(9))
+    fixture.advance(by: .milliseconds(9))
     for value in 1...20 {
       #expect(fixture.handle(.setRequested(Int64(value), RequestID(1))).sent(.gossip).count == 4)
       #expect(Self.rounds(&fixture, for: 20) == [:])
@@ -152,7 +152,7 @@ struct StampPushTests {
     var firsts = 0
     for value in 0..<200 {
       firsts += fixture.handle(.setRequested(Int64(value), RequestID(1))).sent(.gossip).count
-      fixture.pass(.milliseconds(20))
+      fixture.advance(by: .milliseconds(20))
     }
     #expect(firsts == 800)
   }
@@ -165,7 +165,7 @@ struct StampPushTests {
       fixture.receive(from: peer)
     }
     // Everybody has it, so pushes now are for the change of members. The node asks the one that left, with the stamp.
-    let pushed = fixture.pass(.milliseconds(35)).sent(.gossip).filter { $0.to != Self.others[2].address }
+    let pushed = fixture.advance(by: .milliseconds(35)).sent(.gossip).filter { $0.to != Self.others[2].address }
     #expect(pushed.count == 8)
   }
 
@@ -187,13 +187,13 @@ struct StampPushTests {
       peer.stamp = Stamp(generation: 1, value: 7)
       fixture.receive(from: peer)
     }
-    let pushed = fixture.pass(.milliseconds(10)).sent(.gossip).map(\.to)
+    let pushed = fixture.advance(by: .milliseconds(10)).sent(.gossip).map(\.to)
     #expect(Set(pushed) == Set(Self.others.suffix(2).map(\.address)))
     for var peer in Self.others {
       peer.stamp = Stamp(generation: 1, value: 7)
       fixture.receive(from: peer)
     }
-    #expect(fixture.pass(.milliseconds(25)).sent(.gossip).isEmpty)
+    #expect(fixture.advance(by: .milliseconds(25)).sent(.gossip).isEmpty)
   }
 
   @Test func `writes within a millisecond travel as the newest only`() {
@@ -201,9 +201,9 @@ struct StampPushTests {
     var sent: [Sent] = []
     for value in 0..<10 {
       sent += fixture.handle(.setRequested(Int64(value), RequestID(1))).sent(.gossip)
-      sent += fixture.pass(.microseconds(100)).sent(.gossip)
+      sent += fixture.advance(by: .microseconds(100)).sent(.gossip)
     }
-    sent += fixture.pass(.milliseconds(1)).sent(.gossip)
+    sent += fixture.advance(by: .milliseconds(1)).sent(.gossip)
     #expect(sent.count == 8)
     #expect(sent.suffix(4).allSatisfy { $0.message.stamp == Stamp(generation: 10, value: 9) })
   }
@@ -215,21 +215,21 @@ struct StampPushTests {
       let effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
       #expect(effects.results.count == 1)
       pushes += effects.sent(.gossip).count + effects.sent(.ping).count
-      pushes += fixture.pass(.milliseconds(1)).sent(.gossip).count
+      pushes += fixture.advance(by: .milliseconds(1)).sent(.gossip).count
     }
     // The burst and five seconds' worth.
     #expect((4_000...4_300).contains(pushes), "\(pushes) in 5 s")
-    #expect(fixture.pass(.seconds(1)).sent.allSatisfy { $0.message.stamp.generation == 5_000 })
+    #expect(fixture.advance(by: .seconds(1)).sent.allSatisfy { $0.message.stamp.generation == 5_000 })
   }
 
   /// A new node uses fan-out, and turns to direct mail about halfway through this storm.
   @Test func `a storm of writes causes as many pushes with two peers as with many`() {
     var fixture = NodeFixture()
     fixture.join(Array(Self.others.prefix(2)))
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     var pushes = 0
     for value in 0..<5_000 {
-      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1))) + fixture.pass(.milliseconds(1))
+      let effects = fixture.handle(.setRequested(Int64(value), RequestID(1))) + fixture.advance(by: .milliseconds(1))
       pushes += effects.sent(.gossip).count + effects.sent(.directMail).count
     }
     // If each round counted as four, there would be half as many.
@@ -239,7 +239,7 @@ struct StampPushTests {
   @Test func `a member that sends an older stamp gets ours in response`() {
     var fixture = Self.fixture()
     _ = fixture.handle(.setRequested(7, RequestID(1)))
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     var peer = Peer(3)
     peer.stamp = .initial
     #expect(fixture.receive(from: peer).sent(.gossip).map(\.to) == [peer.address])
@@ -250,7 +250,7 @@ struct StampPushTests {
   @Test func `a stream of stale datagrams gets no more than a hundred responses a second, and starves no push`() {
     var fixture = Self.fixture()
     _ = fixture.handle(.setRequested(7, RequestID(1)))
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let responses = (0..<1_000).reduce(0) { count, _ in count + fixture.receive(from: Peer(3)).sent(.gossip).count }
     #expect(responses == Settings().replyBurst)
     #expect(fixture.handle(.setRequested(8, RequestID(2))).sent(.gossip).count == 4)
@@ -266,7 +266,7 @@ struct StampPushTests {
   }
 
   @Test func `a cluster of two pushes a write at once, too`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     let effects = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(effects.sent(.gossip, to: Peer(1).address).count == 1)
   }
@@ -275,21 +275,21 @@ struct StampPushTests {
     var fixture = NodeFixture { $0.notifyInterval = .seconds(1000) }
     fixture.join([Peer(1)])
     _ = fixture.handle(.setRequested(7, RequestID(1)))
-    fixture.pass(.milliseconds(100))
+    fixture.advance(by: .milliseconds(100))
     var replies = 0
     for _ in 0..<2_000 {
       replies += fixture.receive(from: Peer(1)).sent(.gossip).count
-      fixture.pass(.milliseconds(1))
+      fixture.advance(by: .milliseconds(1))
     }
     // In two seconds, with those at once.
     #expect((220...262).contains(replies), "\(replies)")
   }
 
   @Test func `a newcomer that is accused before its news has spread is gossiped with its accuser`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     fixture.join([Peer(3)])
     fixture.accuse(Peer(3), by: Peer(2))
-    let told = fixture.pass(.milliseconds(400)).told(of: Peer(3).address).filter { $0.state == .suspect }
+    let told = fixture.advance(by: .milliseconds(400)).rumours(about: Peer(3).address).filter { $0.state == .suspect }
     #expect(!told.isEmpty && told.allSatisfy { $0.accuser != nil }, "\(told)")
   }
 }

@@ -69,21 +69,21 @@ struct AddressBookTests {
   @Test(arguments: [[], ["gone"]])
   func `a node looks for the members of its last run, with or without seeds`(seeds: [String]) {
     var fixture = NodeFixture(lastSeen: [RememberedMember(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
-    #expect(!fixture.pass(.seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
+    #expect(!fixture.advance(by: .seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
   }
 
   @Test func `a failed first join is retried for ever, after 0.1 to 1 s`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     #expect(Self.resolves(fixture.timeline(.milliseconds(4_600))) == [100, 300, 700, 1200, 1700, 2200, 2700, 3700])
-    let later = fixture.pass(.seconds(3_600)).count { if case .resolve = $0 { true } else { false } }
+    let later = fixture.advance(by: .seconds(3_600)).count { if case .resolve = $0 { true } else { false } }
     #expect(later == 3_600)
   }
 
   @Test func `seeds count as silent after 3 s, until a member arrives`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(!fixture.node.health.areSeedsSilent)
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     #expect(fixture.node.health.areSeedsSilent)
     fixture.join([Peer(1)])
     #expect(!fixture.node.health.areSeedsSilent)
@@ -92,7 +92,7 @@ struct AddressBookTests {
   @Test func `a node is not one of its own silent seeds`() {
     var fixture = NodeFixture { $0.seeds = ["self", "other", "unresolved"] }
     for seed in 0...1 { _ = fixture.handle(.resolved(seed: seed, [Peer(seed).address], failure: nil)) }
-    fixture.pass(.seconds(4))
+    fixture.advance(by: .seconds(4))
     #expect(fixture.node.health.reachedSeeds == [0])
   }
 
@@ -123,17 +123,17 @@ struct AddressBookTests {
   @Test func `a member that died is contacted for ever, one that left is not`() {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
     fixture.join((1...3).map { Peer($0) })
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.responding.removeAll { $0 == Peer(1) }
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]).changes(of: Peer(2)) == [.left])
     fixture.responding.removeAll { $0 == Peer(2) }
-    let times = (0..<3).map { _ in fixture.pass(.seconds(15)).sent(.join).map(\.to) }
+    let times = (0..<3).map { _ in fixture.advance(by: .seconds(15)).sent(.join).map(\.to) }
     #expect(times.allSatisfy { $0.contains(Peer(1).address) && !$0.contains(Peer(2).address) })
     // It is forgotten but not given up. That is what heals a partition that lasts longer than any memory.
-    fixture.pass(.seconds(60))
+    fixture.advance(by: .seconds(60))
     #expect(fixture.member(Peer(1)) == nil)
-    #expect(fixture.pass(.seconds(15)).sent(.join).contains { $0.to == Peer(1).address })
+    #expect(fixture.advance(by: .seconds(15)).sent(.join).contains { $0.to == Peer(1).address })
   }
 
   @Test func `a large cluster contacts a long book no more often than a small one`() {
@@ -141,8 +141,8 @@ struct AddressBookTests {
       var fixture = NodeFixture()
       fixture.join((1...peers + 1).map { Peer($0) })
       fixture.responding.removeAll { $0 == Peer(1) }
-      #expect(fixture.pass(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
-      let contacts = fixture.pass(.seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
+      #expect(fixture.advance(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
+      let contacts = fixture.advance(by: .seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
       // Each second, with a chance of 4 * entries / alive.
       #expect(expected.contains(contacts), "\(contacts) with \(peers)")
     }
@@ -153,7 +153,7 @@ struct AddressBookTests {
     let contact = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)).sent(.join)
     fixture.responding = [Peer(1)]
     fixture.receive(.ack, from: Peer(1), nonce: contact[0].message.nonce, rumours: [Peer(1).record()])
-    let resolves = fixture.pass(.seconds(200)).count { if case .resolve = $0 { true } else { false } }
+    let resolves = fixture.advance(by: .seconds(200)).count { if case .resolve = $0 { true } else { false } }
     #expect((8...35).contains(resolves), "\(resolves) in 200 s")
   }
 
@@ -163,8 +163,8 @@ struct AddressBookTests {
     var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["seed"] }
     fixture.join([Peer(2), Peer(3)])
     _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    fixture.pass(.seconds(2))
-    for _ in 0..<20 { #expect(fixture.pass(.seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
+    fixture.advance(by: .seconds(2))
+    for _ in 0..<20 { #expect(fixture.advance(by: .seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
   }
 
   @Test func `an address that a seed's name no longer has is no missing seed`() {
@@ -172,7 +172,7 @@ struct AddressBookTests {
     fixture.join([Peer(2)])
     for (listed, isMissing) in [([Peer(1), Peer(2)], true), ([Peer(2)], false)] {
       _ = fixture.handle(.resolved(seed: 0, listed.map(\.address), failure: nil))
-      fixture.pass(.seconds(1))
+      fixture.advance(by: .seconds(1))
       #expect(fixture.node.lifecycle.book.hasMissingNodes(fixture.node.context) == isMissing)
     }
   }
@@ -181,26 +181,26 @@ struct AddressBookTests {
     let lost = (10..<60).map { RememberedMember(address: Peer($0).address, lost: nil) }
     var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["service"] }
     fixture.join([Peer(1), Peer(2)])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let alias = Peer(77).address
     let contact = try #require(fixture.handle(.resolved(seed: 0, [alias], failure: nil)).sent(.join, to: alias).first)
     fixture.receive(.ack, from: Peer(1), source: alias, nonce: contact.message.nonce)
     // It only has its turn, as one entry in 51.
-    #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count <= 2)
+    #expect(fixture.advance(by: .seconds(10)).sent(.join, to: alias).count <= 2)
     fixture.responding = [Peer(2)]
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
-    #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count >= 10)
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(by: .seconds(10)).sent(.join, to: alias).count >= 10)
   }
 
   @Test func `a member that dies before it has acknowledged a probe is contacted, too`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
-    fixture.elsewhere = [Peer(2)]
+    fixture.indirectlyReachable = [Peer(2)]
     fixture.receive(from: Peer(1), rumours: [Peer(2).record()])
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(2)) != nil })
-    fixture.elsewhere = []
-    #expect(fixture.pass(atMost: .seconds(60)) { $0.member(Peer(2))?.status == .dead })
-    #expect(fixture.pass(.seconds(5)).sent(.join, to: Peer(2).address).count == 5)
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(2)) != nil })
+    fixture.indirectlyReachable = []
+    #expect(fixture.advance(atMost: .seconds(60)) { $0.member(Peer(2))?.status == .dead })
+    #expect(fixture.advance(by: .seconds(5)).sent(.join, to: Peer(2).address).count == 5)
   }
 
   @Test func `a node contacts no unusable seed address, nor itself once it has joined`() {
@@ -220,7 +220,7 @@ struct AddressBookTests {
     let first = try #require(fixture.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join).first)
     // It comes back to us, from the balancer.
     _ = fixture.handle(.received(Wire.encode(first.message, cluster: NodeFixture.cluster), from: balancer))
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     #expect(fixture.status.state == .ready(.first))
     let again = fixture.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join, to: balancer)
     #expect(again.count == 1)
@@ -263,28 +263,28 @@ struct AddressBookTests {
   }
 
   @Test func `a lost member that responds leaves the address book`() throws {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     fixture.responding.removeAll { $0 == Peer(1) }
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     #expect(fixture.node.lifecycle.book.lostMembers.map(\.address) == [Peer(1).address])
     var returned = Peer(1)
     returned.incarnation += 1_000
     returned.cookie += 1_000
     fixture.join([returned])
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(fixture.member(returned)?.status == .alive)
     #expect(fixture.node.lifecycle.book.lostMembers.isEmpty)
   }
 
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never responds.
   @Test func `a node that is only reported as alive is not listed, and stays in the address book`() throws {
-    var fixture = NodeFixture.settled(2) { $0.tombstoneLifetime = .seconds(600) }
+    var fixture = NodeFixture.settled(peers: 2) { $0.tombstoneLifetime = .seconds(600) }
     fixture.responding = []
     fixture.time += 700_000_000
     _ = fixture.handle(.timePassed)
     fixture.join([Peer(2)])
     #expect(fixture.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address).count == 1)
-    let effects = fixture.pass(.seconds(30))
+    let effects = fixture.advance(by: .seconds(30))
     #expect(fixture.member(Peer(1)) == nil)
     #expect(!effects.sent(.join, to: Peer(1).address).isEmpty)
   }

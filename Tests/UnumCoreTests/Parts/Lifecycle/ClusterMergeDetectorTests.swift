@@ -34,13 +34,13 @@ struct ClusterMergeDetectorTests {
   ) throws {
     var fixture = NodeFixture { $0.addressBookSize = 1 }
     fixture.join([Peer(1), Peer(2), Peer(3)])
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     for lost in [Peer(2), Peer(3)] {
       fixture.responding.removeAll { $0.address == lost.address }
-      let isDead = fixture.pass(atMost: .seconds(60)) { $0.member(lost)?.status == .dead }
+      let isDead = fixture.advance(atMost: .seconds(60)) { $0.member(lost)?.status == .dead }
       try #require(isDead)
     }
-    let contact = try #require(fixture.pass(.seconds(2)).sent(.join, to: Peer(3).address).last)
+    let contact = try #require(fixture.advance(by: .seconds(2)).sent(.join, to: Peer(3).address).last)
     var (first, second) = (Peer(3), Peer(follower))
     first.incarnation += 1
     second.incarnation += 1

@@ -10,7 +10,7 @@ struct GracefulLeaveTests {
   private static func fixture(_ peers: Int, responding: Bool = true) -> NodeFixture {
     var fixture = NodeFixture()
     if peers > 0 { fixture.join((1...peers).map { Peer($0) }, responding: responding) }
-    fixture.pass(.milliseconds(300))
+    fixture.advance(by: .milliseconds(300))
     return fixture
   }
 
@@ -22,7 +22,7 @@ struct GracefulLeaveTests {
   @Test func `a node that knows only dead members leaves at once`() {
     var fixture = Self.fixture(1)
     fixture.responding = []
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     #expect(Self.left(fixture.handle(.leaveRequested)) == [0])
   }
 
@@ -32,7 +32,9 @@ struct GracefulLeaveTests {
     let first = fixture.handle(.leaveRequested)
     #expect(Self.left(first) == [])
     #expect(first.sent(.ping).count == min(peers, 4))
-    #expect(first.sent(.ping).allSatisfy { $0.message.rumours.first == fixture.own && fixture.own.state == .left })
+    #expect(
+      first.sent(.ping).allSatisfy { $0.message.rumours.first == fixture.ownRecord && fixture.ownRecord.state == .left }
+    )
     let rest = fixture.timeline(.milliseconds(20))
     #expect(rest.compactMap { Self.left([$0.effect]).first } == [confirmed])
   }
@@ -51,10 +53,10 @@ struct GracefulLeaveTests {
 
   @Test func `an ack for a ping from before the goodbye does not confirm it`() throws {
     var fixture = Self.fixture(1, responding: false)
-    let asked = try #require(fixture.pass(.milliseconds(500)).sent(.ping, to: Peer(1).address).last)
+    let asked = try #require(fixture.advance(by: .milliseconds(500)).sent(.ping, to: Peer(1).address).last)
     #expect(Self.left(fixture.handle(.leaveRequested)) == [])
     #expect(Self.left(fixture.receive(.ack, from: Peer(1), nonce: asked.message.nonce)) == [])
-    #expect(Self.left(fixture.pass(.seconds(3))) == [0])
+    #expect(Self.left(fixture.advance(by: .seconds(3))) == [0])
   }
 
   @Test func `a node that nobody hears says goodbye ten times, and stops after a second`() {
@@ -69,7 +71,7 @@ struct GracefulLeaveTests {
 
   @Test func `a goodbye carries the last stamp, and says not ready`() {
     var fixture = Self.fixture(3)
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     _ = fixture.handle(.setRequested(9, RequestID(1)))
     let effects = fixture.handle(.leaveRequested)
     #expect(effects.sent(.ping).allSatisfy { $0.message.stamp == Stamp(generation: 1, value: 9) })
@@ -80,7 +82,7 @@ struct GracefulLeaveTests {
   @Test func `a leaving node accuses nobody, contacts nobody and notifies nobody`() {
     var fixture = Self.fixture(3, responding: false)
     _ = fixture.handle(.leaveRequested)
-    let effects = fixture.pass(.seconds(20))
+    let effects = fixture.advance(by: .seconds(20))
     #expect(effects.reports.allSatisfy { if case .memberChanged = $0 { false } else { true } })
     #expect(effects.sent(.join).isEmpty)
     #expect(!effects.contains { if case .notify = $0 { true } else { false } })
@@ -90,7 +92,7 @@ struct GracefulLeaveTests {
     var fixture = Self.fixture(1)
     _ = fixture.handle(.leaveRequested)
     _ = fixture.handle(.leaveRequested)
-    #expect(Self.left(fixture.pass(.seconds(3))) == [1])
+    #expect(Self.left(fixture.advance(by: .seconds(3))) == [1])
   }
 
   @Test func `a leaving node whose list is full keeps its own record`() {
@@ -98,7 +100,7 @@ struct GracefulLeaveTests {
     fixture.join((1...4).map { Peer($0) }, responding: false)
     _ = fixture.handle(.leaveRequested)
     fixture.meet([Peer(9)], reportedBy: Peer(1))
-    #expect(fixture.own.state == .left)
+    #expect(fixture.ownRecord.state == .left)
     #expect(fixture.member(Peer(9)) == nil)
     #expect(fixture.status.counters.dropCount(.full) == 1)
   }

@@ -26,7 +26,7 @@ struct IncompatiblePeerTests {
   @discardableResult
   private static func receive(_ bytes: [UInt8], on fixture: inout NodeFixture, seconds: Int = 0) -> [Effect] {
     (0..<seconds).reduce(fixture.handle(.received(bytes, from: seed.address))) { effects, _ in
-      effects + fixture.pass(.seconds(1)) + fixture.handle(.received(bytes, from: seed.address))
+      effects + fixture.advance(by: .seconds(1)) + fixture.handle(.received(bytes, from: seed.address))
     }
   }
 
@@ -75,7 +75,7 @@ struct IncompatiblePeerTests {
 
   @Test func `a node that went on alone stays ready, and says what it goes on without`() {
     var fixture = Self.fixture()
-    fixture.pass(.seconds(4))
+    fixture.advance(by: .seconds(4))
     Self.receive(Self.otherVersion, on: &fixture)
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
     #expect(fixture.node.state == .ready(.alone))
@@ -102,7 +102,7 @@ struct IncompatiblePeerTests {
   @Test func `only seeds block a node, and the operator can turn that off`() {
     var fixture = Self.fixture()
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
-    fixture.pass(.seconds(4))
+    fixture.advance(by: .seconds(4))
     #expect(fixture.node.state == .ready(.alone))
     #expect(fixture.node.health.incompatiblePeer == nil)
     var alone = Self.fixture { $0.startsAlone = true }
@@ -110,7 +110,7 @@ struct IncompatiblePeerTests {
     var told: [Report] = []
     for _ in 0..<3 {
       told += alone.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
-      told += alone.pass(.seconds(2)).reports
+      told += alone.advance(by: .seconds(2)).reports
     }
     told.removeAll { if case .summary = $0 { true } else { false } }
     #expect(told == [.ready(.alone)])
@@ -121,7 +121,7 @@ struct IncompatiblePeerTests {
   @Test func `a seed that responds from another of its addresses counts too, if it repeats what we asked`() {
     var fixture = Self.fixture()
     let elsewhere = Peer(2).address
-    let asked = Self.datagrams(fixture.pass(.seconds(1)), to: Self.seed.address)
+    let asked = Self.datagrams(fixture.advance(by: .seconds(1)), to: Self.seed.address)
     let other = Header(cluster: Hash.of("other"))
     for request in [[1, 2, 3], []] as [[UInt8]] {
       _ = fixture.handle(.received(other.response(to: request), from: elsewhere))
@@ -130,11 +130,11 @@ struct IncompatiblePeerTests {
     _ = fixture.handle(.received(other.response(to: asked[1]), from: elsewhere))
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
-    let contact = fixture.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
+    let contact = fixture.advance(by: .seconds(2)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
     replaced.isAuthoritative = false
     _ = fixture.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(fixture.node.state.unreadyReason == nil)
   }
 
@@ -154,11 +154,11 @@ struct IncompatiblePeerTests {
     var member = Peer(2)
     member.isAuthoritative = false
     fixture.join([member])
-    fixture.pass(.milliseconds(2_900))
+    fixture.advance(by: .milliseconds(2_900))
     Self.receive(Self.otherVersion, on: &fixture)
-    #expect(fixture.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
+    #expect(fixture.advance(by: .milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.version(9), Self.seed.address)))
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     #expect(fixture.node.state == .ready(.synchronised))
   }
 
@@ -169,10 +169,10 @@ struct IncompatiblePeerTests {
     var mended = fixture
     mended.join([Self.seed])
     #expect(mended.node.health.incompatiblePeer == nil)
-    fixture.pass(.milliseconds(9_999))
+    fixture.advance(by: .milliseconds(9_999))
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.otherKey, Self.seed.address))
     #expect(fixture.node.state == .ready(.synchronised))
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.health.incompatiblePeer == nil)
   }
@@ -182,7 +182,7 @@ struct IncompatiblePeerTests {
     harness.start("a")
     harness.start("b", seeds: ["a", "c"])
     harness.run(.seconds(30))
-    harness.change = { $0.cluster = "other" }
+    harness.configure = { $0.cluster = "other" }
     harness.start("c")
     harness.run(.seconds(3))
     let seed = IncompatiblePeer(.cluster, Harness.address("c"))
@@ -199,7 +199,7 @@ struct IncompatiblePeerTests {
     harness.run(.seconds(5))
     harness.set("a", 7)
     harness.run(.seconds(1))
-    harness.change = { $0.cluster = "the next version's" }
+    harness.configure = { $0.cluster = "the next version's" }
     return harness
   }
 
@@ -229,11 +229,11 @@ struct IncompatiblePeerTests {
     var seeds = [Peer(1), Peer(2)]
     for index in seeds.indices { seeds[index].isAuthoritative = false }
     fixture.join([seeds[0]])
-    fixture.pass(.seconds(5))
+    fixture.advance(by: .seconds(5))
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.version(9), Peer(2).address)))
     fixture.join([seeds[1]])
     #expect(fixture.node.state.unreadyReason == .starting)
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(fixture.node.state == .ready(.synchronised))
   }
 
@@ -254,7 +254,7 @@ struct IncompatiblePeerTests {
     member.isBlockedBySeed = true
     let effects = fixture.join([member])
     #expect(effects.unreadyReasons.contains(.blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address))))
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.peerIsItselfBlocked, member.address)))
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.peerIsItselfBlocked, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
@@ -262,7 +262,7 @@ struct IncompatiblePeerTests {
     let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isBlockedBySeed) == [false])
     fixture.responding = [member]
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(fixture.node.state == .ready(.synchronised))
   }
 
@@ -275,14 +275,14 @@ struct IncompatiblePeerTests {
     forged.sender.isBlockedBySeed = true
     var other = Self.fixture()
     _ = other.handle(.received(Wire.encode(forged, cluster: NodeFixture.cluster), from: Peer(9).address))
-    other.pass(.seconds(4))
+    other.advance(by: .seconds(4))
     #expect(other.node.state == .ready(.alone))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
     var first = NodeFixture()
     var alone = Self.fixture()
-    alone.pass(.seconds(4))
+    alone.advance(by: .seconds(4))
     var newcomer = Peer(3)
     newcomer.isAuthoritative = false
     newcomer.isBlockedBySeed = true
@@ -290,7 +290,7 @@ struct IncompatiblePeerTests {
     alone.join([newcomer])
     #expect(first.node.state == .ready(.synchronised))
     #expect(alone.node.state == .ready(.synchronised))
-    first.pass(.seconds(2))
+    first.advance(by: .seconds(2))
     let ack = first.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [true])
   }
@@ -298,7 +298,7 @@ struct IncompatiblePeerTests {
   @Test func `two clusters that name each other as seeds exchange a few bytes a second and nothing else`() {
     var harness = Harness()
     harness.start("a")
-    harness.change = { $0.cluster = "other" }
+    harness.configure = { $0.cluster = "other" }
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(60))
     let sent = harness.log.filter { if case .send = $0.effect { true } else { false } }

@@ -12,31 +12,31 @@ struct MovingTests {
   }
 
   @Test func `a node that hears nobody accuses nobody`() {
-    var fixture = NodeFixture.settled(3)
-    fixture.pass(.milliseconds(10))
+    var fixture = NodeFixture.settled(peers: 3)
+    fixture.advance(by: .milliseconds(10))
     fixture.responding = []
-    #expect(Self.accusations(fixture.pass(.seconds(20))) == [])
+    #expect(Self.accusations(fixture.advance(by: .seconds(20))) == [])
   }
 
   /// A join may come through a seed's address, while the one that we advertise leads nowhere.
   @Test func `a node that hears only joins accuses no other member`() {
-    var fixture = NodeFixture.settled(3)
-    fixture.pass(.milliseconds(10))
+    var fixture = NodeFixture.settled(peers: 3)
+    fixture.advance(by: .milliseconds(10))
     fixture.responding = []
     var effects: [Effect] = []
     for _ in 0..<50 {
       effects += fixture.receive(.join, from: Peer(1), nonce: 1, padded: Wire.introductionSize)
-      effects += fixture.pass(.milliseconds(200))
+      effects += fixture.advance(by: .milliseconds(200))
     }
     #expect(effects.changes(of: Peer(2)).contains(.suspect))
     #expect(Self.accusations(effects).allSatisfy { $0.address == Peer(1).address })
   }
 
   @Test func `a node that hears again does not spread what it thought while it was deaf`() {
-    var fixture = NodeFixture.settled(3)
-    fixture.pass(.milliseconds(10))
+    var fixture = NodeFixture.settled(peers: 3)
+    fixture.advance(by: .milliseconds(10))
     fixture.responding = []
-    fixture.pass(.seconds(20))
+    fixture.advance(by: .seconds(20))
     let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).filter {
       ![$0].sent(.ack).isEmpty
     }
@@ -44,23 +44,23 @@ struct MovingTests {
   }
 
   @Test func `a node that hears one member accuses the others`() {
-    var fixture = NodeFixture.settled(3)
+    var fixture = NodeFixture.settled(peers: 3)
     fixture.responding = [Peer(1)]
-    let accused = Self.accusations(fixture.pass(.seconds(20))).map(\.address)
+    let accused = Self.accusations(fixture.advance(by: .seconds(20))).map(\.address)
     #expect(Set(accused) == [Peer(2).address, Peer(3).address])
   }
 
   @Test func `a dead member that sends from elsewhere returns only by responding at its address`() throws {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     fixture.responding = [Peer(2)]
-    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     var peer = Peer(1)
     peer.incarnation += 1
     var effects = fixture.receive(from: peer, source: Self.new.address, rumours: [peer.record()])
     effects += fixture.receive(
       .ping(target: Peer(0).address), from: peer, source: Self.new.address, nonce: 1, rumours: [peer.record()],
       padded: Wire.introductionSize)
-    effects += fixture.pass(.milliseconds(100))
+    effects += fixture.advance(by: .milliseconds(100))
     #expect(effects.changes(of: peer) == [])
     let ping = try #require(effects.sent(.ping, to: peer.address).last)
     let afterAck = fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
@@ -91,15 +91,15 @@ struct MovingTests {
 
   @Test(arguments: 1...5)
   func `a node that moves to the address of a former member does not suspect itself`(member: Int) {
-    var fixture = NodeFixture.settled(5)
+    var fixture = NodeFixture.settled(peers: 5)
     fixture.responding = []
     _ = fixture.handle(.moved(to: Identity(address: Peer(member).address, name: "self", httpPort: 8080)))
-    #expect(fixture.pass(.seconds(20)).changes(of: Peer(member)).isEmpty)
-    #expect(fixture.own.state == .alive)
+    #expect(fixture.advance(by: .seconds(20)).changes(of: Peer(member)).isEmpty)
+    #expect(fixture.ownRecord.state == .alive)
   }
 
   @Test func `a node does not move to its own address, to an unusable one, or while it leaves`() {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     for address in [Peer(0).address, Address(ipv4: 0, port: 7946)] {
       _ = fixture.handle(.moved(to: Identity(address: address, name: "self", httpPort: 8080)))
     }

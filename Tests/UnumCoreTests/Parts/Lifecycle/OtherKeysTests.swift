@@ -22,14 +22,14 @@ struct OtherKeysTests {
     _ reason: DropReason, _ incompatibility: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     let incompatiblePeer = IncompatiblePeer(incompatibility, Self.seed.address)
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(incompatiblePeer))
     #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.notReady(.blockedByPeer(incompatiblePeer))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
-      fixture.pass(.seconds(9))
+      fixture.advance(by: .seconds(9))
       _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     }
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(incompatiblePeer))
@@ -40,7 +40,7 @@ struct OtherKeysTests {
     _ reason: DropReason, _ incompatibility: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
-    fixture.pass(.seconds(11))
+    fixture.advance(by: .seconds(11))
     for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
     #expect(fixture.node.state == .ready(.alone))
     #expect(fixture.handle(.setRequested(1, RequestID(1))).results == [.done(Stamp(generation: 1, value: 1))])
@@ -55,7 +55,7 @@ struct OtherKeysTests {
     other.isAuthoritative = isAuthoritative
     fixture.join([other])
     for _ in 0..<20 {
-      fixture.pass(.seconds(1))
+      fixture.advance(by: .seconds(1))
       _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     }
     let blocked = UnreadyReason.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
@@ -65,7 +65,7 @@ struct OtherKeysTests {
   /// A join is longer than the datagram that caused it, and the address may be forged.
   @Test func `a seed with another key is contacted once a second, and an unverified peer never`() {
     var fixture = Self.fixture()
-    fixture.pass(.seconds(11))
+    fixture.advance(by: .seconds(11))
     func contacts(_ address: Address) -> Int {
       (0..<50).reduce(0) { count, _ in
         count + fixture.handle(.datagramDropped(.encrypted, from: address)).sent.count { $0.to == address }
@@ -78,7 +78,7 @@ struct OtherKeysTests {
   @Test func `a seed that left and returns with another key is contacted, and an active one is not`() {
     var fixture = Self.fixture()
     fixture.join([Self.seed])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let unreadable = Event.datagramDropped(.encrypted, from: Self.seed.address)
     #expect(fixture.handle(unreadable).sent(.join).isEmpty)
     fixture.receive(from: Self.seed, rumours: [Self.seed.record(.left)])

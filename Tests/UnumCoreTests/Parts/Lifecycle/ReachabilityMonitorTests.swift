@@ -23,9 +23,9 @@ struct ReachabilityMonitorTests {
     var millisecond = 0
     let end = Int(duration.microseconds / 1000)
     while millisecond < end {
-      let quiet = min(fixture.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
+      let quiet = min(fixture.millisecondsToNextEvent, (notices.first?.at ?? end) - millisecond, end - millisecond)
       millisecond += quiet
-      var effects = fixture.pass(.milliseconds(quiet))
+      var effects = fixture.advance(by: .milliseconds(quiet))
       while notices.first?.at == millisecond {
         effects += fixture.receive(.notice(why), from: Peer(1), nonce: notices.removeFirst().nonce)
       }
@@ -102,7 +102,7 @@ struct ReachabilityMonitorTests {
     #expect(effects.states == [.ready(.synchronised)])
     #expect(fixture.status.state.addressComplaint?.problem == nil)
     // If the address is refused again, the node reports that at once.
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     _ = Self.refused(&fixture, for: .seconds(15))
     #expect(fixture.node.health.state.addressComplaint == Self.told)
   }
@@ -134,7 +134,7 @@ struct ReachabilityMonitorTests {
       fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1)
       let contact = fixture.handle(.resolved(seed: 0, [Peer(3).address], failure: nil)).sent(.join)[0]
       fixture.receive(.notice(.unreachable), from: Peer(3), nonce: contact.message.nonce)
-      #expect(fixture.pass(.milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
+      #expect(fixture.advance(by: .milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
     }
     #expect(fixture.status.state.addressComplaint?.problem == nil)
     #expect(fixture.status.counters.addressNotices == 40)
@@ -191,7 +191,7 @@ struct ReachabilityMonitorTests {
     var refusals = 0
     var unready = 0
     for _ in 1...60_000 {
-      for sent in fixture.pass(.milliseconds(1)).sent(.join, to: Peer(1).address) {
+      for sent in fixture.advance(by: .milliseconds(1)).sent(.join, to: Peer(1).address) {
         fixture.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
         refusals += 1
       }
@@ -230,10 +230,10 @@ struct ReachabilityMonitorTests {
 
   @Test func `a node that is alone or leaving does not check its address`() {
     var fixture = NodeFixture()
-    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    #expect(fixture.advance(by: .seconds(30)).sent(.join).isEmpty)
     fixture.join([Peer(1)])
     _ = fixture.handle(.leaveRequested)
-    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    #expect(fixture.advance(by: .seconds(30)).sent(.join).isEmpty)
     #expect(fixture.node.state.unreadyReason == .leaving)
   }
 
@@ -263,10 +263,10 @@ struct ReachabilityMonitorTests {
     let said = { (effects: [Effect]) in effects.states.map(\.readiness) }
     #expect(fixture.node.state.unreadyReason == .starting)
     #expect(said(fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
-    #expect(said(fixture.pass(.seconds(4))) == [.alone])
-    #expect(said(fixture.pass(.seconds(4))) == [])
+    #expect(said(fixture.advance(by: .seconds(4))) == [.alone])
+    #expect(said(fixture.advance(by: .seconds(4))) == [])
     #expect(said(fixture.handle(.leaveRequested)) == [.leaving])
-    #expect(said(fixture.pass(.seconds(4))) == [])
+    #expect(said(fixture.advance(by: .seconds(4))) == [])
   }
 
   @Test func `a node that no member pings asks three members a second apart, then one every five seconds`() {

@@ -28,8 +28,8 @@ struct ReadinessGateTests {
   }
 
   private static func expectReady(_ fixture: inout NodeFixture, _ readiness: Connectivity, after milliseconds: Int) {
-    #expect(Self.readiness(fixture.pass(.milliseconds(milliseconds - 1))) == [])
-    #expect(Self.readiness(fixture.pass(.milliseconds(1))) == [readiness])
+    #expect(Self.readiness(fixture.advance(by: .milliseconds(milliseconds - 1))) == [])
+    #expect(Self.readiness(fixture.advance(by: .milliseconds(1))) == [readiness])
   }
 
   private static func readiness(_ effects: [Effect]) -> [Connectivity] {
@@ -46,10 +46,10 @@ struct ReadinessGateTests {
     var fixture = Self.fixture(seeds: 0)
     let early = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
     #expect(early.map(\.message.sender.isAuthoritative) == [false])
-    fixture.pass(.milliseconds(1_499))
+    fixture.advance(by: .milliseconds(1_499))
     let late = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 2).sent(.ack)
     #expect(late.map(\.message.sender.isAuthoritative) == [false])
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     let over = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack)
     #expect(over.map(\.message.sender.isAuthoritative) == [true])
 
@@ -64,7 +64,7 @@ struct ReadinessGateTests {
     var fixture = Self.lookedUp()
     fixture.join([Self.newcomer(1)])
     let isAuthoritative = [2_999, 1].flatMap { wait in
-      fixture.pass(.milliseconds(wait))
+      fixture.advance(by: .milliseconds(wait))
       return fixture.receive(.ping(target: Peer(0).address), from: Self.newcomer(1), nonce: 1).sent(.ack)
     }
     #expect(isAuthoritative.map(\.message.sender.isAuthoritative) == [false, true])
@@ -97,7 +97,7 @@ struct ReadinessGateTests {
     let contact = try #require(fixture.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
     _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: Peer(0).address))
     Self.expectReady(&fixture, .first, after: 3_000)
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(!fixture.node.health.areSeedsSilent)
   }
 
@@ -120,17 +120,17 @@ struct ReadinessGateTests {
   func `a node waits for three seconds from the end of the slowest first look-up`(failure: String?) {
     var fixture = Self.fixture(seeds: 2)
     _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    #expect(Self.readiness(fixture.pass(.seconds(10))) == [])
+    #expect(Self.readiness(fixture.advance(by: .seconds(10))) == [])
     _ = fixture.handle(.resolved(seed: 1, failure == nil ? [Peer(2).address] : [], failure: failure))
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
     Self.expectReady(&fixture, .alone, after: 2_000)
-    #expect(Self.readiness(fixture.pass(.seconds(10))) == [])
+    #expect(Self.readiness(fixture.advance(by: .seconds(10))) == [])
   }
 
   @Test(arguments: [false, true]) func `a node waits for 30 s at most`(isLookedUp: Bool) {
     var fixture = Self.fixture(seeds: 1)
-    fixture.pass(.seconds(29))
+    fixture.advance(by: .seconds(29))
     if isLookedUp { _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)) }
     Self.expectReady(&fixture, .alone, after: 1_000)
   }
@@ -143,14 +143,14 @@ struct ReadinessGateTests {
     }
     #expect(fixture.node.state.unreadyReason == .starting)
     #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
-    let waited = fixture.pass(.seconds(60))
+    let waited = fixture.advance(by: .seconds(60))
     #expect(waited.results == [.notReady(.withoutMajority(met: 1, needed: 3))])
     fixture.join([Self.newcomer(2)])
     #expect(fixture.handle(.setRequested(7, RequestID(2))).results == [.notReady(.withoutMajority(met: 2, needed: 3))])
     #expect(Self.readiness(fixture.join([Self.newcomer(3)])) == [.synchronised])
     // Readiness is never taken back.
     fixture.responding = []
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     #expect(fixture.node.state == .ready(.alone))
   }
 
@@ -176,7 +176,7 @@ struct ReadinessGateTests {
       $0.size = 3
       $0.seeds = seeds
     }
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(fixture.handle(.setRequested(8, RequestID(1))).results == [.notReady(.withoutMajority(met: 1, needed: 2))])
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
@@ -187,7 +187,7 @@ struct ReadinessGateTests {
     var fixture = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
     for _ in 0..<100 {
       _ = fixture.handle(.datagramDropped(.unencrypted, from: Self.seed.address))
-      #expect(Self.readiness(fixture.pass(.seconds(2))) == [])
+      #expect(Self.readiness(fixture.advance(by: .seconds(2))) == [])
     }
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.noKey, Self.seed.address)))
     var joined = fixture
@@ -214,7 +214,7 @@ struct ReadinessGateTests {
       Self.expectReady(&fixture, expected, after: 3_000)
     }
     var notified = Self.lookedUp { $0.size = 3 }
-    notified.pass(.seconds(5))
+    notified.advance(by: .seconds(5))
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
     // A notify is no substitute: whoever posts it may be out of reach for our writes.
     #expect(Self.readiness(effects) == [])
@@ -225,7 +225,7 @@ struct ReadinessGateTests {
     var fixture = NodeFixture()
     var effects = fixture.join([Peer(1)])
     fixture.responding = []
-    effects += fixture.pass(.seconds(20))
+    effects += fixture.advance(by: .seconds(20))
     #expect(effects.states == [.ready(.synchronised), .ready(.alone)])
     #expect(Self.readiness(effects) == [])
     #expect(fixture.status.state == .ready(.alone))
@@ -238,7 +238,7 @@ struct ReadinessGateTests {
     ) throws
   {
     var fixture = Self.fixture(seeds: seeds)
-    fixture.pass(.milliseconds(100))
+    fixture.advance(by: .milliseconds(100))
     #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
     #expect(fixture.handle(.setRequested(8, RequestID(2))).results.isEmpty)
     var peer = Self.seed
@@ -252,8 +252,8 @@ struct ReadinessGateTests {
   @Test func `a write that waits is accepted after 3 s if no seed responds, and later ones never wait`() {
     var fixture = Self.lookedUp()
     #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
-    #expect(fixture.pass(.milliseconds(2_999)).results.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).results == [.done(Stamp(generation: 1, value: 7))])
+    #expect(fixture.advance(by: .milliseconds(2_999)).results.isEmpty)
+    #expect(fixture.advance(by: .milliseconds(1)).results == [.done(Stamp(generation: 1, value: 7))])
     #expect(fixture.handle(.setRequested(8, RequestID(2))).results == [.done(Stamp(generation: 2, value: 8))])
   }
 
@@ -261,8 +261,8 @@ struct ReadinessGateTests {
     var fixture = Self.fixture(seeds: 1)
     for request in 1...2 as ClosedRange<UInt64> {
       _ = fixture.handle(.setRequested(7, RequestID(request)))
-      #expect(fixture.pass(.milliseconds(3_999)).results.isEmpty)
-      #expect(fixture.pass(.milliseconds(1)).results == [.notReady(.starting)])
+      #expect(fixture.advance(by: .milliseconds(3_999)).results.isEmpty)
+      #expect(fixture.advance(by: .milliseconds(1)).results == [.notReady(.starting)])
     }
     #expect(fixture.join([Peer(1)]).results.isEmpty)
     #expect(fixture.node.stamp == .initial)
@@ -273,7 +273,7 @@ struct ReadinessGateTests {
     _ = fixture.handle(.setRequested(1, RequestID(1)))
     _ = fixture.handle(.setRequested(2, RequestID(2)))
     #expect(fixture.handle(.setRequested(3, RequestID(3))).results == [.overloaded])
-    #expect(fixture.pass(.seconds(2)).results.count == 2)
+    #expect(fixture.advance(by: .seconds(2)).results.count == 2)
   }
 
   @Test func `a notify never waits, and a write that waits goes on top of it`() {
@@ -281,7 +281,7 @@ struct ReadinessGateTests {
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     let stamp = Stamp(generation: 5, value: 5)
     #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).results == [.done(stamp)])
-    #expect(fixture.pass(.seconds(2)).results == [.done(Stamp(generation: 6, value: 7))])
+    #expect(fixture.advance(by: .seconds(2)).results == [.done(Stamp(generation: 6, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {
@@ -292,7 +292,8 @@ struct ReadinessGateTests {
       let contact = try #require(effects.sent(.join, to: seed.address).last)
       fixture.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
     }
-    let effects = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.pass(.milliseconds(10))
+    let effects =
+      fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.advance(by: .milliseconds(10))
     seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
     try respond(&fixture, effects)
     #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
@@ -306,7 +307,7 @@ struct ReadinessGateTests {
     var fixture = Self.lookedUp { $0.hasDisk = true }
     _ = fixture.handle(.storeFailed("x"))
     #expect(fixture.node.state.readiness == .unready)
-    fixture.pass(.seconds(3))
+    fixture.advance(by: .seconds(3))
     #expect(fixture.node.state.readiness == .alone)
   }
 
@@ -316,7 +317,7 @@ struct ReadinessGateTests {
       $0.size = 1
       $0.seeds = seeds
     }
-    fixture.pass(.milliseconds(1))
+    fixture.advance(by: .milliseconds(1))
     #expect(fixture.node.lifecycle.gate.isAuthoritative == (seeds.isEmpty && lastSeen.isEmpty))
   }
 }

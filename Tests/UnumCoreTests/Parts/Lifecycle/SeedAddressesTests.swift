@@ -70,7 +70,7 @@ struct SeedAddressesTests {
     fixture.join([Peer(900)])
     _ = fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))
     _ = fixture.handle(.resolved(seed: 1, [Peer(800).address], failure: nil))
-    let tried = contacts(fixture.pass(.seconds(1)))
+    let tried = contacts(fixture.advance(by: .seconds(1)))
     #expect(tried.count >= 160)
     #expect(tried.count { $0 == Peer(800).address } <= 2)
   }
@@ -80,7 +80,7 @@ struct SeedAddressesTests {
     fixture.join([Peer(900)])
     var tried = contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil)))
     for _ in 0..<15 {
-      let more = contacts(fixture.pass(.milliseconds(100)))
+      let more = contacts(fixture.advance(by: .milliseconds(100)))
       // Its own timer, the seed's turn, and the responses to both.
       #expect(more.count <= 16 + 16 + 4)
       tried += more
@@ -90,7 +90,7 @@ struct SeedAddressesTests {
     // for. After that it tries four at each look-up, at each turn, and each second because they are missing.
     for round in 1...50 {
       let others = addresses(round * 1000...round * 1000 + 250)
-      tried += contacts(fixture.handle(.resolved(seed: 0, others, failure: nil)) + fixture.pass(.seconds(2)))
+      tried += contacts(fixture.handle(.resolved(seed: 0, others, failure: nil)) + fixture.advance(by: .seconds(2)))
     }
     #expect(tried.count > 1000 && tried.count < 1024 + 16 + 50 * 5 * 4, "\(tried.count)")
     #expect(contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
@@ -125,11 +125,11 @@ struct SeedAddressesTests {
 
   @Test func `while a look-up hangs the last known addresses are contacted`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
-    fixture.pass(.milliseconds(10))
+    fixture.advance(by: .milliseconds(10))
     _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
     // The next one is requested at 100 ms and never gets a response; the one after at 300 ms.
-    #expect(contacts(fixture.pass(.milliseconds(280))).isEmpty)
-    #expect(contacts(fixture.pass(.milliseconds(20))).sorted() == addresses(1...3))
+    #expect(contacts(fixture.advance(by: .milliseconds(280))).isEmpty)
+    #expect(contacts(fixture.advance(by: .milliseconds(20))).sorted() == addresses(1...3))
   }
 
   @Test func `a node is the first only if every address of its seed leads back to itself`() {
@@ -144,7 +144,7 @@ struct SeedAddressesTests {
           _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: contact.to))
         }
       }
-      fixture.pass(.seconds(3))
+      fixture.advance(by: .seconds(3))
       #expect(fixture.status.state == .ready(others == 0 ? .first : .alone))
     }
   }

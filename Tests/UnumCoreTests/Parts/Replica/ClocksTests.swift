@@ -21,7 +21,7 @@ struct ClocksTests {
   private func ahead(by years: UInt64, knowing peers: [Peer] = []) -> (fixture: NodeFixture, lie: Stamp) {
     var fixture = NodeFixture(wall: NodeFixture.wall + years * Self.year)
     fixture.join(peers)
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
     #expect(fixture.handle(.notified(lie, by: "liar", RequestID(1))).published == [lie])
     return (fixture, lie)
@@ -37,14 +37,14 @@ struct ClocksTests {
     #expect(effects.results == [.done(Stamp(generation: 2, value: 5))])
     #expect(fixture.status.stamp == Stamp(generation: 2, value: 5))
     #expect(fixture.status.retractions == 1)
-    #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
+    #expect(!fixture.advance(by: .seconds(10)).reports.contains(where: isGivenUp))
   }
 
   @Test func `a timed write that starts its generation over still ends`() {
     var fixture = ahead(by: 3).fixture
     _ = fixture.handle(.writeRequested(.setTimed(5, for: .seconds(2), then: 9), RequestID(2)))
     fixture.wallAtStart = NodeFixture.wall
-    fixture.pass(.seconds(5))
+    fixture.advance(by: .seconds(5))
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 9))
   }
 
@@ -55,7 +55,7 @@ struct ClocksTests {
     fixture.wallAtStart = NodeFixture.wall
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.stamp == right.stamp)
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     #expect(fixture.node.stamp == Stamp(generation: 8, value: 9))
   }
 
@@ -72,7 +72,7 @@ struct ClocksTests {
     fixture.wallAtStart = NodeFixture.wall
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.stamp == right.stamp)
-    let effects = fixture.pass(.milliseconds(20))
+    let effects = fixture.advance(by: .milliseconds(20))
     #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp })
     #expect(!effects.sent.isEmpty)
     // The node now drops the other's stamp, and reports whose clock is off.
@@ -86,12 +86,12 @@ struct ClocksTests {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
     var (fixture, _) = ahead(by: 3, knowing: [right])
-    fixture.pass(.milliseconds(5))
+    fixture.advance(by: .milliseconds(5))
     var behind = Peer(2)
     behind.stamp = Stamp(generation: 6, value: 60)
     fixture.join([behind], responding: false)
     fixture.receive(from: behind)
-    fixture.pass(.milliseconds(5))
+    fixture.advance(by: .milliseconds(5))
     fixture.responding = []
     fixture.wallAtStart = NodeFixture.wall
     _ = fixture.handle(.timePassed)
@@ -173,13 +173,13 @@ struct ClocksTests {
     var early = one
     early.incarnation = NodeFixture.wall + 3 * Self.day
     var told = differences(fixture.join([early]))
-    for _ in 0..<3600 { told += differences(fixture.pass(.seconds(1))) }
+    for _ in 0..<3600 { told += differences(fixture.advance(by: .seconds(1))) }
     #expect((8...10).contains(told.count), "\(told.count)")
     #expect(told.allSatisfy { $0 > .seconds(2 * 86_400) && $0 <= .seconds(3 * 86_400) })
     #expect(fixture.status.clocksAhead == 1)
     var fine = NodeFixture()
     early.incarnation = NodeFixture.wall + 2 * Self.day - 1_000_000
-    #expect(differences(fine.join([early]) + fine.pass(.seconds(60))).isEmpty)
+    #expect(differences(fine.join([early]) + fine.advance(by: .seconds(60))).isEmpty)
     #expect(fine.status.clocksAhead == 0)
   }
 
@@ -189,7 +189,7 @@ struct ClocksTests {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
     fixture.join([right])
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
     _ = fixture.handle(.notified(lie, by: "liar", RequestID(1)))
     fixture.wallAtStart = NodeFixture.wall
@@ -198,7 +198,7 @@ struct ClocksTests {
   }
 
   @Test func `a clock that steps back does not take the node's time back`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     let time = fixture.node.context.time
     fixture.time -= 500_000
     _ = fixture.handle(.timePassed)

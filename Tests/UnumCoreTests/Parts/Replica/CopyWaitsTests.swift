@@ -16,11 +16,11 @@ struct CopyWaitsTests {
   private func write(
     _ goal: CopyGoal, responding: Int, for time: Duration = .seconds(2)
   ) -> (receipts: [Receipt], fixture: NodeFixture) {
-    var fixture = NodeFixture.settled(4) { $0.size = 5 }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
     fixture.responding = Array(fixture.responding.prefix(responding))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
-    effects += fixture.pass(.milliseconds(100))
+    effects += fixture.advance(by: .milliseconds(100))
     return (receipts(effects), fixture)
   }
 
@@ -40,12 +40,13 @@ struct CopyWaitsTests {
   func `a majority is more than half of the size, or of the active members if they are more`(
     size: Int, active: Int, needed: Int
   ) throws {
-    var fixture = active == 1 ? NodeFixture { $0.size = size } : NodeFixture.settled(active - 1) { $0.size = size }
-    fixture.pass(.seconds(2))
+    var fixture =
+      active == 1 ? NodeFixture { $0.size = size } : NodeFixture.settled(peers: active - 1) { $0.size = size }
+    fixture.advance(by: .seconds(2))
     fixture.responding = []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
-    effects += fixture.pass(.milliseconds(20))
+    effects += fixture.advance(by: .milliseconds(20))
     let receipt = try #require(receipts(effects).first)
     #expect(receipt.members == max(size, active))
     #expect(receipt.needed == needed)
@@ -60,39 +61,39 @@ struct CopyWaitsTests {
   }
 
   @Test func `without a size no majority is reached`() throws {
-    var fixture = NodeFixture.settled(2)
+    var fixture = NodeFixture.settled(peers: 2)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
-    let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
+    let receipt = try #require(receipts(fixture.advance(by: .seconds(1))).first)
     #expect(receipt.outcome == .tooFewCopies)
     #expect(receipt.copies == 3)
   }
 
   /// The next round would come 8 ms later, and unacknowledged pings have a limit.
   @Test func `a client that writes one value after another hardly waits, however many`() throws {
-    var fixture = NodeFixture.settled(4) { $0.size = 5 }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
     var slowest = Duration.zero
     for number in 1...200 as ClosedRange<UInt64> {
       _ = fixture.handle(.setRequested(5, RequestID(number)))
       var effects = fixture.handle(.copiesWanted(stamp(number, 5), .all, within: .seconds(2), RequestID(number)))
-      while receipts(effects).isEmpty, effects.count < 10_000 { effects += fixture.pass(.milliseconds(1)) }
+      while receipts(effects).isEmpty, effects.count < 10_000 { effects += fixture.advance(by: .milliseconds(1)) }
       slowest = max(slowest, try #require(receipts(effects).first).waited)
     }
     #expect(slowest <= .milliseconds(4))
   }
 
   @Test func `members that died or left are no copies, and are named if the size needs them`() throws {
-    var fixture = NodeFixture.settled(4) { $0.size = 3 }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = 3 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     for (goal, needed, missing) in [(CopyGoal.majority, 2, []), (.all, 3, ["p3", "p4", "p2"])]
       as [(CopyGoal, Int, [String])]
     {
       let effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .milliseconds(100), RequestID(2)))
-      let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+      let receipt = try #require(receipts(effects + fixture.advance(by: .milliseconds(100))).first)
       #expect(receipt.copies == 2)
       #expect(receipt.needed == needed)
       #expect(receipt.behind == missing)
@@ -100,31 +101,31 @@ struct CopyWaitsTests {
   }
 
   @Test func `a wait for all names a dead member that ran beside its namesake`() throws {
-    var fixture = NodeFixture.settled(2) { $0.size = 2 }
+    var fixture = NodeFixture.settled(peers: 2) { $0.size = 2 }
     var namesake = Peer(14, named: "p2")
     namesake.incarnation = Peer(2).incarnation + 1
     fixture.join([namesake])
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     fixture.responding.removeAll { $0 == Peer(2) }
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     #expect(fixture.member(Peer(2))?.status == .dead)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
-    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    let receipt = try #require(receipts(effects + fixture.advance(by: .milliseconds(100))).first)
     #expect(receipt.behind == ["p2"])
   }
 
   @Test func `a wait for all that succeeds names the dead, but not those that left or were replaced`() throws {
-    var fixture = NodeFixture.settled(4) { $0.size = 2 }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = 2 }
     fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     var successor = Peer(14, named: "p4")
     successor.incarnation = Peer(4).incarnation + 1
     fixture.join([successor])
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
-    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    let receipt = try #require(receipts(effects + fixture.advance(by: .milliseconds(100))).first)
     #expect(receipt.outcome == .copied)
     #expect(receipt.behind == ["p3"])
   }
@@ -134,7 +135,7 @@ struct CopyWaitsTests {
     fixture.responding = []
     var effects = fixture.join([Peer(9)])
     effects += fixture.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
-    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    let receipt = try #require(receipts(effects + fixture.advance(by: .milliseconds(100))).first)
     #expect(fixture.member(Peer(1))?.convergence == .current)
     #expect(fixture.member(Peer(9))?.convergence == .current)
     #expect(receipt.outcome == .tooFewCopies)
@@ -145,14 +146,14 @@ struct CopyWaitsTests {
     var (_, fixture) = write(.all, responding: 3, for: .milliseconds(300))
     fixture.responding = []
     fixture.join([Peer(9)])
-    #expect(receipts(fixture.pass(.milliseconds(200))).map(\.copies) == [4])
+    #expect(receipts(fixture.advance(by: .milliseconds(200))).map(\.copies) == [4])
   }
 
   @Test func `a newcomer counts once the others have responded again`() {
     var (_, fixture) = write(.count(6), responding: 4)
     fixture.node.detector.probe.stop()
     fixture.join([Peer(9)])
-    #expect(receipts(fixture.pass(.milliseconds(300))).map(\.copies) == [6])
+    #expect(receipts(fixture.advance(by: .milliseconds(300))).map(\.copies) == [6])
   }
 
   @Test(arguments: [false, true])
@@ -162,32 +163,33 @@ struct CopyWaitsTests {
     var restarted = Peer(2)
     restarted.incarnation += 1000
     fixture.responding = [restarted]
-    let effects = fixture.receive(from: restarted, rumours: [restarted.record()]) + fixture.pass(.milliseconds(200))
+    let effects =
+      fixture.receive(from: restarted, rumours: [restarted.record()]) + fixture.advance(by: .milliseconds(200))
     #expect([Peer(1), Peer(2)].allSatisfy { fixture.member($0)?.convergence == .current })
     #expect(receipts(effects).map(\.copies) == [2])
   }
 
   @Test func `a member that only helpers reach counts together with a newcomer`() {
-    var fixture = NodeFixture.settled(2)
-    fixture.elsewhere = [fixture.responding.removeLast()]
+    var fixture = NodeFixture.settled(peers: 2)
+    fixture.indirectlyReachable = [fixture.responding.removeLast()]
     fixture.join([Peer(9)])
-    fixture.pass(.seconds(5))
+    fixture.advance(by: .seconds(5))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
     var peer = Peer(2)
     peer.stamp = stamp(1, 5)
     fixture.receive(from: peer)
-    #expect(receipts(fixture.pass(.milliseconds(100))).map(\.copies) == [4])
+    #expect(receipts(fixture.advance(by: .milliseconds(100))).map(\.copies) == [4])
   }
 
   /// It takes 100 ms to ask all members once.
   @Test(arguments: [(CopyGoal.majority, 100), (.all, 200), (.count(402), 300)])
   func `a wait ends although members join faster than all can be asked`(goal: CopyGoal, milliseconds: Int) {
-    var fixture = NodeFixture.crowded(400) { $0.size = 401 }
+    var fixture = NodeFixture.preloaded(peers: 400) { $0.size = 401 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
     for number in 0..<milliseconds / 25 {
-      effects += fixture.pass(.milliseconds(25))
+      effects += fixture.advance(by: .milliseconds(25))
       effects += fixture.join([Peer(500 + number)])
     }
     #expect(receipts(effects).map(\.outcome) == [.copied])
@@ -210,7 +212,7 @@ struct CopyWaitsTests {
   @Test func `a client that times out learns how many members hold its write`() throws {
     var (receipts, fixture) = write(.majority, responding: 1, for: .milliseconds(500))
     #expect(receipts.isEmpty)
-    receipts = self.receipts(fixture.pass(.milliseconds(500)))
+    receipts = self.receipts(fixture.advance(by: .milliseconds(500)))
     let receipt = try #require(receipts.first)
     #expect(receipt.outcome == .tooFewCopies)
     #expect(receipt.copies == 2)
@@ -221,10 +223,10 @@ struct CopyWaitsTests {
 
   @Test func `a client that waits in vain holds up no other`() throws {
     var (_, fixture) = write(.count(9), responding: 4, for: .seconds(300))
-    fixture.pass(.seconds(1))
+    fixture.advance(by: .seconds(1))
     _ = fixture.handle(.setRequested(6, RequestID(3)))
     var effects = fixture.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
-    effects += fixture.pass(.milliseconds(50))
+    effects += fixture.advance(by: .milliseconds(50))
     #expect(try #require(receipts(effects).first).outcome == .copied)
   }
 
@@ -238,14 +240,14 @@ struct CopyWaitsTests {
   }
 
   @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
-    var fixture = NodeFixture.settled(4) { $0.size = 5 }
+    var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
     fixture.responding = []
-    fixture.pass(.seconds(20))
+    fixture.advance(by: .seconds(20))
     #expect(fixture.status.members.count { $0.status == .dead } == 4)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     #expect(receipts(effects).isEmpty)
-    let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
+    let receipt = try #require(receipts(fixture.advance(by: .seconds(1))).first)
     #expect(receipt.outcome == .tooFewCopies)
     #expect(receipt.copies == 1)
     #expect(receipt.needed == 3)
@@ -253,14 +255,14 @@ struct CopyWaitsTests {
 
   @Test func `a thousand clients cost as many pings as one`() {
     func pings(_ clients: Int) -> Int {
-      var fixture = NodeFixture.settled(4) { $0.size = 5 }
+      var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
       fixture.responding = []
       _ = fixture.handle(.setRequested(5, RequestID(1)))
       var effects: [Effect] = []
       for client in 0..<clients {
         effects += fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(UInt64(client + 2))))
       }
-      effects += fixture.pass(.milliseconds(300))
+      effects += fixture.advance(by: .milliseconds(300))
       return effects.sent.count { $0.message.body.kind == .ping }
     }
     let one = pings(1)
@@ -270,7 +272,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `the number of waiting clients is limited`() {
-    var fixture = NodeFixture.settled(1) { $0.maximumCopyWaits = 1 }
+    var fixture = NodeFixture.settled(peers: 1) { $0.maximumCopyWaits = 1 }
     fixture.responding = []
     #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).results.isEmpty)
     #expect(
@@ -279,7 +281,7 @@ struct CopyWaitsTests {
 
   /// A node with one peer, which is silent, and a client that waits for it.
   private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> NodeFixture {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     fixture.responding = []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
@@ -308,7 +310,7 @@ struct CopyWaitsTests {
       var message = peer.message(.gossip)
       message.sender.durability = .stored
       effects += fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
-      effects += fixture.pass(.milliseconds(50))
+      effects += fixture.advance(by: .milliseconds(50))
     }
     let receipt = try #require(receipts(effects).first)
     #expect(receipt.outcome == .tooFewCopies)
@@ -323,7 +325,7 @@ struct CopyWaitsTests {
     peer.stamp = stamp(1, 5)
     var pings = 0
     for _ in 0..<10_000 {
-      for ping in fixture.pass(.milliseconds(1)).sent(.ping, to: peer.address) {
+      for ping in fixture.advance(by: .milliseconds(1)).sent(.ping, to: peer.address) {
         pings += 1
         var message = peer.message(.ack, nonce: ping.message.nonce)
         message.sender.durability = .storing
@@ -336,12 +338,12 @@ struct CopyWaitsTests {
 
   @Test func `members that are storing are asked again after a usual sync, as soon as the rate of pings allows`() {
     for (members, wait) in [(1, 2), (20, 5)] {
-      var fixture = NodeFixture.settled(members)
+      var fixture = NodeFixture.settled(peers: members)
       fixture.node.detector.probe.stop()
       fixture.responding = []
       var effects = fixture.handle(.setRequested(5, RequestID(1)))
       effects += fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
-      while effects.sent(.ping).isEmpty { effects = fixture.pass(.milliseconds(1)) }
+      while effects.sent(.ping).isEmpty { effects = fixture.advance(by: .milliseconds(1)) }
       var message = Peer(1).message(.gossip)
       (message.stamp, message.sender.durability) = (stamp(1, 5), .storing)
       _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: Peer(1).address))
@@ -381,7 +383,7 @@ struct CopyWaitsTests {
       message.sender.durability = .stored
       _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
     }
-    let receipt = try #require(receipts(fixture.pass(.seconds(3))).first)
+    let receipt = try #require(receipts(fixture.advance(by: .seconds(3))).first)
     #expect(receipt.copies == 1)
     #expect(receipt.onDisk == 0)
   }

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 struct DurableWritesTests {
-  private func fixture() -> NodeFixture { NodeFixture.settled(2) { $0.hasDisk = true } }
+  private func fixture() -> NodeFixture { NodeFixture.settled(peers: 2) { $0.hasDisk = true } }
   private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
 
   private func stored(_ effects: [Effect]) -> [Stamp] {
@@ -19,7 +19,7 @@ struct DurableWritesTests {
     #expect(asked.results.isEmpty)
     #expect(asked.published.isEmpty)
     #expect(asked.sent.isEmpty)
-    let meanwhile = fixture.pass(.seconds(1))
+    let meanwhile = fixture.advance(by: .seconds(1))
     #expect(meanwhile.published.isEmpty)
     #expect(meanwhile.sent.allSatisfy { $0.message.stamp == .initial })
     #expect(fixture.node.stamp == .initial)
@@ -137,7 +137,7 @@ struct DurableWritesTests {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     for request in 2...100 as ClosedRange<UInt64> {
-      fixture.pass(.milliseconds(500))
+      fixture.advance(by: .milliseconds(500))
       _ = fixture.handle(.setRequested(5, RequestID(request)))
       #expect(fixture.handle(.stored).results == [.done(stamp(request - 1, 5))])
     }
@@ -146,8 +146,8 @@ struct DurableWritesTests {
   @Test func `a disk that hangs counts as failed until it responds, and the write that it had stays refused`() {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(fixture.pass(Settings().diskTimeout - .seconds(1)).results.isEmpty)
-    #expect(fixture.pass(.seconds(2)).results == [.notStored("no answer for 30 s")])
+    #expect(fixture.advance(by: Settings().diskTimeout - .seconds(1)).results.isEmpty)
+    #expect(fixture.advance(by: .seconds(2)).results == [.notStored("no answer for 30 s")])
     #expect(fixture.node.health.state.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
     #expect(late.published.isEmpty)
@@ -164,7 +164,7 @@ struct DurableWritesTests {
   @Test func `an error after a long silence is final`() {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    fixture.pass(.seconds(31))
+    fixture.advance(by: .seconds(31))
     _ = fixture.handle(.storeFailed("no room"))
     #expect(fixture.node.health.state.diskFailure == "no room")
     _ = fixture.handle(.stored)
@@ -174,7 +174,7 @@ struct DurableWritesTests {
   }
 
   @Test func `the number of writes that wait for the disk is limited`() {
-    var fixture = NodeFixture.settled(2) { ($0.hasDisk, $0.maximumWaitingWrites) = (true, 2) }
+    var fixture = NodeFixture.settled(peers: 2) { ($0.hasDisk, $0.maximumWaitingWrites) = (true, 2) }
     for request in 1...2 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request))) }
     #expect(fixture.handle(.setRequested(5, RequestID(3))).results == [.overloaded])
     #expect(fixture.handle(.stored).results == [.done(stamp(1, 5))])

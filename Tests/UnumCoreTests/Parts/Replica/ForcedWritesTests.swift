@@ -35,7 +35,7 @@ struct ForcedWritesTests {
 
   /// A node with silent peers, and its write of 1, whose client waits for all of them.
   private func waiting(peers: Int, isForced: Bool = true) -> NodeFixture {
-    var fixture = NodeFixture.settled(peers)
+    var fixture = NodeFixture.settled(peers: peers)
     fixture.responding = []
     _ = fixture.handle(.writeRequested(.set(1), RequestID(1), isForced: isForced))
     _ = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(1), RequestID(2), isForced: isForced))
@@ -43,7 +43,7 @@ struct ForcedWritesTests {
   }
 
   @Test func `it takes the clock, and replaces this node's own writes without a warning`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     write(20, in: &fixture)
     let effects = force(in: &fixture)
     #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
@@ -54,7 +54,7 @@ struct ForcedWritesTests {
 
   @Test(arguments: [(0, [20, 0, 0]), (6, [20, 0, 0]), (7, [0, 0, 20])] as [(Int, [UInt64])])
   func `another side's writes count as replaced while the lineage shows the force`(onTop: Int, counts: [UInt64]) {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     write(20, in: &fixture)
     var other = StampWithLineage.initial.forcing(Stamp(generation: clock(fixture), value: 1))
     for _ in 0..<onTop { other = other.next(2) }
@@ -63,10 +63,10 @@ struct ForcedWritesTests {
   }
 
   @Test func `a write that came after the forced one, and lost to it, is still reported`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     write(3, in: &fixture)
     let forced = Stamp(generation: clock(fixture), value: 1)
-    fixture.pass(.milliseconds(5))
+    fixture.advance(by: .milliseconds(5))
     write(2, in: &fixture)
     notify(StampWithLineage.initial.forcing(forced), in: &fixture)
     #expect(outcomes(fixture) == [3, 2, 0])
@@ -74,7 +74,7 @@ struct ForcedWritesTests {
 
   @Test(arguments: [(1000, [3, 0, 0]), (1001, [1, 2, 0])] as [(UInt64, [UInt64])])
   func `a forced write from our future replaces only its ancestors`(lead: UInt64, counts: [UInt64]) {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     write(3, in: &fixture)
     notify(StampWithLineage.initial.next(5).forcing(Stamp(generation: clock(fixture) + lead, value: 1)), in: &fixture)
     #expect(outcomes(fixture) == counts)
@@ -139,7 +139,7 @@ struct ForcedWritesTests {
     let ours = fixture.node.replica.register.current
     let next = ours.forcing(Stamp(generation: ours.generation + 50, value: value))
     notify(StampWithLineage(next.stamp), in: &fixture)
-    #expect(receiptOutcomes(fixture.pass(.milliseconds(30))) == [])
+    #expect(receiptOutcomes(fixture.advance(by: .milliseconds(30))) == [])
     #expect(outcomes(fixture) == [0, 0, value == 1 ? 0 : 1])
     #expect(receiptOutcomes(show(next, by: 1, in: &fixture)) == [.copied])
   }
@@ -152,7 +152,7 @@ struct ForcedWritesTests {
   }
 
   @Test func `forced writes are not replaced with the many plain writes after them`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     for _ in 0..<12 { _ = force(in: &fixture) }
     write(20, in: &fixture)
     #expect(outcomes(fixture) == [0, 0, 0])
@@ -163,7 +163,7 @@ struct ForcedWritesTests {
   @Test(arguments: [true, false]) func `it ends the wait for a majority once it is accepted`(hasDisk: Bool) {
     var fixture = NodeFixture { ($0.size, $0.hasDisk) = (3, hasDisk) }
     #expect(force(in: &fixture).results == [])
-    var effects = fixture.pass(fixture.node.settings.firstStampTimeout)
+    var effects = fixture.advance(by: fixture.node.settings.firstStampTimeout)
     if hasDisk {
       #expect(effects.results == [])
       #expect(!fixture.node.lifecycle.gate.isAuthoritative)
@@ -175,7 +175,7 @@ struct ForcedWritesTests {
 
   @Test func `without a majority it is refused if it needs the old value, or cannot be forced`() {
     var fixture = NodeFixture { $0.size = 3 }
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     let refusal = [RequestResult.notReady(.withoutMajority(met: 1, needed: 2))]
     #expect(force(.setBit(0, to: true), in: &fixture).results == refusal)
     #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).results == refusal)
@@ -187,7 +187,7 @@ struct ForcedWritesTests {
 
   @Test(arguments: [1000, 1001] as [UInt64])
   func `a stamp that is more than a second ahead makes it a plain write`(lead: UInt64) {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     let ahead = Stamp(generation: clock(fixture) + lead, value: 7)
     _ = fixture.handle(.notified(ahead, by: "other", RequestID(50)))
     let effects = force(in: &fixture)
@@ -198,16 +198,16 @@ struct ForcedWritesTests {
 
   @Test(arguments: [false, true]) func `an unset clock makes it a plain write`(hasDisk: Bool) {
     var fixture = NodeFixture(wall: 1_000_000) { $0.hasDisk = hasDisk }
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     var effects = force(in: &fixture)
     if hasDisk { effects += fixture.handle(.stored) }
     #expect(effects.results == [.done(Stamp(generation: 1, value: 1), notForced: .beforeRelease)])
   }
 
   @Test func `a timed one ends as usual`() {
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     _ = force(.setTimed(1, for: .seconds(2), then: 0), in: &fixture)
     let end = Stamp(generation: clock(fixture) + 1, value: 0)
-    #expect(fixture.pass(.seconds(3)).published == [end])
+    #expect(fixture.advance(by: .seconds(3)).published == [end])
   }
 }

@@ -12,7 +12,7 @@ struct InitialValueTests {
     var (fixture, peer) = (NodeFixture(restored: ours), Peer(1))
     peer.stamp = theirs
     fixture.join([peer])
-    fixture.pass(.seconds(10))
+    fixture.advance(by: .seconds(10))
     return fixture
   }
 
@@ -22,7 +22,7 @@ struct InitialValueTests {
     #expect(fixture.node.stamp == Self.zero)
     #expect(fixture.node.health.otherInitialValue?.value == 42)
     if writes { _ = fixture.handle(.setRequested(7, RequestID(1))) } else { fixture.responding = [] }
-    fixture.pass(.seconds(30))
+    fixture.advance(by: .seconds(30))
     #expect(fixture.node.health.otherInitialValue == nil)
   }
 

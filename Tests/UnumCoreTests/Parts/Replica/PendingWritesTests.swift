@@ -9,7 +9,7 @@ struct PendingWritesTests {
     var fixture = NodeFixture()
     _ = fixture.handle(.setRequested(1, RequestID(1)))
     // The node runs late, but not so late that it counts as a stall.
-    fixture.pass(.milliseconds(1_499))
+    fixture.advance(by: .milliseconds(1_499))
     fixture.time += 100_000
     let effects = fixture.handle(.setRequested(2, RequestID(2)))
     let results = effects.compactMap {

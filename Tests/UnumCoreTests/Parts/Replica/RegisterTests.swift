@@ -57,8 +57,8 @@ struct RegisterTests {
     #expect(older.published.isEmpty)
     #expect(fixture.node.stamp == kept)
     // A write waits as on any new node: others may hold a newer stamp.
-    #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.pass(.milliseconds(1499))).results.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).results == [.done(Stamp(generation: 8, value: 5))])
+    #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.advance(by: .milliseconds(1499))).results.isEmpty)
+    #expect(fixture.advance(by: .milliseconds(1)).results == [.done(Stamp(generation: 8, value: 5))])
     #expect(fixture.status.overwrittenWrites == 0)
     #expect(fixture.status.unknownWrites == 0)
   }

@@ -10,7 +10,7 @@ struct RivalCopiesTests {
 
   /// A node with one silent peer, and a client that waits until the peer holds its write.
   private static func waiting(hasDisk: Bool = false) -> NodeFixture {
-    var fixture = NodeFixture.settled(1) { $0.hasDisk = hasDisk }
+    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = hasDisk }
     fixture.responding = []
     fixture.write(1)
     _ = fixture.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
@@ -23,7 +23,7 @@ struct RivalCopiesTests {
     fixture.write(1)
     #expect(fixture.hear(Self.rival, durability).outcomes == [])
     var late = fixture
-    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    #expect(late.advance(by: .milliseconds(100)).outcomes == [.tooFewCopies])
     #expect(fixture.hear(Self.ours.next(5), durability).outcomes == [.copied])
   }
 
@@ -54,9 +54,9 @@ struct RivalCopiesTests {
     var fixture = Self.waiting()
     let write = fate.base.followed(by: later)
     #expect(fixture.handle(.notified(write.stamp, by: "it", RequestID(1))).outcomes == [])
-    #expect(fixture.pass(.milliseconds(50)).outcomes == [])
+    #expect(fixture.advance(by: .milliseconds(50)).outcomes == [])
     var late = fixture
-    #expect(late.pass(.milliseconds(50)).outcomes == [.unknown])
+    #expect(late.advance(by: .milliseconds(50)).outcomes == [.unknown])
     #expect(fixture.hear(write).outcomes == [fate.outcome])
   }
 
@@ -67,28 +67,28 @@ struct RivalCopiesTests {
     for _ in 0..<later / 1_000 {
       shown = fixture.node.replica.register.latest
       fixture.write(1_000)
-      #expect(fixture.pass(.milliseconds(1)).outcomes == [])
+      #expect(fixture.advance(by: .milliseconds(1)).outcomes == [])
     }
     var late = fixture
-    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    #expect(late.advance(by: .milliseconds(100)).outcomes == [.tooFewCopies])
     let effects = fixture.hear(shown, hasDisk ? .stored : .inMemory)
     #expect(effects.outcomes == [.copied])
     #expect(effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
   @Test func `our own disk is no copy while it holds a greater rival`() {
-    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
     fixture.write(1)
     fixture.hear(Self.rival)
     _ = fixture.handle(.stored)
     fixture.hear(Self.ours.next(5))
     #expect(fixture.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).outcomes == [])
-    #expect((fixture.handle(.stored) + fixture.pass(.milliseconds(100))).outcomes == [.copied])
+    #expect((fixture.handle(.stored) + fixture.advance(by: .milliseconds(100))).outcomes == [.copied])
   }
 
   /// What a node with a disk says while it stores the second write, when the disk has the first.
   private static func says(stored: StampWithLineage, storing: StampWithLineage) throws -> Message {
-    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
     fixture.hear(stored)
     _ = fixture.handle(.stored)
     fixture.hear(storing)

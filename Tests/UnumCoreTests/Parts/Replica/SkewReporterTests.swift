@@ -19,7 +19,7 @@ struct SkewReporterTests {
   @Test func `byte counters start at zero, and a stamp from the future reports how far the clock is off`() {
     #expect(Counters().bytesReceived == 0)
     #expect(Counters().bytesSent == 0)
-    var fixture = NodeFixture.settled(1)
+    var fixture = NodeFixture.settled(peers: 1)
     var far = Peer(1)
     let ahead: UInt64 = 4 * 365 * 86_400_000_000
     far.stamp = Stamp(generation: fixture.now.wall + ahead, value: 1)

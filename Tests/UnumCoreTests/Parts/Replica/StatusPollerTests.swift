@@ -9,9 +9,9 @@ struct StatusPollerTests {
 
   /// A node that probes nobody, so that all its pings are for clients.
   private static func quiet(_ peers: Int) -> NodeFixture {
-    var fixture = NodeFixture.crowded(peers)
+    var fixture = NodeFixture.preloaded(peers: peers)
     fixture.node.detector.probe.stop()
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     return fixture
   }
 
@@ -23,7 +23,7 @@ struct StatusPollerTests {
     #expect(effects.rounds == [1])
     #expect(fixture.polled.map(\.convergence) == [nil, .current, .current, .current])
     #expect(fixture.polled.map(\.alarms) == [[], [], ["cut_off"], []])
-    let later = fixture.pass(.seconds(10))
+    let later = fixture.advance(by: .seconds(10))
     #expect(later.pinged.isEmpty)
     #expect(later.rounds.isEmpty)
     #expect(fixture.node.replica.poller.deadline == .distantFuture)
@@ -31,7 +31,7 @@ struct StatusPollerTests {
 
   @Test func `clients share a round`() {
     var fixture = Self.quiet(3)
-    let effects = (1...100).flatMap { _ in fixture.handle(.statusRequested) } + fixture.pass(.seconds(3))
+    let effects = (1...100).flatMap { _ in fixture.handle(.statusRequested) } + fixture.advance(by: .seconds(3))
     #expect(effects.pinged.count == 3)
     #expect(effects.rounds == [1])
     #expect(fixture.node.wantedStatusRound == 1)
@@ -54,15 +54,15 @@ struct StatusPollerTests {
     #expect(fixture.ask().pinged.count == 2)
     fixture.responding[0].incarnation += 1
     fixture.receive(from: fixture.responding[0], rumours: [fixture.responding[0].record()])
-    fixture.pass(.milliseconds(100))
+    fixture.advance(by: .milliseconds(100))
     #expect(fixture.ask().pinged == [Peer(1).address])
   }
 
   @Test func `a round pings 64 members at once, and then 400 a second`() {
     var fixture = Self.quiet(500)
     #expect(fixture.handle(.statusRequested).pinged.count == 64)
-    #expect(fixture.pass(.seconds(1)).pinged.count == 400)
-    let rest = fixture.pass(.milliseconds(100))
+    #expect(fixture.advance(by: .seconds(1)).pinged.count == 400)
+    let rest = fixture.advance(by: .milliseconds(100))
     #expect(rest.pinged.count == 36)
     #expect(rest.rounds == [1])
   }
@@ -80,8 +80,8 @@ struct StatusPollerTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let wait = Event.copiesWanted(fixture.node.stamp, .all, within: .seconds(10), RequestID(2))
     #expect(fixture.handle(wait).pinged.count == 64)
-    #expect(fixture.pass(.milliseconds(10)).pinged.isEmpty, "the round waits for the rate limit")
-    #expect(fixture.pass(.seconds(2)).rounds == [1])
+    #expect(fixture.advance(by: .milliseconds(10)).pinged.isEmpty, "the round waits for the rate limit")
+    #expect(fixture.advance(by: .seconds(2)).rounds == [1])
   }
 
   @Test func `a silent member is asked six times, and is unheard whatever it has said before`() {
@@ -92,7 +92,7 @@ struct StatusPollerTests {
     #expect(effects.sent(.ping, to: Peer(2).address).count == 6)
     #expect(effects.pinged.count == 7)
     #expect(effects.rounds.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).rounds == [2])
+    #expect(fixture.advance(by: .milliseconds(1)).rounds == [2])
     #expect(fixture.member(Peer(2))?.convergence == .current && fixture.polled[2].convergence == .unheard)
   }
 
@@ -101,26 +101,26 @@ struct StatusPollerTests {
     fixture.responding.removeLast()
     fixture.ask()
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[2].convergence == nil)
+    #expect(fixture.advance(by: .milliseconds(10)).rounds == [1] && fixture.polled[2].convergence == nil)
   }
 
   @Test func `a member that joins during a round is asked too`() {
     var fixture = Self.quiet(1)
     _ = fixture.handle(.statusRequested)
     fixture.join([Peer(2)])
-    #expect(fixture.pass(.milliseconds(300)).rounds == [1])
+    #expect(fixture.advance(by: .milliseconds(300)).rounds == [1])
     #expect(fixture.polled[2].convergence == .current)
   }
 
   @Test func `a member that joins between two passes costs no other member an extra ping`() {
     var fixture = Self.quiet(1)
     fixture.join([Peer(3)])
-    fixture.pass(.seconds(6))
+    fixture.advance(by: .seconds(6))
     fixture.responding.removeLast()
     fixture.ask()
     fixture.join([Peer(2)])
-    #expect(fixture.pass(.milliseconds(100)).sent(.ping, to: Peer(3).address).isEmpty)
-    #expect(fixture.pass(.milliseconds(200)).sent(.ping, to: Peer(3).address).count == 1)
+    #expect(fixture.advance(by: .milliseconds(100)).sent(.ping, to: Peer(3).address).isEmpty)
+    #expect(fixture.advance(by: .milliseconds(200)).sent(.ping, to: Peer(3).address).count == 1)
   }
 
   @Test func `a member that withholds its alarms is asked again`() {
@@ -128,7 +128,7 @@ struct StatusPollerTests {
     fixture.responding[0].alarms = nil
     #expect(fixture.ask().rounds.isEmpty)
     fixture.responding[0].alarms = Self.cutOff
-    #expect(fixture.pass(.milliseconds(250)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
+    #expect(fixture.advance(by: .milliseconds(250)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
   }
 
   @Test(arguments: [
@@ -142,7 +142,7 @@ struct StatusPollerTests {
     peer.isAuthoritative = false
     let ping = try #require(fixture.ask().sent(.ping).first)
     fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     #expect(fixture.node.polledStatus(of: .initial, at: fixture.now).members[1].convergence == expected)
   }
 
@@ -155,7 +155,7 @@ struct StatusPollerTests {
     fixture.receive(.ack, from: peer, nonce: pings[1].message.nonce)
     peer.alarms = []
     fixture.receive(.ack, from: peer, nonce: pings[0].message.nonce)
-    #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
+    #expect(fixture.advance(by: .milliseconds(10)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
   }
 
   @Test func `a presumed member gets four pings a second, however often clients write and ask`() throws {
@@ -163,7 +163,7 @@ struct StatusPollerTests {
     let crowd = (1000..<1030).map { Peer($0) }
     fixture.responding += crowd
     fixture.receive(from: Peer(1), rumours: crowd.map { $0.record() })
-    fixture.pass(.milliseconds(800))
+    fixture.advance(by: .milliseconds(800))
     let victim = try #require(crowd.first { fixture.node.context.isPresumed($0.address) }).address
     fixture.responding.removeAll { $0.address == victim }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
@@ -181,7 +181,7 @@ struct StatusPollerTests {
     let first = fixture.node.polledStatus(of: .initial, at: fixture.now)
     #expect(first.stamp == .initial)
     #expect(first.convergence.current == 2)
-    #expect(fixture.pass(.seconds(1)).rounds == [2])
+    #expect(fixture.advance(by: .seconds(1)).rounds == [2])
     #expect(fixture.polled.map(\.convergence) == [nil, .current, .current])
   }
 }
@@ -190,7 +190,7 @@ extension NodeFixture {
   /// Asks for the status, and lets time pass: by default enough for a round in which all respond.
   @discardableResult
   fileprivate mutating func ask(thenWait time: Duration = .milliseconds(10)) -> [Effect] {
-    handle(.statusRequested) + pass(time)
+    handle(.statusRequested) + advance(by: time)
   }
 
   /// The members as the last round has found them, this node first.

@@ -90,7 +90,7 @@ struct TwinValueTests {
   /// A node past the time in which writes would wait, with a member to hear from.
   private var fixture: NodeFixture {
     var fixture = NodeFixture()
-    fixture.pass(.seconds(2))
+    fixture.advance(by: .seconds(2))
     fixture.join([Peer(1)], responding: false)
     return fixture
   }

@@ -11,7 +11,7 @@ struct VoterCopiesTests {
   /// Three voters and the follower f, just after all have learnt of the write. Only the votes for it are on the disks.
   private func cluster() -> Harness {
     var harness = Harness()
-    harness.change = { ($0.voters, $0.size) = (VoterSet(Self.voters), 4) }
+    harness.configure = { ($0.voters, $0.size) = (VoterSet(Self.voters), 4) }
     for name in Self.voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(5))
     harness.set("a", Self.write.value)
@@ -95,11 +95,11 @@ struct VoterCopiesTests {
     voting.fixture.responding = []
     voting.fixture.syncsAtOnce = false
     let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 7))
-    var effects = voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    effects += voting.hear(.commit(next), from: 1)
+    var effects = voting.receive(.accept(VoterFixture.ballot, next), from: 1)
+    effects += voting.receive(.commit(next), from: 1)
     effects += voting.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
     effects += voting.fixture.handle(.stored)
-    effects += voting.pass(101)
+    effects += voting.advance(by: .milliseconds(101))
     #expect(effects.storedVotes.count == 2)
     #expect(receipts(in: effects).isEmpty)
     let synced = voting.fixture.handle(.stored)
