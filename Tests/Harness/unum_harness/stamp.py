@@ -1,0 +1,45 @@
+"""The whole state of a cluster: a generation, a value, and perhaps a timer. It mirrors `Stamp` in UnumTypes."""
+
+import dataclasses
+import functools
+
+
+@dataclasses.dataclass(frozen=True, order=True)
+class Timer:
+    """How long the value of a timed write holds, and which value follows."""
+
+    milliseconds: int
+    then: int
+
+
+@functools.total_ordering
+@dataclasses.dataclass(frozen=True)
+class Stamp:
+    """Ordered by generation, then by value, then by timer. A stamp without a timer comes first."""
+
+    generation: int
+    value: int
+    timer: Timer | None = None
+
+    @staticmethod
+    def parse(text: str) -> "Stamp":
+        """Parses the text of an ETag or an event's ID: `7.42`, or with a timer `7.42.1000.0`."""
+        match [int(part) for part in text.split(".")]:
+            case [generation, value]:
+                return Stamp(generation, value)
+            case [generation, value, milliseconds, then]:
+                return Stamp(generation, value, Timer(milliseconds, then))
+        raise ValueError(f"{text!r} is not a stamp")
+
+    def __str__(self) -> str:
+        if self.timer is None:
+            return f"{self.generation}.{self.value}"
+        return f"{self.generation}.{self.value}.{self.timer.milliseconds}.{self.timer.then}"
+
+    def __lt__(self, other: "Stamp") -> bool:
+        return self._sort_key() < other._sort_key()
+
+    def _sort_key(self) -> tuple[int, ...]:
+        if self.timer is None:
+            return self.generation, self.value
+        return self.generation, self.value, self.timer.milliseconds, self.timer.then
