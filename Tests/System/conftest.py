@@ -1,154 +1,170 @@
 """The fixtures of the system tests. "System tests" in CONTRIBUTING.md shows how to use them."""
 
+import contextlib
 import os
 import signal
-import subprocess
 import sys
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
 
 import pytest
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import Argument, require_tool, run, succeeds, unum_command
 from unum_harness.hosts.loopback import Loopback
 from unum_harness.hosts.namespaces import Network
-from unum_harness.processes import Sandbox
+from unum_harness.node import Node
+from unum_harness.processes import Process, Sandbox
 from unum_harness.project import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
 
-# `nohup` and a script's `&` make pytest ignore these signals, and the programs that it starts would ignore them too. A handler
-# that does nothing is the same for pytest, but is not inherited.
-for number in signal.SIGHUP, signal.SIGINT, signal.SIGQUIT:
-    if signal.getsignal(number) == signal.SIG_IGN:
-        signal.signal(number, lambda *_: None)
+# Under `nohup` or a script's `&`, pytest ignores these signals, and its child processes would inherit that.
+# An empty handler has the same effect on pytest, but is not inherited.
+for signal_number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+    if signal.getsignal(signal_number) == signal.SIG_IGN:
+        signal.signal(signal_number, lambda *_: None)
 
 # The time limit of a test that compiles Swift. A cold optimised build takes half an hour on a slow machine.
 BUILD_SECONDS = 3600
 
-# These tests need a cluster or long builds of their own, so they run only if their file is named.
+# A test that uses one of these fixtures gets its markers. The tests of an xdist group run on one worker, because they
+# share the container engine's ports, or the debug build.
+MARKERS_BY_FIXTURE = {
+    "image": [pytest.mark.containers, pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("engine")],
+    "program_image": [pytest.mark.containers, pytest.mark.slow, pytest.mark.xdist_group("engine")],
+    "patched": [pytest.mark.builds, pytest.mark.nightly, pytest.mark.xdist_group("build")],
+}
+
+# These tests need Kubernetes or long builds of their own, so they run only if their file is named.
 collect_ignore = ["release/test_arm64.py", "release/test_dependent.py", "deployment/test_kubernetes.py"]
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
-    """Marks tests by their fixtures. One worker runs all that share the engine's ports, and one all that share the debug build."""
-    for fixture, group, markers in (
-        ("image", "engine", ["containers", "slow", "release"]),
-        ("program_image", "engine", ["containers", "slow"]),
-        ("patched", "build", ["builds", "nightly"]),
-    ):
-        for item in (item for item in items if fixture in item.fixturenames):
-            for marker in *markers, pytest.mark.xdist_group(group):
-                item.add_marker(marker)
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     for item in items:
+        for fixture in item.fixturenames:
+            for marker in MARKERS_BY_FIXTURE.get(fixture, []):
+                item.add_marker(marker)
         if item.get_closest_marker("builds") or "image" in item.fixturenames:
             item.add_marker(pytest.mark.timeout(BUILD_SECONDS))
 
 
 @pytest.fixture
-def patched(tmp_path):
-    """Builds the program with a changed core, and returns its path."""
-    tool("swift")
+def patched(tmp_path: Path) -> Callable[[str | Path], Path]:
+    """A function that builds the program with a patch to its core, and returns the program's path."""
+    require_tool("swift")
 
-    def build(change):
-        run([ROOT / "Tests/Mutation/patched", change, tmp_path / "changed"], within=None)
-        return tmp_path / "changed"
+    def build(patch: str | Path) -> Path:
+        program = tmp_path / "changed"
+        run([ROOT / "Tests/Mutation/patched", patch, program], timeout=None)
+        return program
 
     return build
 
 
 @pytest.fixture(scope="session")
-def image():
+def image() -> str:
     """Builds the Dockerfile's image, and returns its name."""
-    base = (ROOT / "Dockerfile").read_text().partition("\nFROM ")[2].split()[0]
-    if subprocess.run([tool("docker"), "image", "inspect", base], capture_output=True).returncode != 0:
-        pytest.skip(f"there is no container engine that has {base}; `.ci/engine image` brings one")
-    run("docker build --tag unum .", within=None)
+    _, _, first_stage = (ROOT / "Dockerfile").read_text().partition("\nFROM ")
+    base_image = first_stage.split()[0]
+    if not succeeds([require_tool("docker"), "image", "inspect", base_image]):
+        pytest.skip(f"there is no container engine that has {base_image}; `.ci/engine image` brings one")
+    run("docker build --tag unum .", timeout=None)
     return "unum"
 
 
 @pytest.fixture(scope="session")
-def program_image(request, tmp_path_factory):
+def program_image(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
     """The name of an image with the program under test.
 
-    A program that the Dockerfile has not built takes the place of its stage `build`. So nothing is compiled, and the image still has
-    the settings that users get.
+    If the program was built outside Docker, its files replace the Dockerfile's `build` stage. So nothing is compiled,
+    and the image still has the settings that users get.
     """
     if IMAGE_FILES.exists():
-        return request.getfixturevalue("image")
-    if any(
-        subprocess.run([tool("docker"), *part, "version"], capture_output=True).returncode for part in ([], ["buildx"])
-    ):
+        return str(request.getfixturevalue("image"))
+    docker = require_tool("docker")
+    has_buildkit = succeeds([docker, "version"]) and succeeds([docker, "buildx", "version"])
+    if not has_buildkit:
         pytest.skip("there is no container engine with BuildKit; .ci/engine brings one")
-    (files := tmp_path_factory.mktemp("build") / "image").mkdir()
-    run(
-        f"""install -D {PROGRAM} usr/bin/unum; install -d -o 10001 data
+
+    files = tmp_path_factory.mktemp("build") / "image"
+    files.mkdir()
+    import_program_and_libraries = f"""
+        install -D {PROGRAM} usr/bin/unum
+        install --directory --owner 10001 data
         ldd {PROGRAM} | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory .
-        tar -c -C .. image | docker import - unum:debug-files; rm -r ./*""",
-        cwd=files,
-    )
+        tar -c -C .. image | docker import - unum:debug-files
+        rm -r ./*
+    """
+    run(import_program_and_libraries, cwd=files)
     run("docker build --build-context build=docker-image://unum:debug-files --tag unum:debug .")
     return "unum:debug"
 
 
-def provide(value, sandbox):
-    """Yields a fixture's value. Then it ends the sandbox, and prints the logs, which pytest shows if the test has failed."""
+@contextlib.contextmanager
+def closing_with_logs(sandbox: Sandbox) -> Iterator[None]:
+    """At the end, closes the sandbox and prints its logs, which pytest shows if the test has failed."""
     assert os.access(PROGRAM, os.X_OK), f"there is no program at {PROGRAM}: build it, or name one with UNUM_BIN"
     with sandbox:
-        yield value
+        yield
     print(sandbox.logs())
 
 
 @pytest.fixture
-def network(tmp_path):
+def network(tmp_path: Path) -> Iterator[Network]:
     """Hosts with addresses and firewalls of their own."""
     if os.geteuid() != 0:
         pytest.skip("network namespaces and firewall rules need root")
     network = Network(tmp_path)
-    yield from provide(network, network)
+    with closing_with_logs(network):
+        yield network
 
 
 @pytest.fixture
-def loopback(tmp_path):
+def loopback(tmp_path: Path) -> Iterator[Loopback]:
     """This machine as a host, whose processes end with the test."""
     sandbox = Sandbox(tmp_path)
-    yield from provide(Loopback(sandbox), sandbox)
+    with closing_with_logs(sandbox):
+        yield Loopback(sandbox)
 
 
 @pytest.fixture(scope="module")
-def module_loopback(tmp_path_factory):
-    """The same for nodes that the tests of a file share."""
+def module_loopback(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Loopback]:
+    """Like `loopback`, for nodes that the tests of one file share."""
     sandbox = Sandbox(tmp_path_factory.mktemp("module"))
-    yield from provide(Loopback(sandbox), sandbox)
+    with closing_with_logs(sandbox):
+        yield Loopback(sandbox)
 
 
 @pytest.fixture
-def start(loopback):
-    """Starts a node on loopback."""
+def start(loopback: Loopback) -> Callable[..., Node]:
+    """A function that starts a node on loopback."""
     return loopback.start
 
 
 @pytest.fixture
-def spawn(loopback, tmp_path):
-    """Starts the program with any arguments, which are given as to `unum`. `output()` of the process has both streams."""
+def spawn(loopback: Loopback, tmp_path: Path) -> Callable[..., Process]:
+    """A function like `commands.unum` that does not wait for the exit. The process's `output()` has both streams."""
 
-    def start(line, before=(), **variables):
-        words = line.split() if isinstance(line, str) else line
-        return loopback.spawn(
-            [*before, PROGRAM, *words], variables, log=tmp_path / f"output{len(loopback.sandbox.processes)}"
-        )
+    def spawn_unum(
+        arguments: str | Sequence[Argument], wrapper: Sequence[Argument] = (), **variables: Argument
+    ) -> Process:
+        log = tmp_path / f"output{len(loopback.sandbox.processes)}"
+        return loopback.spawn(unum_command(arguments, wrapper), variables, log=log)
 
-    return start
+    return spawn_unum
 
 
 @pytest.fixture(scope="session")
-def start_shared(tmp_path_factory):
-    """Starts nodes that tests share, because a new node holds back its first write for 1.5 s."""
+def start_shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., Node]]:
+    """Like `start`, for nodes that all tests share. Sharing saves time: a new node delays its first write by 1.5 s."""
     sandbox = Sandbox(tmp_path_factory.mktemp("shared"))
-    yield from provide(Loopback(sandbox).start, sandbox)
+    with closing_with_logs(sandbox):
+        yield Loopback(sandbox).start
 
 
 @pytest.fixture(scope="session")
-def node(start_shared):
-    """A node that is open to all. It holds whatever the test before wrote."""
-    return start_shared("--allowed-host", "unum.example", name="Node1").writable()
+def node(start_shared: Callable[..., Node]) -> Node:
+    """A shared node that needs no token. It holds whatever the previous test wrote."""
+    return start_shared("--allowed-host", "unum.example", name="Node1").await_writable()

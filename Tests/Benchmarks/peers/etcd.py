@@ -8,7 +8,7 @@ import socket
 import struct
 import subprocess
 
-from unum_harness.commands import tool
+from unum_harness.commands import require_tool
 
 PROGRAM = os.environ.get("ETCD", "etcd")
 CLIENT_PORT, PEER_PORT = 2379, 2380
@@ -141,7 +141,7 @@ class Member:
         url = lambda host, port: f"http://{host.address}:{port}"
         self.process = self.host.spawn(
             [
-                os.path.abspath(tool(PROGRAM)),
+                os.path.abspath(require_tool(PROGRAM)),
                 "--name",
                 self.name,
                 "--data-dir",

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from scenarios.measuring import PROGRAM, compile_c
 from unum_harness.client import request
-from unum_harness.commands import tool
+from unum_harness.commands import require_tool
 from unum_harness.processes import Process
 
 # Each server has a host to itself, so all can use Unum's port.
@@ -64,7 +64,7 @@ def redis(host, count):
     return Server(
         spawn(
             host,
-            tool("redis-server"),
+            require_tool("redis-server"),
             "--port",
             PORT,
             "--maxclients",
@@ -84,14 +84,14 @@ def nchan(host, count):
     # nginx closes idle connections once fewer than a sixteenth are free.
     (host.sandbox.directory / "nginx.conf").write_text(NCHAN % (count + count // 8 + SPARE, PORT))
     return Server(
-        spawn(host, tool("nginx"), "-e", "stderr", "-p", host.sandbox.directory, "-c", "nginx.conf"),
+        spawn(host, require_tool("nginx"), "-e", "stderr", "-p", host.sandbox.directory, "-c", "nginx.conf"),
         write=lambda value: request("POST /set", body=payload(value)),
     )
 
 
 def nats(host, count):
     return Server(
-        spawn(host, tool("nats-server"), "--port", PORT),
+        spawn(host, require_tool("nats-server"), "--port", PORT),
         subscribe=Exchange(b'CONNECT {"verbose":false}\r\nSUB value 1\r\nPING\r\n', b"PONG"),
         read=Exchange(b"PING\r\n", b"PONG"),
         write=lambda value: f"PUB value {len(payload(value))}\r\n{payload(value)}\r\n".encode(),
@@ -99,7 +99,7 @@ def nats(host, count):
 
 
 def unum_streams(host, count):
-    return Server(host.start("--watchers", count + SPARE, program=PROGRAM).writable().process)
+    return Server(host.start("--watchers", count + SPARE, program=PROGRAM).await_writable().process)
 
 
 def unum_polls(host, count):

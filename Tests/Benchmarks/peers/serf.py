@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from unum_harness.commands import tool
+from unum_harness.commands import require_tool
 from unum_harness.waiting import until
 
 EVENTS = 10  # Enough for a median, and each takes up to a second.
@@ -20,7 +20,7 @@ def agent_command(name, address, seeds):
     """An agent with its defaults for a local network."""
     joins = [f"-retry-join={seed}" for seed in seeds if seed != address]
     return [
-        tool("serf"),
+        require_tool("serf"),
         "agent",
         f"-node={name}",
         f"-bind={address}",
@@ -42,7 +42,7 @@ class Agent:
         self.process = self.host.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         threading.Thread(target=self.watch, args=(self.process.stdout,), daemon=True).start()
         if wait:
-            until(self.statuses, what=f"{self.name} answers")
+            until(self.statuses, description=f"{self.name} answers")
 
     def kill(self):
         self.process.kill()
@@ -77,5 +77,10 @@ def converge(agents):
         name, start = f"event{number}", time.monotonic()
         done = agents[number % len(agents)].command("event", "-coalesce=false", name)
         assert done.returncode == 0, done
-        until(lambda: all(name in agent.events for agent in agents), 30, f"{name} on all nodes", pause=0.01)
+        until(
+            lambda: all(name in agent.events for agent in agents),
+            timeout=30,
+            description=f"{name} on all nodes",
+            interval=0.01,
+        )
         yield (max(agent.events[name] for agent in agents) - start) * 1000

@@ -20,7 +20,9 @@ def start(hosts, program):
     for node in nodes:
         pause_randomly()
         node.start(wrapper=["unshare", "--uts", "sh", "-ec", 'hostname "$0"; exec "$@"', node.name], wait=False)
-        until(lambda: node.try_ask("GET /get").status == 200, what=f"the tutorial's program answers on {node.name}")
+        until(
+            lambda: node.try_ask("GET /get").status == 200, description=f"the tutorial's program answers on {node.name}"
+        )
     return nodes
 
 

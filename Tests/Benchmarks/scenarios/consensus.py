@@ -44,11 +44,11 @@ class Unum:
     def start(self, nodes):
         lan.start(nodes, among=self.nodes)
         for node in self.nodes:
-            until(lambda: node.write(0), 30, f"{node.name} takes writes")
+            until(lambda: node.write(0), timeout=30, description=f"{node.name} takes writes")
 
     def leader(self):
         self.nodes[0].write(0)
-        name = self.nodes[0].consensus()["proposer"]
+        name = self.nodes[0].proposer()
         return next(node for node in self.nodes if node.name == name)
 
     def rate(self, what, clients, nodes):
@@ -65,7 +65,7 @@ class Unum:
 
     def connect(self, node, timeout):
         """A connection, and a function that writes over it and says whether that was acknowledged."""
-        connection = Connection(node.endpoint, within=timeout)
+        connection = Connection(node.endpoint, timeout=timeout)
         return connection, lambda: connection.ask("POST /set/1").status == 200
 
 
@@ -78,7 +78,7 @@ class Etcd:
         for node in nodes:
             node.start()
         for node in self.nodes:
-            until(lambda: node.call(etcd.PUT, etcd.put(0)), 60, f"etcd's {node.name} takes writes")
+            until(lambda: node.call(etcd.PUT, etcd.put(0)), timeout=60, description=f"etcd's {node.name} takes writes")
 
     def leader(self):
         return next(node for node in self.nodes if node.leads())

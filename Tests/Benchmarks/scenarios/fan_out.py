@@ -11,8 +11,8 @@ from peers.pubsub import PORT, SPARE, Exchange
 from scenarios.measuring import PROGRAM, compile_c, skim
 from unum_harness.client import Connection, request
 from unum_harness.hosts.loopback import Loopback
-from unum_harness.processes import stat_fields
-from unum_harness.waiting import meanwhile, until
+from unum_harness.processes import state_of
+from unum_harness.waiting import repeating, until
 
 ROUNDS = 7  # A median of seven survives three bad rounds.
 IDLE_SECONDS = 3  # One period of Unum's heartbeats.
@@ -49,7 +49,7 @@ class Subscribers:
 def connect():
     """None while the server does not listen."""
     with contextlib.suppress(ConnectionRefusedError):
-        return Connection(("127.0.0.1", PORT), within=PATIENCE)
+        return Connection(("127.0.0.1", PORT), timeout=PATIENCE)
 
 
 def time_exchange(connection, exchange):
@@ -64,21 +64,19 @@ def time_exchange(connection, exchange):
 
 def is_idle(process):
     """Whether it uses less than a tenth of a core for a moment, and not because it waits for one."""
-    before = process.processor_seconds()
+    before = process.cpu_seconds()
     time.sleep(0.02)
     threads = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return process.processor_seconds() - before < 0.002 and all(
-            stat_fields(thread.name)[0] != "R" for thread in threads
-        )
+        return process.cpu_seconds() - before < 0.002 and all(state_of(thread.name) != "R" for thread in threads)
 
 
 def load_during(action, process):
     """The share of a core that the process uses, the seconds, and the action's result."""
-    began, before = time.monotonic(), process.processor_seconds()
+    began, before = time.monotonic(), process.cpu_seconds()
     result = action()
     seconds = time.monotonic() - began
-    return (process.processor_seconds() - before) / seconds, seconds, result
+    return (process.cpu_seconds() - before) / seconds, seconds, result
 
 
 class FanOut:
@@ -86,8 +84,8 @@ class FanOut:
 
     def __init__(self, sandbox, server, count):
         self.server, self.count = server, count
-        time_exchange(until(connect, what="the server listens"), server.read)
-        self.empty = server.process.mebibytes("RssAnon")
+        time_exchange(until(connect, description="the server listens"), server.read)
+        self.empty = server.process.memory_mib("RssAnon")
         self.subscribers = Subscribers(sandbox, PORT, count, server.subscribe, server.polls)
         # The few responses to the writer fit its socket, so nobody reads them.
         self.writer = connect()
@@ -99,7 +97,7 @@ class FanOut:
         began = time.monotonic()
         self.writer.write(self.server.write(self.subscribers.next_value))
         seconds = self.subscribers.await_round() - began
-        until(lambda: is_idle(self.server.process), PATIENCE, "the server is idle", pause=0)
+        until(lambda: is_idle(self.server.process), timeout=PATIENCE, description="the server is idle", interval=0)
         return seconds
 
     def slowest_read(self):
@@ -107,8 +105,8 @@ class FanOut:
         with contextlib.closing(connect()) as reader:
             time_exchange(reader, self.server.read)
             times = []
-            with meanwhile(lambda: times.append(time_exchange(reader, self.server.read)), pause=READ_PAUSE):
-                until(lambda: times, pause=READ_PAUSE)
+            with repeating(lambda: times.append(time_exchange(reader, self.server.read)), interval=READ_PAUSE):
+                until(lambda: times, interval=READ_PAUSE)
                 self.deliver()
         return max(times)
 
@@ -122,13 +120,13 @@ class FanOut:
             "processor µs a delivery": (load - idle) * seconds / ROUNDS / self.count * 1e6,
             "ms until the last has it": median(times) * 1000,
             "ms for the slowest read": median(reads) * 1000,
-            "own KiB each": (process.mebibytes("RssAnon") - self.empty) * 1024 / self.count,
+            "own KiB each": (process.memory_mib("RssAnon") - self.empty) * 1024 / self.count,
             "idle % of a core": idle * 100,
         }
 
 
 def write_rate(node):
-    connection, began, done = node.connect(within=PATIENCE), time.monotonic(), 0
+    connection, began, done = node.connect(timeout=PATIENCE), time.monotonic(), 0
     while (seconds := time.monotonic() - began) < WRITE_SECONDS:
         response = skim(connection.send(f"POST /set/{done}"))
         assert response[0] == 200, response
@@ -141,7 +139,7 @@ def agreed_writes(host, count):
     cluster = Loopback(host.sandbox).voters("", program=PROGRAM)
     for name in "abc":
         cluster.start(name, "--watchers", count + SPARE)
-    node = cluster[cluster.settle().proposer()]
+    node = cluster[cluster.await_voters().proposer()]
     alone = write_rate(node)
     subscribers = Subscribers(host.sandbox, node.port, count, Exchange(request("GET /watch?state")))
     beside = write_rate(node)

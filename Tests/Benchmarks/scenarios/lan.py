@@ -44,7 +44,12 @@ def start(nodes, among=None):
         node.start(wait=False)
     expected = {node.name: "alive" for node in among or nodes}
     for node in among or nodes:
-        until(lambda: statuses(node) == expected, 60, f"{node.name} lists all {len(expected)} as alive", pause=0.01)
+        until(
+            lambda: statuses(node) == expected,
+            timeout=60,
+            description=f"{node.name} lists all {len(expected)} as alive",
+            interval=0.01,
+        )
 
 
 def statuses(node):

@@ -56,9 +56,9 @@ def sent(interface, pid="self"):
     return int(counts[8]), int(counts[9])
 
 
-def wrk(url, seconds, *options, before=()):
+def wrk(url, seconds, *options, wrapper=()):
     """Requests a second, requests, and the 99th percentile of the latency in milliseconds. `before` is a command that runs wrk."""
-    said = run([*before, "wrk", "-t1", "-c64", "--latency", f"-d{seconds}s", *options, url])
+    said = run([*wrapper, "wrk", "-t1", "-c64", "--latency", f"-d{seconds}s", *options, url])
     assert not re.search("Non-2xx or 3xx responses|Socket errors", said), said
     number, unit = re.search(r"99%\s+([\d.]+)(us|ms|s)", said).groups()
     rate = float(re.search(r"Requests/sec:\s+([\d.]+)", said)[1])

@@ -19,7 +19,7 @@ def idle(nodes):
     """What a node sends and computes in an idle second: Ethernet bytes, packets, and processor seconds."""
 
     def totals():
-        each = [(*sent("eth0", node.process.pid), node.process.processor_seconds()) for node in nodes]
+        each = [(*sent("eth0", node.process.pid), node.process.cpu_seconds()) for node in nodes]
         return [sum(column) for column in zip(*each)]
 
     start, before = time.monotonic(), totals()
@@ -50,7 +50,7 @@ def detect(nodes, death=logged_death, vanish=False):
         victim.kill()
         # The logs give the times. Polling more often would take processor time that the nodes need.
         time.sleep(1)
-        until(lambda: min(deaths()) > start, 60, f"all log that {victim.name} is dead", pause=1)
+        until(lambda: min(deaths()) > start, timeout=60, description=f"all log that {victim.name} is dead", interval=1)
         seconds = max(deaths()) - start
         set_link(victim.host, "up")
         lan.start([victim], among=nodes)
@@ -64,7 +64,7 @@ def restarts(nodes):
     *others, node = nodes
     for _ in range(STARTS):
         node.kill()
-        until(lambda: not others or others[0].statuses()[node.name] == "dead", what=f"{node.name} is dead")
+        until(lambda: not others or others[0].statuses()[node.name] == "dead", description=f"{node.name} is dead")
         start = time.monotonic()
-        until(node.start(wait=False).is_ready, what=f"{node.name} is ready", pause=0.001)
+        until(node.start(wait=False).is_ready, description=f"{node.name} is ready", interval=0.001)
         yield (time.monotonic() - start) * 1000

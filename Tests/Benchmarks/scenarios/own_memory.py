@@ -24,7 +24,7 @@ PR_SET_THP_DISABLE = 41
 
 def serve(host, program, *options, **settings):
     node = host.start(*options, program=program, **settings)
-    until(node.is_ready, what=f"{node.name} is ready")
+    until(node.is_ready, description=f"{node.name} is ready")
     return node
 
 
@@ -64,7 +64,7 @@ def after_watchers(host, program):
 
 def lock_with_tls(host, program):
     node, secrets = serve_as_voter(host, program)
-    command = [program, "lock", secrets, f"https://127.0.0.1:{node.secure_port}", "--", "sleep", "600"]
+    command = [program, "lock", secrets, f"https://127.0.0.1:{node.https_port}", "--", "sleep", "600"]
     return host.spawn(command, log=node.directory / "lock.log")
 
 

@@ -71,7 +71,7 @@ def generation(response):
 
 def common_generation(connections):
     held = lambda: set(map(generation, ask_all(connections, GET_JSON).values()))
-    until(lambda: len(held()) == 1, what="all nodes hold one generation")
+    until(lambda: len(held()) == 1, description="all nodes hold one generation")
     return held().pop()
 
 
@@ -110,7 +110,7 @@ def write(connections, rate, seconds, every=None):
             samples.append(
                 Sample(before, written, [connection for connection in connections if connection is not writer])
             )
-    until(lambda: not follow(samples), what="all nodes have all writes", pause=0)
+    until(lambda: not follow(samples), description="all nodes have all writes", interval=0)
     return [sample.milliseconds for sample in samples]
 
 

@@ -1,55 +1,85 @@
-"""Nodes that belong together. The `cluster` of a network, and the `voters` of loopback, make them."""
+"""A group of nodes. `Network.cluster` and `Loopback.voters` create one."""
 
 import shutil
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Self, overload
 
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.client import Client
+from unum_harness.commands import Argument
+from unum_harness.node import Node
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 
-def is_whole(nodes):
-    """Whether each node is ready, and lists as many members as alive as there are nodes."""
-    return all(node.is_ready() and len(node.alive()) == len(nodes) for node in nodes)
+def is_formed(nodes: Iterable[Client]) -> bool:
+    """Whether the nodes form one cluster: each is ready, and counts as many alive members as there are nodes."""
+    nodes = list(nodes)
+    return all(node.is_ready() and len(node.alive_addresses()) == len(nodes) for node in nodes)
 
 
 class Cluster:
-    """A sequence of nodes, which can also be looked up by name. `launch(cluster, name, *options, **settings)` starts one."""
+    """A sequence of nodes, which can also be looked up by name.
 
-    def __init__(self, launch, names):
-        self.launch, self.nodes = launch, {}
+    It starts each node by calling `launch(cluster, name, *options, **settings)`.
+    """
+
+    def __init__(self, launch: Callable[..., Node], names: Iterable[str]) -> None:
+        self.launch = launch
+        self.nodes: dict[str, Node] = {}
         for name in names:
             self.start(name)
 
-    def __getitem__(self, key):
-        return self.nodes[key] if isinstance(key, str) else list(self.nodes.values())[key]
+    @overload
+    def __getitem__(self, key: str | int) -> Node: ...
 
-    def __len__(self):
+    @overload
+    def __getitem__(self, key: slice) -> list[Node]: ...
+
+    def __getitem__(self, key: str | int | slice) -> Node | list[Node]:
+        if isinstance(key, str):
+            return self.nodes[key]
+        return list(self)[key]
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(list(self.nodes.values()))
+
+    def __len__(self) -> int:
         return len(self.nodes)
 
-    def start(self, name, /, *options, **settings):
-        """Starts a node with the cluster's options and these, in place of an earlier one of that name."""
+    def start(self, name: str, /, *options: Argument, **settings: Any) -> Node:
+        """Starts a node with these options added to the cluster's. It replaces any earlier node of that name."""
         self.nodes[name] = self.launch(self, name, *options, **settings)
         return self.nodes[name]
 
-    def kill(self, names=None, wipe=False):
-        """Kills these nodes, or all. `wipe` also removes their data."""
-        for name in self.nodes if names is None else names:
-            self[name].kill()
+    def kill(self, names: Iterable[str] | None = None, wipe: bool = False) -> None:
+        """Kills these nodes, by default all. `wipe` also deletes their data."""
+        if names is None:
+            names = self.nodes
+        for name in names:
+            node = self[name]
+            node.kill()
             if wipe:
-                shutil.rmtree(self[name].variables["DATA_DIR"])
+                shutil.rmtree(str(node.variables["DATA_DIR"]))
 
-    def await_whole(self, within=PATIENCE):
-        until(lambda: is_whole(self), within, f"{len(self)} nodes are one cluster")
+    def await_formed(self, timeout: float = DEFAULT_TIMEOUT) -> Self:
+        until(lambda: is_formed(self), timeout, description=f"{len(self)} nodes are one cluster")
         return self
 
-    def await_value(self, value):
-        until(lambda: all(node.value() == str(value) for node in self), what=f"all nodes hold {value}")
+    def await_value(self, value: int | str) -> None:
+        until(lambda: all(node.value() == str(value) for node in self), description=f"all nodes hold {value}")
 
-    def settle(self, names=None):
-        """With voters: waits until these nodes, or all, are ready, get responses from the voters, and see all voters among them vote."""
-        names = list(names or self.nodes)
-        for node in map(self.nodes.get, names):
-            until(lambda: node.is_ready() and node.read().status == 200 and not node.unable_voters().keys() & names)
+    def await_voters(self, names: Iterable[str] | None = None) -> Self:
+        """Waits until these nodes, by default all, reach a quorum, and see that every voter among them votes."""
+        awaited = list(names or self.nodes)
+
+        def sees_voters(node: Node) -> bool:
+            reaches_quorum = node.is_ready() and node.linearizable_read().status == 200
+            return reaches_quorum and set(awaited).isdisjoint(node.inactive_voters())
+
+        for name in awaited:
+            until(lambda: sees_voters(self[name]), description=f"{name} sees the voters vote")
         return self
 
-    def proposer(self):
+    def proposer(self) -> str | None:
+        """Adds 0 to the value, so that there is a proposer, and returns the proposer's name."""
         self[0].add(0)
-        return self[0].consensus()["proposer"]
+        return self[0].proposer()

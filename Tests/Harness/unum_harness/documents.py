@@ -1,190 +1,258 @@
-"""The commands that the documents show, and a reader who types them.
+"""Extracts the commands from Markdown documents, and runs them as a reader would.
 
-- An `sh` block has commands. A `text` block right after it shows what the last one prints.
-- A `console` block has commands after `$ `, each followed by its output. `…` stands for anything.
-- A command that starts nodes goes on in the background, until a later block starts others.
+- An `sh` block has commands. A `text` block right after it shows what the last command prints.
+- A `console` block has commands after `$ `, each followed by its output. `…` matches anything.
+- A command that starts nodes keeps running in the background, until a later block starts other nodes.
 
-Rejected: doctest-like tools for the shell. They know neither servers nor output that takes a moment to become true.
+Rejected: doctest-like tools for the shell. They can neither run servers nor retry until a cluster has converged.
 """
 
 import dataclasses
 import functools
+import itertools
 import re
 import subprocess
+from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 from markdown_it import MarkdownIt
+from markdown_it.token import Token
 
+from unum_harness.commands import Result
+from unum_harness.hosts.namespaces import Network
+from unum_harness.processes import Process
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT, SIMULATOR
 from unum_harness.waiting import until
 
 GUIDE = ROOT / "deploy/docs"
-# What runs in place of the reader's words: the program under test, and an end for a stream. `.ci/readme` types `swift run` itself.
-STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
-STAND_INS[r"^unum watch .*"] = r"timeout 2 \g<0> || [ $? = 124 ]"
+# How a documented command is changed before it runs: a pattern, and its replacement.
+SUBSTITUTIONS = {
+    # Use the program under test. `.ci/readme` tests the real `swift run`.
+    r"^(swift run (-c release )?|\.build/release/)unum": "unum",
+    # Stop commands that would stream forever. `timeout` exits with 124 when the time is up.
+    r"^curl -N .*": r"\g<0> --max-time 1 || true",
+    r"^unum watch .*": r"timeout 2 \g<0> || [ $? = 124 ]",
+}
+# `unum` also starts a node if it gets options without a subcommand.
 STARTS_NODES = r"unum (local|serve|--(?!version|help))"
-# What differs from run to run: times of day, free ports, incarnations and names of keys, and measured times.
-VARYING = (
-    r"\d{4}-\d\d-\d\dT[\d:.]+Z|(?<=\d:)\d{5}\b|(?<!Hash )\b[0-9a-f]{16}\b"
-    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )[\d.]+'
-)
+# The parts of an output that differ from run to run.
+VARYING_PATTERNS = [
+    r"\d{4}-\d\d-\d\dT[\d:.]+Z",  # A timestamp.
+    r"(?<=\d:)\d{5}\b",  # A port that the kernel has picked.
+    r"(?<!Hash )\b[0-9a-f]{16}\b",  # An incarnation or a key's name, but not the simulator's hash.
+    r"[\d.]+ ms(?= current)",  # A member's round-trip time.
+    r'(?<="waited_ms":)[\d.]+',  # How long a write has waited.
+    r"(?<=Speed )[\d.]+",  # The simulator's speed.
+]
+# Blocks in these languages are not run. Any other language is an error, so that a typo cannot hide commands.
+IGNORED_LANGUAGES = "text swift python yaml ini promql crontab nginx caddy haproxy mermaid".split()
 
 
 @dataclasses.dataclass
 class Command:
+    """A command in a document, and its output if the document shows it."""
+
     line: str
-    shown: str | None = None
+    expected_output: str | None = None
 
     @property
-    def script(self):
-        return functools.reduce(lambda line, change: re.sub(*change, line), STAND_INS.items(), self.line)
+    def script(self) -> str:
+        """The line as the tests run it."""
+        script = self.line
+        for pattern, replacement in SUBSTITUTIONS.items():
+            script = re.sub(pattern, replacement, script)
+        return script
 
     @property
-    def starts_nodes(self):
-        return re.match(STARTS_NODES, self.script)
+    def starts_nodes(self) -> bool:
+        return re.match(STARTS_NODES, self.script) is not None
 
-    def fits(self, output):
-        """Whether the document shows this output, apart from spaces and from what varies."""
-        shown, output = (re.sub(VARYING, "#", " ".join(text.split())) for text in (self.shown or "", output))
-        return self.shown is None or re.fullmatch(
-            ".*".join(re.escape(part.strip()) for part in shown.split("…")), output
-        )
+    def matches(self, output: str) -> bool:
+        """Whether this is the expected output, ignoring whitespace and the parts that vary."""
+        if self.expected_output is None:
+            return True
+        literal_parts = _normalize(self.expected_output).split("…")
+        pattern = ".*".join(re.escape(part.strip()) for part in literal_parts)
+        return re.fullmatch(pattern, _normalize(output)) is not None
+
+
+def _normalize(output: str) -> str:
+    single_spaced = " ".join(output.split())
+    return re.sub("|".join(VARYING_PATTERNS), "#", single_spaced)
 
 
 @functools.cache
-def parse(path):
+def parse(path: Path) -> list[Token]:
     return MarkdownIt().enable("table").parse(path.read_text())
 
 
-def spans(path, kind):
-    return [span for token in parse(path) for span in token.children or [] if span.type == kind]
-
-
-def anchors(path):
-    """Its headings, as GitHub spells them in links."""
-    tokens = parse(path)
-    headings = [tokens[index + 1].content for index, token in enumerate(tokens) if token.type == "heading_open"]
-    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
-
-
-def dead_links(path):
-    links = [span.attrs["href"] for span in spans(path, "link_open")] + [
-        span.attrs["src"] for span in spans(path, "image")
-    ]
-
-    def exists(link):
-        file, _, anchor = link.partition("#")
-        target = path.parent / file if file else path
-        return target.exists() and (not anchor or anchor in anchors(target))
-
-    # `.ci/docs` checks DocC's own links, and the internet is not ours to test.
-    return [link for link in links if not re.match("https?:|doc:", link) and not exists(link)]
-
-
-def section(path, heading):
-    """The tokens from this heading to the next."""
-    tokens = parse(path)
-    starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
-    (found,) = (
-        tokens[start:end] for start, end in zip(starts, [*starts[1:], None]) if tokens[start + 1].content == heading
-    )
+def spans(path: Path, kind: str) -> list[Token]:
+    """The document's inline tokens of one type, such as "image"."""
+    found = []
+    for token in parse(path):
+        if token.children:
+            found += [span for span in token.children if span.type == kind]
     return found
 
 
-def blocks(path, heading=None):
-    """The commands of each block of the document, or of one section."""
-    tokens = section(path, heading) if heading else parse(path)
-    for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
+@dataclasses.dataclass
+class Section:
+    """A heading, and the tokens from it to the next heading."""
+
+    heading: str
+    tokens: list[Token]
+
+
+def _sections(path: Path) -> Iterator[Section]:
+    tokens = parse(path)
+    starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
+    for start, end in itertools.pairwise([*starts, len(tokens)]):
+        yield Section(heading=tokens[start + 1].content, tokens=tokens[start:end])
+
+
+def _find_section(path: Path, heading: str) -> Section:
+    found = [section for section in _sections(path) if section.heading == heading]
+    assert len(found) == 1, f"{path} has {len(found)} sections named {heading!r}"
+    return found[0]
+
+
+def _anchor(heading: str) -> str:
+    """A heading as GitHub spells it in links."""
+    without_punctuation = re.sub(r"[^\w -]", "", heading)
+    return without_punctuation.lower().replace(" ", "-")
+
+
+def _link_resolves(document: Path, link: str) -> bool:
+    file, _, anchor = link.partition("#")
+    target = document.parent / file if file else document
+    if not target.exists():
+        return False
+    if not anchor:
+        return True
+    return any(_anchor(section.heading) == anchor for section in _sections(target))
+
+
+def dead_links(path: Path) -> list[str]:
+    links = [str(span.attrs["href"]) for span in spans(path, "link_open")]
+    links += [str(span.attrs["src"]) for span in spans(path, "image")]
+    # `.ci/docs` checks DocC's own links, and the internet is not ours to test.
+    local_links = [link for link in links if not link.startswith(("http:", "https:", "doc:"))]
+    return [link for link in local_links if not _link_resolves(path, link)]
+
+
+def blocks(path: Path, heading: str | None = None) -> Iterator[list[Command]]:
+    """The commands of each code block in the document, or in one of its sections."""
+    tokens = _find_section(path, heading).tokens if heading else parse(path)
+    for token, next_token in itertools.zip_longest(tokens, tokens[1:]):
         if token.info == "sh":
-            commands = [
-                Command(re.sub(r"\s+# .*", "", line)) for line in token.content.replace("\\\n", "").splitlines()
-            ]
-            commands[-1].shown = following.content if following.info == "text" else None
+            commands = _parse_sh_block(token.content)
+            if next_token and next_token.info == "text":
+                commands[-1].expected_output = next_token.content
             yield commands
         elif token.info == "console":
-            yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
+            yield _parse_console_block(token.content)
         elif token.type in ("fence", "code_block"):
-            languages = (
-                "text",
-                "swift",
-                "python",
-                "yaml",
-                "ini",
-                "promql",
-                "crontab",
-                "nginx",
-                "caddy",
-                "haproxy",
-                "mermaid",
-            )
-            assert token.info in languages, token.content
+            assert token.info in IGNORED_LANGUAGES, token.content
 
 
-def recipe_for_instance(name="rollout", number=0, variables=""):
-    """The blocks that prepare, start and try a further cluster, with this name, ports that are higher by `number`, and more variables."""
+def _parse_sh_block(text: str) -> list[Command]:
+    """Joins continued lines, and drops trailing comments."""
+    lines = text.replace("\\\n", "").splitlines()
+    return [Command(re.sub(r"\s+# .*", "", line)) for line in lines]
 
-    def adapt(line):
-        line = re.sub("7947|8081|8444", lambda port: str(int(port[0]) + number), line)
-        return line.replace("rollout", name).replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
 
-    found = [
-        commands
-        for commands in blocks(ROOT / "deploy/README.md")
-        if re.search("(unum.|cluster )rollout", commands[0].line)
-    ]
-    return [[Command(adapt(command.line), command.shown) for command in commands] for commands in found]
+def _parse_console_block(text: str) -> list[Command]:
+    _before_first_prompt, *entries = re.split(r"^\$ ", text, flags=re.MULTILINE)
+    commands = []
+    for entry in entries:
+        line, _, output = entry.partition("\n")
+        commands.append(Command(line, output))
+    return commands
+
+
+def recipe_for_instance(name: str = "rollout", port_offset: int = 0, variables: str = "") -> list[list[Command]]:
+    """The guide's three blocks that prepare, start and try a second cluster on the same hosts.
+
+    The guide calls that cluster "rollout". The arguments rename it, shift its ports, and add `NAME=value` settings.
+    """
+
+    def shift_port(port: re.Match[str]) -> str:
+        return str(int(port.group()) + port_offset)
+
+    def adapt(command: Command) -> Command:
+        line = re.sub("7947|8081|8444", shift_port, command.line)
+        line = line.replace("rollout", name)
+        line = line.replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
+        return Command(line, command.expected_output)
+
+    recipe = []
+    for commands in blocks(ROOT / "deploy/README.md"):
+        if re.search("(unum.|cluster )rollout", commands[0].line):
+            recipe.append([adapt(command) for command in commands])
+    return recipe
 
 
 class Reader:
-    """Somebody who has installed the program, and types commands in an empty directory."""
+    """Acts as a reader who has installed the program, and types a document's commands in an empty directory."""
 
-    def __init__(self, network, directory):
-        self.network, self.host, self.directory = network, network.host("10.0.0.1/24"), directory
-        self.nodes = []
+    def __init__(self, network: Network, directory: Path) -> None:
+        self.network = network
+        self.host = network.host("10.0.0.1/24")
+        self.directory = directory
+        self.nodes: list[Process] = []
         (directory / "unum").symlink_to(PROGRAM)
         (directory / "unum-sim").symlink_to(SIMULATOR)
 
-    def shell(self, script):
-        return [*self.host.enter, "sh", "-ec", f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD; {script}"]
+    def shell(self, script: str) -> list[str]:
+        """The command that runs a script on the reader's host, in the reader's directory."""
+        setup = f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD"
+        return [*self.host.nsenter, "sh", "-ec", f"{setup}; {script}"]
 
-    def follow(self, commands):
+    def follow(self, commands: Sequence[Command]) -> None:
+        """Runs the commands of one block, and checks their output."""
         if any(command.starts_nodes for command in commands):
             self.stop_nodes()
         for command in commands:
             print("$", command.line)
-            (self.start if command.starts_nodes else self.run)(command)
-        # A write to a node that has just started might wait for too long on a busy machine.
+            if command.starts_nodes:
+                self.start(command)
+            else:
+                self.run(command)
+        # Let the nodes finish starting. On a busy machine, a write in the next block might otherwise time out.
         for process in self.nodes:
             until(lambda: re.search("Ready|not ready|Ctrl-C", process.output()))
 
-    def start(self, command):
+    def start(self, command: Command) -> None:
+        """Runs a command that starts nodes, and waits until they listen."""
         log = self.directory / f"node{len(self.network.processes)}.log"
-        # Warnings of a busy machine would get into the output that the document shows.
-        process = self.network.spawn(
-            self.shell(f"exec {command.script}"), log=log, stderr=None if command.shown else subprocess.STDOUT
-        )
+        # Keep stderr out of output that is compared, because a node logs warnings on a busy machine.
+        stderr = None if command.expected_output else subprocess.STDOUT
+        process = self.network.spawn(self.shell(f"exec {command.script}"), log=log, stderr=stderr)
         self.nodes.append(process)
-        until(lambda: process.poll() is not None or re.search("HTTP|Ctrl-C", process.output()))
-        assert process.poll() is None and command.fits(process.output()), process.output()
+        until(lambda: process.has_exited() or re.search("HTTP|Ctrl-C", process.output()))
+        assert not process.has_exited(), process.output()
+        assert command.matches(process.output()), process.output()
 
-    def run(self, command):
-        """Repeats the command until it prints what is shown, because the reader is slower than the nodes, and we are not."""
-        attempts = []
+    def run(self, command: Command) -> None:
+        """Retries the command until its output matches. Unlike a person, a test types faster than nodes converge."""
+        results: list[Result] = []
 
-        def works():
-            attempts.append(
-                subprocess.run(self.shell(command.script), env=ENVIRONMENT, capture_output=True, text=True, timeout=600)
-            )
-            return attempts[-1].returncode == 0 and command.fits(attempts[-1].stdout)
+        def prints_expected_output() -> bool:
+            arguments = self.shell(command.script)
+            result = subprocess.run(arguments, env=ENVIRONMENT, capture_output=True, text=True, timeout=600)
+            results.append(result)
+            return result.returncode == 0 and command.matches(result.stdout)
 
         try:
-            until(works)
+            until(prints_expected_output)
         except AssertionError:
-            printed = attempts[0].stdout + attempts[0].stderr
-            raise AssertionError(f"$ {command.line}\n{printed}\nThe document shows:\n{command.shown}") from None
+            first_output = results[0].stdout + results[0].stderr
+            message = f"$ {command.line}\n{first_output}\nThe document shows:\n{command.expected_output}"
+            raise AssertionError(message) from None
 
-    def stop_nodes(self):
+    def stop_nodes(self) -> None:
         while self.nodes:
             process = self.nodes.pop()
-            assert process.poll() is None, process.output()
+            assert not process.has_exited(), process.output()
             process.kill()
             process.wait()

@@ -1,109 +1,166 @@
-"""A node: a process of `unum serve` on a host, and a client of it. A host's `start` makes one."""
+"""A node: a process of `unum serve` on a host, and a client of that process. A host's `start` creates one."""
 
 import re
 import signal
+import socket
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Any, Protocol, Self
 
-from unum_harness.client import Client
-from unum_harness.commands import write_secret
+from unum_harness.client import Client, Connection
+from unum_harness.commands import Argument, write_secret
+from unum_harness.processes import Process, Sandbox, Variables
 from unum_harness.project import PROGRAM
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
+
+
+class NodeHost(Protocol):
+    """What a node needs from the host that it runs on."""
+
+    name: str
+    address: str | None
+
+    @property
+    def sandbox(self) -> Sandbox: ...
+
+    def socket(self) -> socket.socket: ...
+
+    def spawn(self, command: Sequence[Argument], variables: Variables | None = None, **options: Any) -> Process: ...
 
 
 class Node(Client):
-    """`options` and `variables` go to the program. It has a `directory` for its log, its secrets and, with `disk`, its data.
+    """A node with these command-line `options` and environment `variables`. Its files are in its own `directory`.
 
-    `port` is the HTTP port that the options name; 0 means that the kernel picks it. `tokens` and `keys` are the texts of those
-    files, and `files` is the limit of open files.
+    - `port` is the HTTP port that the options set, or 0 if the kernel picks it.
+    - `tokens` and `keys` are the contents of its token file and its key file.
+    - `disk` gives it a data directory.
+    - `file_limit` limits its open files. It is a number, or "soft:hard".
     """
 
     def __init__(
-        self, host, *options, name, port, tokens=None, keys=None, disk=False, files=None, program=PROGRAM, **variables
-    ):
+        self,
+        host: NodeHost,
+        *options: Argument,
+        name: str,
+        port: int,
+        tokens: str | None = None,
+        keys: str | None = None,
+        disk: bool = False,
+        file_limit: int | str | None = None,
+        program: str | Path = PROGRAM,
+        **variables: Argument,
+    ) -> None:
         super().__init__(("127.0.0.1", port), host.socket)
-        self.host, self.name, self.process, self.has_fixed_port = host, name, None, port != 0
-        self.directory = host.sandbox.directory / f"{host.name}-{len(host.sandbox.nodes) + 1}"
-        self.directory.mkdir()
+        self.host = host
+        self.name = name
+        self.program = program
+        self.variables: dict[str, Argument] = {"NODE_NAME": name, **variables}
+        self._has_fixed_port = port != 0
+        self._file_limit = file_limit
+        self._process: Process | None = None
+
         host.sandbox.nodes.append(self)
-        self.program, self.options, self.variables = program, list(options), {"NODE_NAME": name} | variables
-        for option, file, text in ("--token-file", "tokens", tokens), ("--key-file", "keys", keys):
-            if text:
-                self.options += [option, write_secret(self.directory / file, text)]
+        self.directory = host.sandbox.directory / f"{host.name}-{len(host.sandbox.nodes)}"
+        self.directory.mkdir()
+
+        self.options = list(options)
+        if tokens:
+            self.options += ["--token-file", write_secret(self.directory / "tokens", tokens)]
+        if keys:
+            self.options += ["--key-file", write_secret(self.directory / "keys", keys)]
         if disk:
             self.options += ["--data", self.directory / "data"]
-        self.limit = ["prlimit", f"--nofile={files}"] if files else []
 
-    def start(self, wrapper=(), wait=True, keep_log=False, **changes):
-        """Starts a process in place of one that may still run, and waits until it responds.
+    def start(
+        self, wrapper: Sequence[Argument] = (), wait: bool = True, keep_log: bool = False, **variables: Argument
+    ) -> Self:
+        """Starts the node, and waits until it listens. If the node is still running, it is killed first.
 
-        `wrapper` is a command that runs the program, and `changes` are variables. Both hold for this process only.
+        The `wrapper`, a command such as strace, and the extra environment `variables` apply to this start only.
         """
-        if self.process:
+        if self._process:
             self.kill()
+        log = self.directory / "log"
         if not keep_log:
-            (self.directory / "log").write_text("")
-        command = [*self.limit, *wrapper, self.program, *self.options]
-        self.process = self.host.spawn(command, self.variables | changes, log=self.directory / "log")
-        return self.await_start() if wait else self
+            log.write_text("")
+        prlimit = ["prlimit", f"--nofile={self._file_limit}"] if self._file_limit else []
+        command: list[Argument] = [*prlimit, *wrapper, self.program, *self.options]
+        self._process = self.host.spawn(command, self.variables | variables, log=log)
+        if wait:
+            self.await_start()
+        return self
 
-    def await_start(self, within=PATIENCE):
-        until(lambda: not self.is_running() or self._is_listening(), within, f"{self.name} listens")
+    def await_start(self, timeout: float = DEFAULT_TIMEOUT) -> Self:
+        until(lambda: self.process.has_exited() or self._is_listening(), timeout, description=f"{self.name} listens")
         assert self.is_running(), self.log()
         return self
 
-    def _is_listening(self):
-        if self.has_fixed_port:
+    def _is_listening(self) -> bool:
+        """Whether the HTTP port is open. If the kernel has picked the port, this also sets `endpoint` from the log."""
+        if self._has_fixed_port:
             return self.try_ask("GET /livez").status == 200
-        if found := re.search(r"UDP \S+, HTTP 127.0.0.1:(\d+)", self.log()):
-            self.endpoint = "127.0.0.1", int(found[1])
-        return found
+        match = re.search(r"UDP \S+, HTTP 127.0.0.1:(?P<port>\d+)", self.log())
+        if not match:
+            return False
+        self.endpoint = ("127.0.0.1", int(match["port"]))
+        return True
 
     @property
-    def port(self):
-        return self.endpoint[1]
+    def process(self) -> Process:
+        """The process of the latest start."""
+        assert self._process, f"{self.name} has never been started"
+        return self._process
 
     @property
-    def secure_port(self):
-        """Its HTTPS port, which it logs a moment after the other ports."""
-        return int(
-            until(
-                lambda: re.search(r"HTTPS \S+:(\d+), with a certificate", self.log()), what=f"{self.name} speaks TLS"
-            )[1]
-        )
+    def port(self) -> int:
+        _, port = self.endpoint
+        return port
 
     @property
-    def url(self):
-        """Where commands on its host reach it."""
+    def https_port(self) -> int:
+        """Waits for the HTTPS port, which the node logs a moment after its other ports."""
+        pattern = r"HTTPS \S+:(?P<port>\d+), with a certificate"
+        match = until(lambda: re.search(pattern, self.log()), description=f"{self.name} serves HTTPS")
+        return int(match["port"])
+
+    @property
+    def url(self) -> str:
+        """The node's URL for commands that run on the same host."""
         return f"http://127.0.0.1:{self.port}"
 
     @property
-    def address(self):
-        """Where other nodes join it: its host's address, or on loopback the one that it has bound."""
-        return self.host.address or re.search(r"UDP (\S+), HTTP", self.log())[1]
+    def address(self) -> str:
+        """The address for other nodes' `--join`: the host's address, or on loopback the node's UDP address."""
+        if self.host.address:
+            return self.host.address
+        match = re.search(r"UDP (?P<address>\S+), HTTP", self.log())
+        assert match, f"{self.name} has not logged its address"
+        return match["address"]
 
-    def log(self):
+    def log(self) -> str:
         return self.process.output()
 
-    def is_running(self):
-        return self.process.poll() is None
+    def is_running(self) -> bool:
+        return not self.process.has_exited()
 
-    def send_in_one_turn(self, requests):
-        """Sends the bytes of each pair on its connection, while the node stands still. It then finds them all at once."""
+    def send_while_paused(self, requests: Iterable[tuple[Connection, bytes]]) -> None:
+        """Sends each request on its connection while the node is paused, so that the node receives them all at once."""
         self.process.pause()
         for connection, data in requests:
             connection.write(data)
         self.process.resume()
 
-    def reload(self, file, text):
-        """Changes the tokens or the keys. The node takes them a moment later."""
+    def reload(self, file: str, text: str) -> None:
+        """Rewrites the file "tokens" or "keys", and sends SIGHUP. It does not wait until the node has reloaded."""
         (self.directory / file).write_text(text)
         self.process.send_signal(signal.SIGHUP)
 
-    def stop(self):
-        """Lets it leave, and returns its exit status."""
+    def stop(self) -> int:
+        """Shuts the node down gracefully, and returns its exit status."""
         self.process.terminate()
-        return self.process.wait(PATIENCE)
+        return self.process.wait(DEFAULT_TIMEOUT)
 
-    def kill(self):
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
         self.disconnect()

@@ -1,113 +1,159 @@
-"""Processes that run beside a test, and end with it."""
+"""Background processes that end with their test, and what /proc tells about a process."""
 
 import collections
 import contextlib
 import os
-import pathlib
 import re
 import resource
 import signal
 import subprocess
 import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Self, TypeAlias
 
+from unum_harness.client import Client
+from unum_harness.commands import Argument
 from unum_harness.project import ENVIRONMENT
 from unum_harness.waiting import until
 
+# Environment variables.
+Variables: TypeAlias = Mapping[str, Argument]
 
-def stat_fields(pid):
-    """The fields of /proc/<pid>/stat after the name: the state, the parent, and so on."""
-    return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+ZOMBIE_STATE = "Z"
+# Stopped by a signal, or by a tracer.
+STOPPED_STATES = ("T", "t")
+# How many characters from the end of each log a failure shows.
+LOG_TAIL = 8000
 
 
-def is_running(pid):
-    """Whether a process exists and is no zombie. It need not be our child."""
+def _status_field(pid: int | str, name: str) -> str:
+    """A field of /proc/<pid>/status, without its unit. `pid` may also be the ID of a thread."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    match = re.search(rf"^{name}:\s+(?P<value>\S+)", status, re.MULTILINE)
+    assert match, f"process {pid} has no {name}"
+    return match["value"]
+
+
+def state_of(pid: int | str) -> str:
+    """The state of a process or thread as `ps` shows it, such as "R" for running."""
+    return _status_field(pid, "State")
+
+
+def is_running(pid: int | str) -> bool:
+    """Whether a process exists and is not a zombie. It need not be our child."""
     try:
-        return stat_fields(pid)[0] != "Z"
+        return state_of(pid) != ZOMBIE_STATE
     except (FileNotFoundError, ProcessLookupError):
         return False
 
 
-def parent_of(pid):
-    return int(stat_fields(pid)[1])
+def parent_of(pid: int | str) -> int:
+    return int(_status_field(pid, "PPid"))
 
 
-def children_of(pid):
-    return [
-        int(child)
-        for file in pathlib.Path(f"/proc/{pid}/task").glob("*/children")
-        for child in file.read_text().split()
-    ]
+def children_of(pid: int | str) -> list[int]:
+    children = []
+    for file in Path(f"/proc/{pid}/task").glob("*/children"):
+        children += [int(child) for child in file.read_text().split()]
+    return children
 
 
-class Process(subprocess.Popen):
-    """A process that the kernel kills when the thread that started it ends. Both of its streams go to the file `log`, if given."""
+class Process(subprocess.Popen[Any]):
+    """A process that the kernel kills when the thread that started it ends.
 
-    def __init__(self, command, variables=None, log=None, **options):
+    Both of its streams go to the file `log`, if one is given. The other options are those of `Popen`.
+    """
+
+    def __init__(
+        self, command: Sequence[Argument], variables: Variables | None = None, log: Path | None = None, **options: Any
+    ) -> None:
         self.log = log
-        environment = {name: str(value) for name, value in (ENVIRONMENT | (variables or {})).items()}
-        with log.open("a") if log else contextlib.nullcontext() as file:
-            streams = {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
-            super().__init__(
-                ["setpriv", "--pdeathsig", "KILL", *map(str, command)], env=environment, **streams | options
-            )
+        environment = dict(ENVIRONMENT)
+        if variables:
+            environment |= {name: str(value) for name, value in variables.items()}
+        options.setdefault("stdin", subprocess.DEVNULL)
+        with contextlib.ExitStack() as stack:
+            if log:
+                log_file = stack.enter_context(log.open("a"))
+                options.setdefault("stdout", log_file)
+                options.setdefault("stderr", log_file)
+            super().__init__(["setpriv", "--pdeathsig", "KILL", *map(str, command)], env=environment, **options)
 
-    def output(self):
+    def output(self) -> str:
+        assert self.log, "the process was started without a log"
         return self.log.read_text(errors="replace")
 
-    def pause(self):
-        """Sends SIGSTOP, and waits until the process stands still, which it does a moment later."""
-        self.send_signal(signal.SIGSTOP)
-        until(
-            lambda: re.search(r"\) [Tt] ", pathlib.Path(f"/proc/{self.pid}/stat").read_text()),
-            what="it is paused",
-            pause=0.001,
-        )
+    def has_exited(self) -> bool:
+        return self.poll() is not None
 
-    def resume(self):
+    def pause(self) -> None:
+        """Sends SIGSTOP, and waits until the process has stopped."""
+        self.send_signal(signal.SIGSTOP)
+        until(lambda: state_of(self.pid) in STOPPED_STATES, description="the process is paused", interval=0.001)
+
+    def resume(self) -> None:
         self.send_signal(signal.SIGCONT)
 
-    def mebibytes(self, kind="VmHWM"):
-        """Its memory: the most that was ever resident, `VmRSS` for what is now, or `RssAnon` for the part that no file backs."""
-        return int(re.search(rf"{kind}:\s+(\d+)", pathlib.Path(f"/proc/{self.pid}/status").read_text())[1]) / 1024
+    def memory_mib(self, field: str = "VmHWM") -> float:
+        """Resident memory: `VmHWM` is the peak, `VmRSS` the current size, and `RssAnon` the part that no file backs."""
+        kibibytes = int(_status_field(self.pid, field))
+        return kibibytes / 1024
 
-    def descriptors(self):
+    def open_file_count(self) -> int:
         return len(os.listdir(f"/proc/{self.pid}/fd"))
 
-    def wakeups_by_thread(self):
-        """How often each thread has gone to sleep. Their sum would fall when a thread ends."""
-        counts = collections.Counter()
-        for thread in pathlib.Path(f"/proc/{self.pid}/task").iterdir():
+    def wakeups_by_thread(self) -> collections.Counter[str]:
+        """Each thread's voluntary context switches. They are not summed, because a sum falls when a thread exits."""
+        counts: collections.Counter[str] = collections.Counter()
+        for thread_id in os.listdir(f"/proc/{self.pid}/task"):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                counts[thread.name] = int(
-                    re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text())[1]
-                )
+                counts[thread_id] = int(_status_field(thread_id, "voluntary_ctxt_switches"))
         return counts
 
-    def processor_seconds(self):
-        """By the kernel's clock for the process (see `clock_getcpuclockid`). /proc counts ticks, too coarse for an idle node."""
-        return time.clock_gettime(~self.pid << 3 | 2)
+    def cpu_seconds(self) -> float:
+        """The CPU time used so far. Rejected: /proc, which counts ticks and is too coarse for an idle node."""
+        # Python has no `clock_getcpuclockid`, so this repeats the kernel's `make_process_cpuclock`.
+        cpuclock_sched = 2
+        clock_id = (~self.pid << 3) | cpuclock_sched
+        return time.clock_gettime(clock_id)
 
 
-class Sandbox(contextlib.AbstractContextManager):
-    """The directory, the processes and the nodes of one test or run. At the end of the context it kills them all."""
+class Sandbox:
+    """The directory, the processes and the nodes of one test or run. Leaving its context kills all the processes."""
 
-    def __init__(self, directory):
-        self.directory, self.processes, self.nodes = pathlib.Path(directory), [], []
-        # Crowds need thousands of sockets.
-        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    def __init__(self, directory: str | Path) -> None:
+        self.directory = Path(directory)
+        self.processes: list[Process] = []
+        self.nodes: list[Client] = []
+        # Some tests open thousands of sockets.
+        _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
 
-    def spawn(self, command, variables=None, **options):
-        self.processes.append(Process(command, variables, **options))
-        return self.processes[-1]
+    def spawn(self, command: Sequence[Argument], variables: Variables | None = None, **options: Any) -> Process:
+        process = Process(command, variables, **options)
+        self.processes.append(process)
+        return process
 
-    def logs(self):
+    def logs(self) -> str:
         """The end of each log, to show with a failure."""
-        logged = {process.log: process for process in self.processes if process.log and process.log.exists()}
-        return "".join(f"--- {log}\n{process.output()[-8000:]}\n" for log, process in logged.items())
+        # The processes of a restarted node share one log.
+        by_log = {process.log: process for process in self.processes}
+        text = ""
+        for log, process in by_log.items():
+            if log and log.exists():
+                text += f"--- {log}\n{process.output()[-LOG_TAIL:]}\n"
+        return text
 
-    def __exit__(self, *_):
+    def close(self) -> None:
         for process in self.processes:
             process.kill()
             process.wait()
         for node in self.nodes:
             node.disconnect()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

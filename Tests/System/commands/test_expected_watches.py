@@ -59,7 +59,7 @@ def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spa
     watch = spawn(["watch", node.url, "--name", "paused"])
     alarms.await_healthy(node)
     watch.pause()
-    facts = alarms.await_raised(node, "watch_missing", within=75)
+    facts = alarms.await_raised(node, "watch_missing", timeout=75)
     assert facts == f'the watch "paused" is connected to {node.name}, but its heartbeats do not arrive'
     watch.resume()
     alarms.await_healthy(node)
@@ -72,7 +72,7 @@ def test_the_stream_of_a_host_that_has_vanished_ends_after_a_minute(network):
     host.spawn([PROGRAM, "watch", "10.0.0.1", "--name", "site", "--exec", "false"])
     assert '"site on ' in alarms.await_raised(node, "watch_failing")
     node.host.drop("ip saddr 10.0.0.9")
-    until(lambda: "watch_failing" not in alarms.raised(node), within=75)
+    until(lambda: "watch_failing" not in alarms.raised(node), timeout=75)
     alarms.await_raised(node, "watch_missing", seen_by=other)
     network.heal()
     alarms.await_ended(node, "watch_missing", seen_by=other)
@@ -82,6 +82,6 @@ def test_a_run_that_outlasts_its_timeout_is_an_alarm_before_it_has_ended(start, 
     """A process on a hung file system cannot be killed. Here the watch's signals do nothing instead."""
     node = start()
     without_signals = [*strace("kill", "retval=0"), "-D"]
-    watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", before=without_signals)
+    watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", wrapper=without_signals)
     alarms.await_raised(node, "watch_failing")
     assert "trying again" not in watch.output()

@@ -17,8 +17,8 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
     until(lambda: "Ctrl-C" in local.log())
     get, members = (line.split()[1:] for line in local.log().splitlines() if line.startswith("  unum "))
     assert options or get == ["get"]
-    until(lambda: unum(get, before=local.host.enter).stdout == "42\n")
-    assert "node1" in run([*local.host.enter, PROGRAM, *members])
+    until(lambda: unum(get, wrapper=local.host.nsenter).stdout == "42\n")
+    assert "node1" in run([*local.host.nsenter, PROGRAM, *members])
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(no
     done = unum(
         "get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES
     )
-    assert (done.returncode, done.stdout) == (0, f"{node.stamp().split('.')[1]}\n")
+    assert (done.returncode, done.stdout) == (0, f"{node.etag().split('.')[1]}\n")
     assert [line.split()[1] for line in done.stderr.splitlines()] == [
         "UNUM_ADDRESS",
         "UNUM_CACHE",
@@ -107,7 +107,7 @@ def test_a_log_line_in_json_has_its_event_and_fields(start):
 
 
 def test_directories_are_made_as_needed(start, spawn, tmp_path):
-    node = start("--data", tmp_path / "a/b/data").writable()
+    node = start("--data", tmp_path / "a/b/data").await_writable()
     assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700
     spawn(f"watch {node.url} --file {tmp_path}/c/d/value")
     until((tmp_path / "c/d/value").exists)

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from unum_harness.certificates import AUTHORITY, GOOD
-from unum_harness.commands import complaint, unum, write_secret
+from unum_harness.commands import assert_fails, unum, write_secret
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
 
@@ -54,12 +54,12 @@ def clusters(host, tmp_path):
 
 def ask(host, line, user=(), **variables):
     # The shell drops the program's own path, which another user may not be able to reach.
-    return unum(line, before=[*host.enter, *user, "sh", "-c", 'exec /run/unum "$@"'], **variables)
+    return unum(line, wrapper=[*host.nsenter, *user, "sh", "-c", 'exec /run/unum "$@"'], **variables)
 
 
 def test_the_name_is_all_that_any_command_needs(clusters, spawn):
     assert [ask(clusters, f"get --cluster {name}").stdout for name in ("shop", "rollout")] == ["0\n", "10\n"]
-    watch = spawn("watch --cluster rollout", clusters.enter)
+    watch = spawn("watch --cluster rollout", clusters.nsenter)
     until(lambda: watch.output() == "10\n")
     for line in (
         "add 1",
@@ -124,7 +124,7 @@ def test_a_bare_command_takes_the_token_if_that_is_the_nodes_only_variable(host)
 
 
 def test_the_name_comes_from_the_same_place_as_the_port(host):
-    host.start("--cluster", "demo", "--size", "1").writable()
+    host.start("--cluster", "demo", "--size", "1").await_writable()
     host.run("cat > /etc/default/unum", "#CLUSTER_NAME=shop\n ; HTTP_ADDR=:1\n")
     assert ask(host, "set 1").stdout == "1\n"
     assert "does not belong to the cluster" in ask(host, "set 2", CLUSTER_NAME="shop").stderr
@@ -136,12 +136,12 @@ def test_the_name_comes_from_the_same_place_as_the_port(host):
 
 
 def test_an_error_says_where_the_address_or_the_name_came_from_unless_it_was_typed(host):
-    assert ". The address is the default." in complaint(ask(host, "get"), 2)
-    host.start("--cluster", "demo", "--size", "1").writable()
+    assert ". The address is the default." in assert_fails(ask(host, "get"), 2)
+    host.start("--cluster", "demo", "--size", "1").await_writable()
     host.run("echo HTTP_ADDR=:8099 > /etc/default/unum")
-    assert "/etc/default/unum" in complaint(ask(host, "get"), 2)
-    assert "from UNUM_ADDR" in complaint(ask(host, "get", UNUM_ADDR=":8099"), 2)
-    assert "from UNUM_ADDR" not in complaint(ask(host, "get :8099", UNUM_ADDR=":8099"), 2)
+    assert "/etc/default/unum" in assert_fails(ask(host, "get"), 2)
+    assert "from UNUM_ADDR" in assert_fails(ask(host, "get", UNUM_ADDR=":8099"), 2)
+    assert "from UNUM_ADDR" not in assert_fails(ask(host, "get :8099", UNUM_ADDR=":8099"), 2)
     for line in "set 1 --force", "status", "lock -- true", "watch", "health":
         done = ask(host, line, CLUSTER_NAME="foreign")
         assert "CLUSTER_NAME=foreign" in done.stdout + done.stderr, done
@@ -163,18 +163,18 @@ def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clust
         ("", {"UNUM_SECRETS_DIR": "/run/shop"}),
         ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"}),
     ]:
-        assert "refused the token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
-    assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
-    assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
-    assert ":8099" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
+        assert "refused the token" in assert_fails(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
+    assert "wants a token" in assert_fails(ask(clusters, "get --cluster rollout :8081"), 1)
+    assert "wants a token" in assert_fails(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
+    assert ":8099" in assert_fails(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
     clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
-    assert "refused the token" in complaint(ask(clusters, "get --cluster rollout"), 1)
+    assert "refused the token" in assert_fails(ask(clusters, "get --cluster rollout"), 1)
 
 
 def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(clusters):
     for line in "set 1 --secrets-dir /run/shop", "add 1", "lock -- true":
-        assert "has 2 clusters; add --cluster rollout or --cluster shop" in complaint(ask(clusters, line), 64)
-    assert "--cluster shop or --cluster rollout" in complaint(ask(clusters, "get"), 1)
+        assert "has 2 clusters; add --cluster rollout or --cluster shop" in assert_fails(ask(clusters, line), 64)
+    assert "--cluster shop or --cluster rollout" in assert_fails(ask(clusters, "get"), 1)
     assert ask(clusters, "get --secrets-dir /run/shop").stdout == "0\n"
     assert ask(clusters, "set 2 --secrets-dir /run/shop :8080").stdout == "2\n"
     assert ask(clusters, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080").stdout == "3\n"
@@ -188,7 +188,7 @@ def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(cluste
 def test_a_user_who_may_not_read_the_tokens_is_told_whose_they_are_if_the_node_wants_one(clusters):
     clusters.run("chgrp daemon /run/rollout")
     for line, status in ("get --cluster rollout", 1), ("lock --cluster rollout -- true", 69):
-        assert "/run/rollout/tokens is only for the user root and the group daemon" in complaint(
+        assert "/run/rollout/tokens is only for the user root and the group daemon" in assert_fails(
             ask(clusters, line, NOBODY), status
         )
     clusters.run("sed -i /^read/d /run/rollout/tokens")
@@ -198,8 +198,8 @@ def test_a_user_who_may_not_read_the_tokens_is_told_whose_they_are_if_the_node_w
 def test_a_file_that_is_wrong_or_unreadable_is_named_and_disturbs_no_other_cluster(host):
     host.start("--cluster", "other")
     host.run("cd /etc/default; echo HTTP_ADDR=nonsense > unum@wrong; install -m 600 /dev/null unum@closed")
-    assert "/etc/default/unum@wrong: HTTP_ADDR=nonsense" in complaint(ask(host, "get --cluster wrong"), 64)
-    assert "may not use /etc/default/unum@closed" in complaint(ask(host, "get --cluster closed", NOBODY), 64)
+    assert "/etc/default/unum@wrong: HTTP_ADDR=nonsense" in assert_fails(ask(host, "get --cluster wrong"), 64)
+    assert "may not use /etc/default/unum@closed" in assert_fails(ask(host, "get --cluster closed", NOBODY), 64)
     assert ask(host, "get --cluster other", NOBODY).stdout == "42\n"
     host.run("install -m 600 /dev/null /etc/default/unum")
     assert "may not use /etc/default/unum" in ask(host, "get --cluster other", NOBODY).stderr
@@ -217,7 +217,9 @@ def test_a_certificate_does_not_keep_a_command_from_the_plain_port_at_the_hosts_
 def test_advice_about_tls_proposes_no_port(host):
     made = host.run("/run/unum keygen /run/secrets; touch /run/secrets/ca.crt")
     assert not re.search(r":\d", made)
-    assert re.findall(r":\d+", complaint(ask(host, "get --secrets-dir /run/secrets 192.0.2.1:8082"), 64)) == [":8082"]
+    assert re.findall(r":\d+", assert_fails(ask(host, "get --secrets-dir /run/secrets 192.0.2.1:8082"), 64)) == [
+        ":8082"
+    ]
 
 
 def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_ones_stop_no_write(network, tmp_path):
@@ -232,9 +234,9 @@ def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_o
     near.run("cat > /etc/default/unum", f"SECRETS_DIR={tmp_path}/secrets\nHTTPS_ADDR=:8443\n")
     until(lambda: all(node.is_ready() for node in nodes))
     far.run(f"{PROGRAM} set 5 --secrets-dir {tmp_path}/secrets")
-    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", before=near.enter).stdout)
+    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", wrapper=near.nsenter).stdout)
     (tmp_path / "secrets/ca.crt").write_text("broken")
-    assert unum("set 6 --cluster unum", before=near.enter).stdout == "6\n"
+    assert unum("set 6 --cluster unum", wrapper=near.nsenter).stdout == "6\n"
 
 
 def test_the_packages_empty_file_does_not_hide_a_node_that_variables_describe(host):

@@ -21,21 +21,17 @@ import time
 import pytest
 
 from unum_harness.commands import (
-    LOST,
-    NOT_ACQUIRED,
-    NOT_STARTED,
-    UNAVAILABLE,
-    USAGE,
-    complaint,
+    ExitStatus,
+    assert_fails,
+    bash_wrapper,
+    require_tool,
     run,
-    shell,
-    tool,
     unum,
     write_secret,
 )
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM, ROOT
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 RECIPE = ROOT / "deploy/examples/single-active-service"
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
@@ -63,7 +59,7 @@ os._exit(3)
 
 @pytest.fixture(scope="module")
 def shared_voter(start_shared):
-    return start_shared("--voters", "a", name="a", disk=True).writable()
+    return start_shared("--voters", "a", name="a", disk=True).await_writable()
 
 
 @pytest.fixture
@@ -77,8 +73,8 @@ def voter(shared_voter):
 def lock(voter, loopback):
     """Starts a script under the lock, with pipes for all three streams."""
 
-    def start(script, *options, before=(), shell="sh"):
-        return loopback.spawn([PROGRAM, "lock", *options, voter.url, "--", *before, shell, "-c", script], **PIPES)
+    def start(script, *options, wrapper=(), shell="sh"):
+        return loopback.spawn([PROGRAM, "lock", *options, voter.url, "--", *wrapper, shell, "-c", script], **PIPES)
 
     return start
 
@@ -94,8 +90,13 @@ def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(l
     tokens = []
     for end, status in ("exit 0", 0), ("exit 7", 7), ("exit 130", 130), ("kill -9 $$", 137):
         process = lock(f"read word; echo $word $UNUM_FENCING_TOKEN; {end}")
-        output, errors = process.communicate("hello\n", PATIENCE)
-        assert (process.returncode, output.split()[0], errors, voter.read().json["value"]) == (status, "hello", "", 0)
+        output, errors = process.communicate("hello\n", DEFAULT_TIMEOUT)
+        assert (process.returncode, output.split()[0], errors, voter.linearizable_read().json["value"]) == (
+            status,
+            "hello",
+            "",
+            0,
+        )
         tokens.append(int(output.split()[1]))
     assert tokens == sorted(set(tokens))
     assert (
@@ -118,23 +119,23 @@ def test_only_a_few_of_many_waiters_race_at_each_release(lock, voter):
     voter.await_watchers(40)
     before = lost_races()
     voter.write(0)
-    assert [waiter.wait(3 * PATIENCE) for waiter in waiters] == [0] * 40
+    assert [waiter.wait(3 * DEFAULT_TIMEOUT) for waiter in waiters] == [0] * 40
     # If all raced each time, they would lose 780 races.
     assert 0 < lost_races() - before < 780 / 2
 
 
 def test_each_reason_not_to_run_has_its_status(voter, node):
     for line in "", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true", "--at-least 0 -- true":
-        complaint(unum(f"lock {voter.url} {line}"), USAGE)
-    assert "needs voters" in complaint(unum(f"lock {node.url} -- echo ran"), UNAVAILABLE)
-    assert "nobody listens" in complaint(unum("lock 127.0.0.1:1 -- echo ran"), UNAVAILABLE)
-    assert "no such program" in complaint(unum(f"lock --at-least 1h {voter.url} -- missing"), NOT_STARTED)
-    assert voter.read().json["value"] == 0
+        assert_fails(unum(f"lock {voter.url} {line}"), ExitStatus.USAGE)
+    assert "needs voters" in assert_fails(unum(f"lock {node.url} -- echo ran"), ExitStatus.UNAVAILABLE)
+    assert "nobody listens" in assert_fails(unum("lock 127.0.0.1:1 -- echo ran"), ExitStatus.UNAVAILABLE)
+    assert "no such program" in assert_fails(unum(f"lock --at-least 1h {voter.url} -- missing"), ExitStatus.NOT_STARTED)
+    assert voter.linearizable_read().json["value"] == 0
     for write, words in ("5", "has no timer"), ("5?for=1h&then=6", "ends in 6"), ("5?for=1h&then=0", "holds the lock"):
         voter.ask(f"POST /set/{write}")
         for option in "--no-wait", "--timeout 1s", "--no-wait --quiet", "--timeout 1s --quiet":
             done = unum(f"lock {option} {voter.url} -- echo ran")
-            assert (done.returncode, done.stdout) == (NOT_ACQUIRED, "")
+            assert (done.returncode, done.stdout) == (ExitStatus.NOT_ACQUIRED, "")
             assert done.stderr == "" if "quiet" in option and "holds" in words else words in done.stderr
 
 
@@ -156,12 +157,12 @@ def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
 
     def seen(*wrapper):
         with Process(
-            [*shell(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+            [*bash_wrapper(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
         ) as process:
             view = json.loads(process.stdout.readline())
             if "watch" in wrapper:
                 process.terminate()
-            assert process.wait(PATIENCE) == 3 or "lock" not in wrapper
+            assert process.wait(DEFAULT_TIMEOUT) == 3 or "lock" not in wrapper
         return view
 
     for command in [sys.executable, "probe.py"], ["./script"]:
@@ -185,7 +186,7 @@ worker and (os.kill(worker, signal.SIGWINCH), os.wait())""",
     )
     holder.stdout.readline()
     holder.send_signal(signal.Signals[f"SIG{name}"])
-    assert holder.communicate(timeout=PATIENCE)[0].split() == [
+    assert holder.communicate(timeout=DEFAULT_TIMEOUT)[0].split() == [
         f"SIG{name}",
         f"SIG{name}" if name in ("INT", "QUIT") else "SIGWINCH",
     ]
@@ -199,12 +200,12 @@ def test_after_sigterm_the_lock_is_kept_until_the_group_is_empty_or_another_sign
     holder.stdout.readline()
     holder.terminate()
     assert holder.stdout.readline() == "stopping\n" and "setsid" not in holder.stderr.readline()
-    assert "another SIGTERM" in holder.stderr.readline() and voter.read().json["value"] != 0
+    assert "another SIGTERM" in holder.stderr.readline() and voter.linearizable_read().json["value"] != 0
     if second:
         holder.send_signal(second)
-        holder.wait(PATIENCE)
-    assert holder.communicate("\n", PATIENCE)[0] == ("" if second else "clean\n")
-    assert (holder.returncode, voter.read().json["value"]) == (143, 0)
+        holder.wait(DEFAULT_TIMEOUT)
+    assert holder.communicate("\n", DEFAULT_TIMEOUT)[0] == ("" if second else "clean\n")
+    assert (holder.returncode, voter.linearizable_read().json["value"]) == (143, 0)
 
 
 def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(lock):
@@ -213,14 +214,14 @@ def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(
     impatient, patient = lock("echo ran"), lock("echo ran")
     assert "waiting" in impatient.stderr.readline() and "waiting" in patient.stderr.readline()
     impatient.terminate()
-    assert (impatient.wait(PATIENCE), impatient.stdout.read(), patient.poll()) == (143, "", None)
+    assert (impatient.wait(DEFAULT_TIMEOUT), impatient.stdout.read(), patient.poll()) == (143, "", None)
     holder.send_signal(signal.SIGINT)
-    assert (holder.wait(PATIENCE), patient.wait(PATIENCE), patient.stdout.read()) == (3, 0, "ran\n")
+    assert (holder.wait(DEFAULT_TIMEOUT), patient.wait(DEFAULT_TIMEOUT), patient.stdout.read()) == (3, 0, "ran\n")
 
 
 @pytest.mark.parametrize("before", [(), ("timeout", "100")], ids=["plain", "with a group of its own"])
 def test_a_killed_supervisor_takes_the_whole_run_along(lock, before):
-    holder = lock(STUBBORN, before=before)
+    holder = lock(STUBBORN, wrapper=before)
     child = int(holder.stdout.readline())
     holder.terminate()
     assert holder.stdout.readline() == "notice\n" and is_running(child)
@@ -245,12 +246,12 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
         "trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait",
         "--for",
         "3s",
-        before=wrappers(voter.url)[wrapper],
+        wrapper=wrappers(voter.url)[wrapper],
     )
     children = [int(holder.stdout.readline()) for _ in range(2)]
     if end == "lost":
         voter.ask("POST /set/7")
-        assert holder.wait(PATIENCE) == LOST and not any(map(is_running, children))
+        assert holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST and not any(map(is_running, children))
     else:
         holder.kill() if end == "killed" else kill_with_children(holder.pid)
         until(lambda: not any(map(is_running, children)))
@@ -259,7 +260,7 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
 def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_run(lock):
     finished = lock(DAEMON, "--keep-daemons")
     spared = int(finished.stdout.readline())
-    assert finished.wait(PATIENCE) == 0
+    assert finished.wait(DEFAULT_TIMEOUT) == 0
     holder = lock(f"echo $({DAEMON}); read end")
     orphan = int(holder.stdout.readline())
     holder.kill()
@@ -332,7 +333,9 @@ def test_the_watchdog_stops_the_commands_descendants_and_group_before_it_searche
 
 
 def test_the_watchdog_finds_an_orphan_without_the_marker_by_its_session(lock):
-    holder = lock("echo $(bash -c 'set -m; sleep 100 > /dev/null & echo $!'); read end", before=["env", "-i", "setsid"])
+    holder = lock(
+        "echo $(bash -c 'set -m; sleep 100 > /dev/null & echo $!'); read end", wrapper=["env", "-i", "setsid"]
+    )
     orphan = int(holder.stdout.readline())
     holder.kill()
     until(lambda: not is_running(orphan))
@@ -342,7 +345,10 @@ def test_the_watchdog_finds_an_orphan_without_the_marker_by_its_session(lock):
 def test_a_daemon_is_ended_before_the_release_and_is_named_with_the_option(lock, status):
     holder = lock(f"echo $({DAEMON}); exit {status}")
     daemon = int(holder.stdout.readline())
-    assert (lock(f"! grep -s ') [^Z]' /proc/{daemon}/stat").wait(PATIENCE), holder.wait(PATIENCE)) == (0, status)
+    assert (lock(f"! grep -s ') [^Z]' /proc/{daemon}/stat").wait(DEFAULT_TIMEOUT), holder.wait(DEFAULT_TIMEOUT)) == (
+        0,
+        status,
+    )
     assert re.search(rf"sleep \({daemon}\).*--keep-daemons", holder.stderr.read())
 
 
@@ -365,40 +371,40 @@ def test_a_daemon_that_refuses_signals_keeps_the_lock_only_if_the_command_was_in
     try:
         print(file=holder.stdin, flush=True)
         if status == 0:
-            assert holder.wait(PATIENCE) == 0 and re.search(
+            assert holder.wait(DEFAULT_TIMEOUT) == 0 and re.search(
                 rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read()
             )
         else:
             assert "sending SIGTERM" in holder.stderr.readline() and "still running" in holder.stderr.readline()
-        assert (voter.read().json["value"] == 0) == (status == 0)
+        assert (voter.linearizable_read().json["value"] == 0) == (status == 0)
     finally:
         os.kill(daemon, signal.SIGKILL)
-    assert holder.wait(PATIENCE) == status
+    assert holder.wait(DEFAULT_TIMEOUT) == status
 
 
 def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
     daemon = f"{DAEMON}; read end"
     finished = lock(daemon, "--keep-daemons")
     spared = int(finished.stdout.readline())
-    assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and is_running(spared)
+    assert finished.communicate("\n", DEFAULT_TIMEOUT)[1] == "" and finished.returncode == 0 and is_running(spared)
     os.kill(spared, signal.SIGKILL)
     stopped = lock(daemon, "--keep-daemons")
     ended = int(stopped.stdout.readline())
     stopped.terminate()
-    assert stopped.wait(PATIENCE) == 143 and not is_running(ended)
+    assert stopped.wait(DEFAULT_TIMEOUT) == 143 and not is_running(ended)
 
 
 def test_a_command_that_exits_with_0_at_sigterm_leaves_no_daemon(lock):
     holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end", "--keep-daemons")
     daemon = int(holder.stdout.readline())
     holder.terminate()
-    assert holder.wait(PATIENCE) == 0 and not is_running(daemon)
+    assert holder.wait(DEFAULT_TIMEOUT) == 0 and not is_running(daemon)
 
 
 def test_a_shell_that_reports_a_signal_in_its_status_leaves_no_daemon(lock):
     holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?", "--keep-daemons")
     daemon = int(holder.stdout.readline())
-    holder.communicate("\n", PATIENCE)
+    holder.communicate("\n", DEFAULT_TIMEOUT)
     assert holder.returncode == 143 and not is_running(daemon)
 
 
@@ -413,11 +419,11 @@ def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_a
 
 def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
     su = wrappers("")["su"]
-    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", "--keep-daemons", before=["timeout", "1000", *su])
+    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", "--keep-daemons", wrapper=["timeout", "1000", *su])
     job, shell = map(int, holder.stdout.readline().split())
     timeout = parent_of(parent_of(shell))
     os.kill(timeout, signal.SIGALRM)
-    assert holder.wait(PATIENCE) == 124 and not is_running(job)
+    assert holder.wait(DEFAULT_TIMEOUT) == 124 and not is_running(job)
 
 
 def test_a_watchdog_spares_a_bystander_with_a_line_break_in_its_name(lock):
@@ -428,7 +434,7 @@ def test_a_watchdog_spares_a_bystander_with_a_line_break_in_its_name(lock):
         child = int(holder.stdout.readline())
         holder.kill()
         until(lambda: not is_running(child))
-        assert bystander.communicate("alive\n", PATIENCE)[0] == "alive\n"
+        assert bystander.communicate("alive\n", DEFAULT_TIMEOUT)[0] == "alive\n"
 
 
 def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
@@ -470,9 +476,12 @@ def test_a_holder_that_did_not_run_says_so(lock, voter):
     holder = lock("echo; sleep 100", "--for", "1s")
     holder.stdout.readline()
     holder.pause()
-    until(lambda: voter.read().json["value"] == 0)
+    until(lambda: voter.linearizable_read().json["value"] == 0)
     holder.resume()
-    assert holder.wait(PATIENCE) == LOST and "this machine slept, or this process was stopped" in holder.stderr.read()
+    assert (
+        holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST
+        and "this machine slept, or this process was stopped" in holder.stderr.read()
+    )
 
 
 def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
@@ -494,7 +503,7 @@ def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
 def test_what_a_command_leaves_behind_is_ended_before_the_release(lock):
     holder = lock("sleep 100 & echo $!")
     child = int(holder.stdout.readline())
-    assert lock(f"! grep -s ') [^Z]' /proc/{child}/stat").wait(PATIENCE) == holder.wait(PATIENCE) == 0
+    assert lock(f"! grep -s ') [^Z]' /proc/{child}/stat").wait(DEFAULT_TIMEOUT) == holder.wait(DEFAULT_TIMEOUT) == 0
 
 
 @pytest.mark.slow
@@ -503,15 +512,15 @@ def test_without_responses_the_group_gets_notice_and_is_gone_before_nine_tenths_
     child = int(holder.stdout.readline())
     holder.terminate()
     assert holder.stdout.readline() == "notice\n"
-    first = voter.read().json["generation"]
-    until(lambda: voter.read().json["generation"] > first)
+    first = voter.linearizable_read().json["generation"]
+    until(lambda: voter.linearizable_read().json["generation"] > first)
     renewed = time.monotonic()
     voter.process.pause()
     try:
         assert holder.stdout.readline() == "notice\n" and is_running(child)
         until(lambda: not is_running(child))
         assert time.monotonic() - renewed < 3.6
-        assert holder.wait(PATIENCE) == LOST and "not renewed in time" in holder.stderr.read()
+        assert holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST and "not renewed in time" in holder.stderr.read()
     finally:
         voter.process.resume()
 
@@ -520,14 +529,14 @@ def test_a_holder_whose_value_is_replaced_ends_its_command_and_leaves_the_value(
     holder = lock("echo; sleep 100", "--for", "5s")
     holder.stdout.readline()
     voter.ask("POST /set/7")
-    assert (holder.wait(PATIENCE), voter.read().json["value"]) == (LOST, 7)
+    assert (holder.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (ExitStatus.LOCK_LOST, 7)
 
 
 def test_a_lock_that_is_broken_just_before_the_command_ends_counts_as_lost(lock, voter):
     holder = lock("echo; read end", "--for", "1h")
     holder.stdout.readline()
     voter.ask("POST /set/0")
-    assert "has become 0" in holder.communicate("\n", PATIENCE)[1] and holder.returncode == LOST
+    assert "has become 0" in holder.communicate("\n", DEFAULT_TIMEOUT)[1] and holder.returncode == ExitStatus.LOCK_LOST
 
 
 def test_a_silent_node_is_passed_over_and_is_named_as_the_cause_if_it_is_the_only_one(voter):
@@ -536,12 +545,12 @@ def test_a_silent_node_is_passed_over_and_is_named_as_the_cause_if_it_is_the_onl
         for options in "", "--cluster unum --for 1h":
             assert unum(f"lock --no-wait {options} {silent} {voter.url} -- echo ran").stdout == "ran\n"
         done = unum(f"lock --quiet --timeout 200ms {silent} -- echo ran")
-        assert done.returncode == NOT_ACQUIRED and "have not answered" in done.stderr
+        assert done.returncode == ExitStatus.NOT_ACQUIRED and "have not answered" in done.stderr
 
 
 def test_a_waiter_names_each_new_obstacle(start, spawn, tmp_path):
     tokens, others = f"write {'w' * 24}\nread {'r' * 24}", f"read {'x' * 24}"
-    node = start("--voters", "n1", disk=True, tokens=tokens).writable(f"Authorization: Bearer {'w' * 24}")
+    node = start("--voters", "n1", disk=True, tokens=tokens).await_writable(f"Authorization: Bearer {'w' * 24}")
     waiter = spawn(f"lock --token-file {write_secret(tmp_path / 'tokens', tokens)} {node.url} -- true")
     until(lambda: waiter.output().endswith("; waiting\n"))
     for text, ending in (others, "still trying"), (tokens, "waiting"):
@@ -561,8 +570,8 @@ def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, spawn,
 
 def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
     other = start("--cluster", "other", "--voters", "a", "--initial", "0", name="a", disk=True)
-    until(lambda: other.read().status == 200)
-    assert "with --cluster" in complaint(unum(f"lock {other.url} {voter.url} -- echo ran"), UNAVAILABLE)
+    until(lambda: other.linearizable_read().status == 200)
+    assert "with --cluster" in assert_fails(unum(f"lock {other.url} {voter.url} -- echo ran"), ExitStatus.UNAVAILABLE)
     # A first address that is slow still decides.
     voter.process.pause()
     with Process([PROGRAM, "lock", voter.url, other.url, "--", "true"], stderr=subprocess.PIPE, text=True) as slow:
@@ -571,7 +580,7 @@ def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
             slow.wait(0.8)
         voter.process.resume()
         assert "another cluster than 'unum'" in slow.stderr.read()
-    assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.stamp() == "0.0"
+    assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.etag() == "0.0"
 
 
 def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
@@ -650,7 +659,7 @@ def test_ctrl_c_ends_the_script_around_it_too(voter, first):
     ):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
-        assert (shell.wait(PATIENCE), voter.read().json["value"]) == (-signal.SIGINT, 0)
+        assert (shell.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (-signal.SIGINT, 0)
 
 
 @pytest.mark.parametrize("first, status", [("read a", 130), ("true", 1), ("read a", 0)])
@@ -659,7 +668,7 @@ def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first,
     with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{command}'; echo goes on; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
-        assert (shell.wait(PATIENCE), voter.read().json["value"]) == (-signal.SIGINT, 0)
+        assert (shell.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (-signal.SIGINT, 0)
 
 
 def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
@@ -669,7 +678,7 @@ def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path)
     with at_a_terminal(f"{PROGRAM} lock --keep-daemons {voter.url} -- sh {script}; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
-        shell.wait(PATIENCE)
+        shell.wait(DEFAULT_TIMEOUT)
         assert not is_running(int((tmp_path / "daemon").read_text()))
 
 
@@ -678,14 +687,14 @@ def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_input_in
     with at_a_terminal(line) as (shell, expect):
         expect(b"is stopped, and keeps the lock", b"\nyes\n")
         expect(b"got yes")
-        assert shell.wait(PATIENCE) == 0
+        assert shell.wait(DEFAULT_TIMEOUT) == 0
 
 
 def test_a_command_gets_its_input_under_sudo_in_a_pipeline(voter, tmp_path):
     (rules := tmp_path / "sudoers").write_text("Defaults use_pty, !fqdn\nroot ALL=(ALL) ALL\n")
     rules.chmod(0o440)
     (script := tmp_path / "script").write_text(f"""set -m; mount --bind {rules} /etc/sudoers
-        {tool("sudo")} {PROGRAM} lock {voter.url} -- sh -c 'echo Sure?; read a; echo got $a' | cat; true""")
+        {require_tool("sudo")} {PROGRAM} lock {voter.url} -- sh -c 'echo Sure?; read a; echo got $a' | cat; true""")
     with at_a_terminal(f"exec unshare --mount bash {script}") as (_, expect):
         expect(b"Sure?", b"yes\n")
         expect(b"got yes")
@@ -713,7 +722,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     zones = [server.serve_names({"nodes": addresses}) for server in servers]
     nodes = [network.host(f"{address}/24") for address in addresses]
     for host in nodes:
-        host.resolver.write_text("nameserver 10.0.0.54\n")
+        host.resolv_conf.write_text("nameserver 10.0.0.54\n")
     nodes = [
         host.start(
             "--join",
@@ -736,7 +745,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
         f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait; kill $WRAPPER"
     )
     for index, (host, wrapper) in enumerate(zip(hosts, [[], *wrappers("nodes").values()])):
-        host.resolver.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
+        host.resolv_conf.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
         command = [
             "sh",
             "-c",
@@ -754,14 +763,15 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     def lines():
         return [tuple(map(int, line.split())) for line in file.read_text().split("\n")[:-1]]
 
-    def holder(after=0, within=PATIENCE):
+    def holder(after=0, timeout=DEFAULT_TIMEOUT):
         """The token, the host and the supervisor in a new line with a greater token than this."""
         count = len(lines())
-        return until(lambda: next((line for line in lines()[count:][-1:] if line[0] > after), None), within)
+        return until(lambda: next((line for line in lines()[count:][-1:] if line[0] > after), None), timeout=timeout)
 
     def await_renewals(count):
         def generation():
-            return max((node.try_ask("GET /get").numbers or (0,))[0] for node in nodes)
+            stamps = [node.try_stamp() for node in nodes]
+            return max((stamp.generation for stamp in stamps if stamp), default=0)
 
         last = generation() + count
         until(lambda: generation() >= last)
@@ -775,7 +785,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     servers[0].drop("udp dport 53")
     await_renewals(9)
     for host in hosts:
-        host.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
+        host.resolv_conf.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
     for index, node in enumerate(nodes):
         addresses[index] = f"10.0.0.{index + 21}"
         node.kill()
@@ -793,15 +803,15 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     for node, kill in zip(nodes, [lambda process: os.kill(process, signal.SIGKILL), kill_with_children]):
         token, _, supervisor = holder()
         kill(supervisor)
-        token, index, _ = holder(token, within=lease + 15)
+        token, index, _ = holder(token, timeout=lease + 15)
         node.kill()
         cut(hosts[index])
-        token, _, _ = holder(token, within=lease + 15)
+        token, _, _ = holder(token, timeout=lease + 15)
         hosts[index].drop()
         restart(node)
         cut(node.host)
         (tmp_path / "end").touch()
-        holder(token, within=15)
+        holder(token, timeout=15)
         node.host.drop()
 
     # The lines of two commands at once would alternate.
@@ -820,7 +830,7 @@ def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothin
     for node in nodes:
         script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
         jobs.append(node.host.spawn(["sh", "-c", script], stdout=subprocess.PIPE, text=True))
-    assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [
+    assert sorted((job.communicate(timeout=DEFAULT_TIMEOUT)[0], job.returncode) for job in jobs) == [
         ("", 75),
         ("", 75),
         ("ran\n", 0),
@@ -830,7 +840,7 @@ def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothin
 def test_the_recipes_unit_is_valid(tmp_path):
     text = (RECIPE / "scheduler.service").read_text().replace("/usr/bin/unum", PROGRAM)
     (unit := tmp_path / "scheduler.service").write_text(text)
-    run([tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
+    run([require_tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
 
 
 @pytest.mark.slow
@@ -842,7 +852,7 @@ def test_the_recipes_service_is_active_on_one_machine_and_moves_when_it_is_stopp
     nodes, services = {}, {}
     for name, (address,) in names.items():
         host = network.host(f"{address}/24")
-        host.names(names)
+        host.set_names(names)
         nodes[name] = host.start(name=name, DATA_DIR=tmp_path / name, **settings)
     for name, node in nodes.items():
         services[name] = node.host.spawn(["env", unit["Environment"], *command], log=tmp_path / f"{name}.out")
@@ -854,9 +864,9 @@ def test_the_recipes_service_is_active_on_one_machine_and_moves_when_it_is_stopp
     # Two renewals, at other nodes, show that the service does not depend on its own.
     nodes.pop(first).kill()
     other = next(iter(nodes.values()))
-    generation = other.ask("GET /get").numbers[0]
-    until(lambda: other.ask("GET /get").numbers[0] >= generation + 2)
+    generation = other.stamp().generation
+    until(lambda: other.stamp().generation >= generation + 2)
     assert active() == [first] and services[first].poll() is None
     services[first].terminate()
-    assert services.pop(first).wait(PATIENCE) == int(unit["SuccessExitStatus"])
+    assert services.pop(first).wait(DEFAULT_TIMEOUT) == int(unit["SuccessExitStatus"])
     assert len(until(active)) == 1

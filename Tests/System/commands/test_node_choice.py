@@ -7,10 +7,10 @@ import threading
 import pytest
 
 from unum_harness.certificates import AUTHORITY, Certificate, tls_options
-from unum_harness.cluster import is_whole
+from unum_harness.cluster import is_formed
 from unum_harness.commands import run, unum
 from unum_harness.project import ENVIRONMENT, PROGRAM
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
@@ -19,7 +19,7 @@ def cut_off(network, node, others):
     """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
     until(lambda: others[0].try_ask("POST /set/5?wait=3").status == 200)
     network.partition([node], others)
-    until(lambda: node.ask("GET /readyz").fields["unum-state"] == "alone", within=60)
+    until(lambda: node.ask("GET /readyz").headers["unum-state"] == "alone", timeout=60)
     until(lambda: others[0].try_ask("POST /set/6?wait=2").status == 200)
 
 
@@ -29,15 +29,15 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
         3, "--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text())
     )
     client = network.host("10.0.0.9/24")
-    client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
+    client.set_names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
 
     def ask(*arguments):
-        done = unum(arguments, before=["timeout", str(PATIENCE), *client.enter])
+        done = unum(arguments, wrapper=["timeout", str(DEFAULT_TIMEOUT), *client.nsenter])
         assert done.returncode == 0, done.stderr
         return done.stdout.strip(), done.stderr
 
-    watched = spawn("watch peers", client.enter).output
-    moved = spawn("watch moving", client.enter).output
+    watched = spawn("watch peers", client.nsenter).output
+    moved = spawn("watch moving", client.nsenter).output
     until(lambda: watched() and moved())
     until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1)
     cut_off(network, alone, others)
@@ -50,7 +50,7 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
         assert "10.0.0.1:8080 is cut off" in ask(*command, "10.0.0.1", "10.0.0.9")[1]
     until(lambda: watched().endswith("6\n") and "cut off" in moved())
     assert "cut off" not in watched()
-    client.names({"moving": ADDRESSES})
+    client.set_names({"moving": ADDRESSES})
     until(lambda: moved().endswith("\n6\nunum: the watch follows the cluster again\n"))
 
 
@@ -73,8 +73,8 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, s
 
     with socket.create_server(("127.0.0.1", 8080)) as listener:
         threading.Thread(target=balance, daemon=True).start()
-        watched = spawn("watch", client.enter).output
-        until(lambda: watched() and is_whole(nodes))
+        watched = spawn("watch", client.nsenter).output
+        until(lambda: watched() and is_formed(nodes))
         cut_off(network, alone, others)
         until(lambda: "cut off" in watched())
         target[0] = ADDRESSES[1]
@@ -85,11 +85,11 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, s
 def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, spawn):
     old, new = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
     client = network.host("10.0.0.9/24")
-    client.names({"moving": ["10.0.0.1"]})
-    watched = spawn("watch moving", client.enter).output
+    client.set_names({"moving": ["10.0.0.1"]})
+    watched = spawn("watch moving", client.nsenter).output
     until(watched)
     new.write(7)
-    client.names({"moving": ["10.0.0.2"]})
+    client.set_names({"moving": ["10.0.0.2"]})
     old.kill()
     until(lambda: "\n7\n" in watched())
 
@@ -97,7 +97,7 @@ def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network,
 def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         value = run(
-            [PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT
+            [PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], timeout=DEFAULT_TIMEOUT, env=ENVIRONMENT
         )
     assert value == node.ask("GET /get").text
 
@@ -109,12 +109,12 @@ def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is
     network.host("10.0.0.53/24").drop("udp dport 53")
 
     def get(*addresses):
-        done = unum(["get", *addresses], before=["timeout", str(PATIENCE), *client.enter])
+        done = unum(["get", *addresses], wrapper=["timeout", str(DEFAULT_TIMEOUT), *client.nsenter])
         return done.stdout + done.stderr
 
-    client.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.1\noptions timeout:3\n")
+    client.resolv_conf.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.1\noptions timeout:3\n")
     assert get("10.0.0.9", "one:1", "two") == "42\n" and "cannot look up the name of three:8080" in get("three")
-    client.resolver.write_text("nameserver 10.0.0.53\noptions timeout:30\n")
+    client.resolv_conf.write_text("nameserver 10.0.0.53\noptions timeout:30\n")
     assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
 
 
@@ -122,5 +122,5 @@ def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is
     "command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"]
 )
 def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
-    before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
-    assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before
+    before, done = node.etag(), unum(f"{command} --cluster other {node.url}")
+    assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.etag() == before

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from unum_harness.commands import complaint, shell, tool, unum, write_secret
+from unum_harness.commands import assert_fails, bash_wrapper, require_tool, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
 from unum_harness.waiting import until
 
@@ -78,7 +78,7 @@ TWICE = "given more than once; give it only once"
     ],
 )
 def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
-    assert words in complaint(unum(shlex.split(line)), 64)
+    assert words in assert_fails(unum(shlex.split(line)), 64)
 
 
 def test_the_version_option_prints_the_version_and_nothing_else():
@@ -87,14 +87,14 @@ def test_the_version_option_prints_the_version_and_nothing_else():
 
 
 def test_a_wrong_variable_is_named_with_its_value():
-    assert "CLUSTER_ADDR=10.0.0.300: " in complaint(unum("", CLUSTER_ADDR="10.0.0.300"), 64)
+    assert "CLUSTER_ADDR=10.0.0.300: " in assert_fails(unum("", CLUSTER_ADDR="10.0.0.300"), 64)
 
 
 def test_the_value_of_every_option_is_read():
     flags = re.findall(r"^  (--[a-z-]+) <", unum("serve --help").stdout, re.M)
     assert len(flags) > 15
     for flag in flags:
-        assert complaint(unum([flag, "\1"]), 64).startswith(f"unum: {flag} ")
+        assert assert_fails(unum([flag, "\1"]), 64).startswith(f"unum: {flag} ")
 
 
 @pytest.mark.parametrize(
@@ -109,22 +109,22 @@ def test_the_value_of_every_option_is_read():
 )
 def test_a_wrong_file_of_secrets_is_refused(tmp_path, option, change, words):
     write_secret(tmp_path / "secret", "write abcdefghijklmnopqrstuvwxyz\n")
-    line = complaint(unum(f"{option} secret", tmp_path, shell(f'{change}; exec "$@"')), 64)
+    line = assert_fails(unum(f"{option} secret", tmp_path, bash_wrapper(f'{change}; exec "$@"')), 64)
     assert words in line and "abcdefghijkl" not in line
 
 
 def test_a_port_in_use_is_one_line_that_names_its_option(node):
     for line in f"--bind {node.address} --http 127.0.0.1:0", f"--http 127.0.0.1:{node.port} --bind 127.0.0.1:0":
-        said = complaint(unum(line), 1)
+        said = assert_fails(unum(line), 1)
         assert all(word in said for word in line.split()[:2])
-    assert "--http-port" in complaint(unum(f"local --nodes 1 --http-port {node.port}"), 1)
+    assert "--http-port" in assert_fails(unum(f"local --nodes 1 --http-port {node.port}"), 1)
 
 
 def test_repeated_lists_add_up(start):
     seed, *peers = start(), start(), start()
     node = start("--join", seed.address, "--join=127.0.0.1:1", *(f"--notify=127.0.0.1:{peer.port}" for peer in peers))
     until(lambda: seed.ask("POST /set/5").status == 200)
-    until(lambda: {other.stamp() for other in (node, *peers)} == {"1.5"})
+    until(lambda: {other.etag() for other in (node, *peers)} == {"1.5"})
 
 
 @pytest.mark.parametrize("command, level", [("serve", "info"), ("local", "warning")])
@@ -152,13 +152,16 @@ def test_the_help_of_serve_has_every_option_in_a_titled_group():
     "redirection, reason", [("> /dev/full", "No space left on device"), ("<&- >&-", "Bad file descriptor")]
 )
 def test_output_that_cannot_be_written_is_a_failure(redirection, reason):
-    assert f"standard output: cannot be written: {reason}" in complaint(
-        unum("keygen", before=shell(f'exec "$@" {redirection}')), 1
+    assert f"standard output: cannot be written: {reason}" in assert_fails(
+        unum("keygen", wrapper=bash_wrapper(f'exec "$@" {redirection}')), 1
     )
 
 
 def test_a_reader_of_the_help_that_went_away_is_no_crash(tmp_path):
-    assert unum("--help", tmp_path, shell('mkfifo pipe && exec 3<> pipe 4> pipe 3<&- && exec "$@" >&4')).returncode == 0
+    assert (
+        unum("--help", tmp_path, bash_wrapper('mkfifo pipe && exec 3<> pipe 4> pipe 3<&- && exec "$@" >&4')).returncode
+        == 0
+    )
 
 
 def test_the_manual_page_has_every_command_and_option_in_the_present_words():
@@ -218,7 +221,14 @@ COMPLETIONS = {
 
 @pytest.mark.parametrize("name", SHELLS)
 def test_a_shell_completes(name):
-    command = [tool(name), *(["--no-config"] if name == "fish" else []), "-c", SHELLS[name], PROGRAM, *COMPLETIONS]
+    command = [
+        require_tool(name),
+        *(["--no-config"] if name == "fish" else []),
+        "-c",
+        SHELLS[name],
+        PROGRAM,
+        *COMPLETIONS,
+    ]
     done = subprocess.run(
         command, env=ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}, capture_output=True, text=True, timeout=120
     )

@@ -13,10 +13,10 @@ import time
 import pytest
 
 from unum_harness.client import request
-from unum_harness.commands import run, shell, unum
+from unum_harness.commands import bash_wrapper, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
@@ -44,7 +44,7 @@ def test_the_same_signal_twice_at_once_counts_as_one(start):
 
 
 def test_a_node_that_drains_serves_on_until_a_second_signal(start):
-    node = start("--drain", "600").writable()
+    node = start("--drain", "600").await_writable()
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").text == "not ready: leaving the cluster\n")
     assert node.ask("POST /set/7").text == node.ask("GET /get").text != ""
@@ -66,11 +66,13 @@ def test_a_node_leaves_when_its_terminal_closes(start, redirection):
     ours, its = pty.openpty()
     # The first terminal that the leader of a session opens becomes its own.
     goes = start(
-        "--join", stays.address, wrapper=["setsid", *shell(f'exec <> {os.ttyname(its)}; exec "$@" {redirection}')]
+        "--join",
+        stays.address,
+        wrapper=["setsid", *bash_wrapper(f'exec <> {os.ttyname(its)}; exec "$@" {redirection}')],
     )
     until(lambda: stays.statuses().get("n2") == "alive")
     os.close(ours)
-    assert goes.process.wait(PATIENCE) == 0
+    assert goes.process.wait(DEFAULT_TIMEOUT) == 0
     until(lambda: stays.statuses()["n2"] == "left")
 
 
@@ -133,14 +135,14 @@ def test_a_process_ends_although_nobody_reads_its_log(network, is_blocking, line
         os.set_blocking(writer, is_blocking)
         host = network.host("10.0.0.1/24")
         process = host.spawn([PROGRAM, *line.split()], stderr=writer)
-        until(lambda: not signals or unum("get", before=host.enter).returncode == 0)
+        until(lambda: not signals or unum("get", wrapper=host.nsenter).returncode == 0)
         for number in signals:
             process.send_signal(number)
         assert process.wait(10) in statuses
 
 
 def test_lines_of_the_log_that_get_lost_are_counted(start):
-    node = start("--report-interval", "1", wrapper=shell('exec "$@" 2> >(read -r line; echo "$line")'))
+    node = start("--report-interval", "1", wrapper=bash_wrapper('exec "$@" 2> >(read -r line; echo "$line")'))
     until(lambda: node.metrics()["unum_log_lines_dropped_total"])
 
 
@@ -159,10 +161,10 @@ OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
     ],
 )
 def test_only_the_journal_gets_priorities(spawn, stream, options, form):
-    node = spawn(f"{ANY_PORTS} {options}", shell(f'JOURNAL_STREAM={stream} exec "$@"'))
+    node = spawn(f"{ANY_PORTS} {options}", bash_wrapper(f'JOURNAL_STREAM={stream} exec "$@"'))
     until(lambda: "Ready: " in node.output() or node.poll())
     node.terminate()
-    node.wait(PATIENCE)
+    node.wait(DEFAULT_TIMEOUT)
     assert node.output() and all(re.fullmatch(form, line) for line in node.output().splitlines())
 
 
@@ -170,7 +172,7 @@ def test_only_the_journal_gets_priorities(spawn, stream, options, form):
 def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tmp_path, prefix):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"{prefix}{tmp_path}/s".replace("@", "\0"))
-        manager.settimeout(PATIENCE)
+        manager.settimeout(DEFAULT_TIMEOUT)
         node = start("--drain", "1", NOTIFY_SOCKET=f"{prefix}{tmp_path}/s", WATCHDOG_USEC=200_000)
 
         def hears(text):
@@ -194,13 +196,13 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
 def test_the_service_manager_hears_why_a_node_is_not_ready(start, tmp_path):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0{tmp_path}/s")
-        manager.settimeout(PATIENCE)
+        manager.settimeout(DEFAULT_TIMEOUT)
         start("--size", "3", NOTIFY_SOCKET=f"@{tmp_path}/s")
         until(lambda: b"STATUS=No value yet; 1 of 3 members active. Not ready: " in manager.recv(4096))
 
 
 def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
-    node = start(NOTIFY_SOCKET="/nowhere/socket").writable()
+    node = start(NOTIFY_SOCKET="/nowhere/socket").await_writable()
     until(lambda: "Cannot tell the service manager at /nowhere/socket: No such file or directory\n" in node.log())
 
 
@@ -226,10 +228,10 @@ def test_the_start_says_what_keys_and_tokens_do_not_cover(network, bind, http, h
 
 
 def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):
-    assert resource.prlimit(start(files="20:300").process.pid, resource.RLIMIT_NOFILE) == (300, 300)
+    assert resource.prlimit(start(file_limit="20:300").process.pid, resource.RLIMIT_NOFILE) == (300, 300)
     for line in "serve", "local --nodes 2":
         for files in 12, 20, 63:
-            done = unum(line, before=["prlimit", f"--nofile={files}"])
+            done = unum(line, wrapper=["prlimit", f"--nofile={files}"])
             assert (
                 done.returncode == 1
                 and f"may open {files} files, and a node needs at least 64; raise the limit" in done.stderr
@@ -240,31 +242,31 @@ def test_a_node_without_a_free_file_idles_until_it_has_one(start):
     node = start()
     limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-    client, before = node.connect().send("GET /get"), node.process.processor_seconds()
+    client, before = node.connect().send("GET /get"), node.process.cpu_seconds()
     time.sleep(2)
-    assert node.process.processor_seconds() - before < 0.2
+    assert node.process.cpu_seconds() - before < 0.2
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
     assert client.response().status == 200
 
 
 def test_a_crowd_shuts_out_no_probe_and_its_memory_is_released(start):
-    node = start().writable()
-    before = node.process.mebibytes("VmRSS")
+    node = start().await_writable()
+    before = node.process.memory_mib("VmRSS")
     for number in range(1500):
         with contextlib.suppress(OSError):
-            node.connect(machine=2 + number % 8).write(request("GET /get", "X: " + "x" * 15000)[:-4])
+            node.connect(source=2 + number % 8).write(request("GET /get", "X: " + "x" * 15000)[:-4])
     assert all(node.ask(f"GET {path}").status == 200 for path in ("/livez", "/readyz", "/get"))
-    until(lambda: node.process.mebibytes() > before + 14)
+    until(lambda: node.process.memory_mib() > before + 14)
     node.disconnect()
-    until(lambda: node.process.mebibytes("VmRSS") < (before + node.process.mebibytes()) / 2, within=120)
+    until(lambda: node.process.memory_mib("VmRSS") < (before + node.process.memory_mib()) / 2, timeout=120)
 
 
 def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
-    node = start("--connections-per-client", "1000", files=300)
-    first = node.connect(machine=2)
+    node = start("--connections-per-client", "1000", file_limit=300)
+    first = node.connect(source=2)
     first.ask("GET /livez")
-    [node.connect(machine=3) for _ in range(200)][-1].ask("GET /livez")
-    assert first.rest() == b""
+    [node.connect(source=3) for _ in range(200)][-1].ask("GET /livez")
+    assert first.read_to_end() == b""
 
 
 @pytest.mark.parametrize(
@@ -278,7 +280,7 @@ def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
     ids=str,
 )
 def test_all_threads_share_one_memory_arena_unless_the_operator_wants_more(start, variables, has_more):
-    node = start(**variables).writable()
+    node = start(**variables).await_writable()
     # Each further arena reserves an aligned block of 64 MiB, and most of that block stays inaccessible.
     block, maps = 64 << 20, pathlib.Path(f"/proc/{node.process.pid}/maps").read_text()
     reserved = [(int(first, 16), int(end, 16)) for first, end in re.findall(r"(?m)^(\w+)-(\w+) ---p", maps)]

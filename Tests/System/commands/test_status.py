@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from unum_harness.client import JSON
-from unum_harness.commands import complaint, outcome, unum, write_secret
+from unum_harness.client import ACCEPT_JSON
+from unum_harness.commands import Outcome, assert_fails, outcome, unum, write_secret
 from unum_harness.tools import clock
 from unum_harness.waiting import until
 
@@ -20,7 +20,7 @@ def three(start):
 
 
 def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count(start):
-    first = start("--size", "2", "--alone").writable()
+    first = start("--size", "2", "--alone").await_writable()
     done = unum(["status", first.url])
     assert done.returncode == 1 and ": on 1 of 2 nodes." in done.stdout
     start("--size", "2", "--join", first.address)
@@ -28,7 +28,7 @@ def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count
     text = unum(["status", first.url]).stdout
     assert text == first.ask("GET /status").text and text.startswith("Cluster unum is healthy.\n")
     assert first.ask("POST /set/7?for=1h").status == 200
-    ours, its = json.loads(unum(["status", "--json", first.url]).stdout), first.ask("GET /status", JSON).json
+    ours, its = json.loads(unum(["status", "--json", first.url]).stdout), first.ask("GET /status", ACCEPT_JSON).json
     assert ours.keys() == its.keys() and ours["stamp"] == its["stamp"] and ours["left_ms"] > 0
     assert ours["summary"] == "on 2 of 2 nodes"
 
@@ -43,17 +43,17 @@ def test_a_node_that_is_not_ready_says_why_once_and_shows_no_value(start):
 def test_a_node_that_hangs_costs_only_a_probe(start):
     node = start()
     node.process.pause()
-    assert "timed out after 5" in complaint(unum(["status", node.url]), 2)
+    assert "timed out after 5" in assert_fails(unum(["status", node.url]), 2)
 
 
 def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
     node = three[0]
-    assert outcome(unum(f"set 6 --wait all {node.url}")) == (0, "6", "")
+    assert outcome(unum(f"set 6 --wait all {node.url}")) == Outcome(0, "6", "")
     three[2].kill()
-    until(lambda: len(node.alive()) == 2 and node.statuses()["n3"] == "dead")
+    until(lambda: len(node.alive_addresses()) == 2 and node.statuses()["n3"] == "dead")
     done = unum(f"set 7 --wait all {node.url}")
     assert (done.returncode, done.stdout) == (0, "7\n") and "dead members may lack the write: n3;" in done.stderr
-    status = node.ask("GET /status", JSON).json
+    status = node.ask("GET /status", ACCEPT_JSON).json
     assert status["healthy"] and status["summary"] == "on 2 of 2 nodes; down or unreachable: n3"
     assert [member["value"] for member in status["members"]] == [7, 7, None]
 
@@ -61,7 +61,7 @@ def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
 def test_a_waiting_status_outlasts_a_half_close_and_gets_its_response_in_a_stop(three):
     node = three[0]
     three[2].process.pause()
-    text = node.connect().send("GET /status").finish().response().text
+    text = node.connect().send("GET /status").half_close().response().text
     assert "n3 did not answer n1." in text or "unreachable: n3." in text
     three[1].process.pause()
     assert node.ask("POST /set/6").status == 200
@@ -89,16 +89,16 @@ def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_pat
 def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
     node = start()
     other = start("--join", node.address)
-    until(lambda: len(node.alive()) == 2)
+    until(lambda: len(node.alive_addresses()) == 2)
     other.kill()
-    until(lambda: len(node.alive()) == 1)
+    until(lambda: len(node.alive_addresses()) == 1)
     text = node.ask("GET /status").text
     assert "NOT healthy" in text and "n1 is cut off, so its value may be out of date" in text
 
 
 def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
     nodes = list(network.cluster(4))
-    until(lambda: all(len(node.alive()) == 4 for node in nodes))
+    until(lambda: all(len(node.alive_addresses()) == 4 for node in nodes))
     network.partition(nodes[:2], nodes[2:])
     for node in nodes[0], nodes[2]:
         until(lambda: list(node.statuses().values()).count("dead") == 2)
@@ -119,12 +119,12 @@ def test_while_members_are_missing_it_names_those_that_left_too_and_the_latest_f
     three[2].stop()
     until(lambda: "n3, n2 are down or unreachable" in node.ask("GET /status").text)
     start("--size", "2", "--join", node.address)
-    until(lambda: node.ask("GET /status", JSON).json["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
+    until(lambda: node.ask("GET /status", ACCEPT_JSON).json["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
 
 
 @pytest.mark.parametrize("options, words", [(["--alone"], "cut off"), ([], "not ready")])
 def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, options, words):
-    good, stray = start().writable(), start("--size", "3", *options)
+    good, stray = start().await_writable(), start("--size", "3", *options)
     for order in (good, stray), (stray, good):
         done = unum(["status", *(node.url for node in order)])
         assert done.returncode == 1
@@ -132,7 +132,7 @@ def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, o
 
 
 def test_it_fails_beside_a_ready_node_that_is_no_member(start):
-    first, stray = start().writable(), start().writable()
+    first, stray = start().await_writable(), start().await_writable()
     second = start("--join", first.address)
     until(lambda: unum(["status", first.url, second.url]).returncode == 0)
     done = unum(["status", first.url, second.url, stray.url])
@@ -148,7 +148,7 @@ def test_it_fails_beside_a_node_that_refuses_the_token(start, tmp_path):
 
 
 def test_it_names_every_stray_node(start):
-    good, strays = start().writable(), [start("--size", "3") for _ in range(2)]
+    good, strays = start().await_writable(), [start("--size", "3") for _ in range(2)]
     text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout
     assert all(f"The node at {stray.url} is not ready." in text for stray in strays)
 
@@ -156,7 +156,7 @@ def test_it_names_every_stray_node(start):
 def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(start):
     first = start("--size", "3", name="w")
     others = [start("--size", "3", "--join", first.address, name="w") for _ in range(2)]
-    until(lambda: first.ask("GET /status", JSON).json["healthy"])
+    until(lambda: first.ask("GET /status", ACCEPT_JSON).json["healthy"])
     others[1].stop()
     words = "on 2 of 3 nodes", "\nw is down or unreachable. Start it"
     until(lambda: all(word in first.ask("GET /status").text for word in words))
@@ -187,18 +187,18 @@ def test_a_cluster_of_one_warns_of_silent_seeds_and_is_healthy(start):
 
 
 def test_a_node_that_drains_is_still_healthy(start):
-    node = start("--drain", "600").writable()
+    node = start("--drain", "600").await_writable()
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
-    assert node.ask("GET /status", JSON).json["healthy"]
+    assert node.ask("GET /status", ACCEPT_JSON).json["healthy"]
     node.kill()
 
 
 def test_the_origin_of_a_value_is_the_member_that_brought_it(start):
-    node = start().writable()
+    node = start().await_writable()
     other = start("--join", node.address)
-    until(lambda: other.stamp() == node.stamp() and other.write(7))
-    until(lambda: node.ask("GET /members", JSON).json["node"].get("origin") == "brought by n2")
+    until(lambda: other.etag() == node.etag() and other.write(7))
+    until(lambda: node.ask("GET /members", ACCEPT_JSON).json["node"].get("origin") == "brought by n2")
 
 
 @pytest.mark.skipif(not clock.library(), reason="it needs libfaketime")

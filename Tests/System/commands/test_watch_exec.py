@@ -16,8 +16,8 @@ import pytest
 from unum_harness import alarms
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM
-from unum_harness.tools.strace import FOR_EVER, attached, slow_syncs, strace
-from unum_harness.waiting import PATIENCE, meanwhile, until
+from unum_harness.tools.strace import FOREVER, attached, slow_syncs, strace
+from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
 GATED = 'exec 3<> gate; echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"; read status <&3; exit $status'
@@ -39,7 +39,7 @@ class Watch(Process):
             (self.successes if " succeeded, for " in line else self.lines).put(line.strip())
 
     def line(self):
-        return self.lines.get(timeout=PATIENCE)
+        return self.lines.get(timeout=DEFAULT_TIMEOUT)
 
     def traced(self, command):
         return attached(command, [types.SimpleNamespace(process=self)])
@@ -58,33 +58,33 @@ def watch(node, tmp_path):
     node.ask("POST /set/1")
     started = []
 
-    def start(*options, script=None, before=()):
+    def start(*options, script=None, wrapper=()):
         command = ["--exec", "sh", "-c", script] if script else []
-        started.append(Watch([*before, PROGRAM, "watch", node.url, *options, *command], tmp_path))
+        started.append(Watch([*wrapper, PROGRAM, "watch", node.url, *options, *command], tmp_path))
         return started[-1]
 
     yield start
     for one in started:
         one.terminate()
-        one.wait(PATIENCE)
+        one.wait(DEFAULT_TIMEOUT)
 
 
 def write_and_give_time(node, value):
     """Writes a value that a watch may have to ignore. A watch that wrongly acts on it does so during the long poll."""
-    stamp = node.ask(f"POST /set/{value}").stamp
+    stamp = node.ask(f"POST /set/{value}").etag
     assert node.ask(f"GET /get?after={stamp}&wait=300ms").status == 204
 
 
 def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_has_it(node, watch, tmp_path):
     script = 'echo "$UNUM_GENERATION.$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value) $INHERITED"'
     one = watch("--file", "value", script=script)
-    assert one.line() == f"{node.stamp()} [] 1 yes"
+    assert one.line() == f"{node.etag()} [] 1 yes"
     with open(tmp_path / "value") as first:
         write_and_give_time(node, 1)
         assert os.path.samestat(os.fstat(first.fileno()), (tmp_path / "value").stat())
-    changed = node.ask("POST /set/-2").stamp
+    changed = node.ask("POST /set/-2").etag
     assert one.line() == f"{changed} [1] -2 yes"
-    assert [one.successes.get(timeout=PATIENCE) for _ in "12"] == [
+    assert [one.successes.get(timeout=DEFAULT_TIMEOUT) for _ in "12"] == [
         f"unum: sh succeeded, for the value {value}" for value in (1, -2)
     ]
 
@@ -121,8 +121,8 @@ def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
 def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0unum-test-{os.getpid()}")
-        manager.settimeout(PATIENCE)
-        one = watch("--file", "value", script=script, before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
+        manager.settimeout(DEFAULT_TIMEOUT)
+        one = watch("--file", "value", script=script, wrapper=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
         for status, messages in [
             (3, {b"STATUS=sh failed with status 3, for the value 1"}),
             (0, {b"READY=1", b"STATUS="}),
@@ -149,7 +149,7 @@ def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
     ends = node.log().count("Alarm watch_failing has ended")
     until(lambda: one.line() == "1 after []")
     # The retry runs throughout this long poll.
-    assert node.ask(f"GET /get?after={node.stamp()}&wait=2s").status == 204
+    assert node.ask(f"GET /get?after={node.etag()}&wait=2s").status == 204
     node.write(2)
     one.end_run(4)
     until(lambda: one.line() == "2 after []")
@@ -246,7 +246,7 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
     one = watch(script=f"trap 'sleep 0.2; echo cleaned up after {name}; exit' {name}; {stubborn} & wait")
     child = one.line()
     one.send_signal(signal.Signals[f"SIG{name}"])
-    assert one.line() == f"cleaned up after {name}" and one.wait(PATIENCE) == 0
+    assert one.line() == f"cleaned up after {name}" and one.wait(DEFAULT_TIMEOUT) == 0
     until(lambda: not is_running(child))
     if name != "TERM":
         assert one.line() == f"unum: sending SIGTERM to sleep ({child}), which sh left running"
@@ -286,7 +286,7 @@ def test_as_a_subreaper_it_collects_orphans_during_a_run_and_still_gets_the_comm
         "-c",
         "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])",
     ]
-    one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", before=subreaper)
+    one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", wrapper=subreaper)
     orphan = pathlib.Path("/proc", one.line())
     assert one.line() == "1 after []" and parent_of(orphan.name) == one.pid
     os.kill(int(orphan.name), signal.SIGKILL)
@@ -304,13 +304,13 @@ def test_a_node_that_lacks_the_initial_value_does_not_decide_it(start):
     zero, forgetful = start("--initial", "0"), start()
     one = Watch([PROGRAM, "watch", zero.url, forgetful.url], None)
     assert one.line() == "0"
-    forgetful.writable()
-    assert one.line() == "42" and forgetful.stamp() == "1.42"
+    forgetful.await_writable()
+    assert one.line() == "42" and forgetful.etag() == "1.42"
     one.terminate()
 
 
 def test_under_nohup_it_outlives_its_terminal(node, watch):
-    one = watch(script="echo $UNUM_VALUE", before=["nohup"])
+    one = watch(script="echo $UNUM_VALUE", wrapper=["nohup"])
     assert one.line() == "1"
     one.send_signal(signal.SIGHUP)
     for value in 2, 3:
@@ -337,13 +337,13 @@ def test_a_command_that_vanishes_later_is_tried_again(node, watch, tmp_path):
 def test_readers_always_find_a_whole_value_and_the_last_one_stays(node, watch, tmp_path):
     one, seen = watch("--file", "value"), set()
     one.await_file(1)
-    with meanwhile(lambda: seen.add((tmp_path / "value").read_text())):
+    with repeating(lambda: seen.add((tmp_path / "value").read_text())):
         for value in range(300):
             node.ask(f"POST /set/{value}")
         one.await_file(299)
     assert seen <= {f"{value}\n" for value in range(300)}
     one.terminate()
-    assert one.wait(PATIENCE) == 0 and one.lines.empty()
+    assert one.wait(DEFAULT_TIMEOUT) == 0 and one.lines.empty()
     assert sorted(os.listdir(tmp_path)) == ["gate", "value"]
 
 
@@ -378,7 +378,7 @@ def test_a_new_value_is_synced_and_a_failure_of_that_is_reported(node, watch, tm
 def test_a_sync_that_hangs_delays_no_value_and_no_run(node, watch):
     one = watch("--file", "value", script="cat value")
     assert one.line() == "1"
-    with one.traced(slow_syncs(FOR_EVER)):
+    with one.traced(slow_syncs(FOREVER)):
         for value in 2, 3, 4:
             node.write(value)
             assert one.line() == str(value)
@@ -427,9 +427,9 @@ def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(w
     (small_disk / "log").write_bytes(bytes(65536))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0unum-test-{os.getpid()}")
-        one = watch("--file", "disk/value", before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
+        one = watch("--file", "disk/value", wrapper=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
         assert "No space left on device" in one.line()
-        manager.settimeout(PATIENCE)
+        manager.settimeout(DEFAULT_TIMEOUT)
         assert manager.recv(999).startswith(b"STATUS=--file disk/value: cannot be written")
         assert not select.select([manager], [], [], 0)[0]
         (small_disk / "log").unlink()
@@ -483,11 +483,11 @@ def test_a_file_of_the_same_user_keeps_its_group(watch, tmp_path):
 
 @needs_root
 def test_a_watch_that_only_prints_stops_at_sigterm_as_a_containers_first_process(watch):
-    one = watch(before=["unshare", "--pid", "--fork", "--kill-child"])
+    one = watch(wrapper=["unshare", "--pid", "--fork", "--kill-child"])
     assert one.line() == "1"
     (first,) = children_of(one.pid)
     os.kill(first, signal.SIGTERM)
-    assert one.wait(PATIENCE) == 0
+    assert one.wait(DEFAULT_TIMEOUT) == 0
 
 
 # Root may do anything, except without these.
@@ -510,7 +510,7 @@ def test_a_file_that_cannot_be_replaced_is_written_in_place(node, watch, tmp_pat
     (file := tmp_path / "value").write_text("123456789\n")
     os.chown(file, 33, 0)
     file.chmod(0o660)
-    one = watch("--file", "value", before=before)
+    one = watch("--file", "value", wrapper=before)
     assert one.line() == f"unum: --file value: written in place, and not atomically, because {cause}"
     for value in 12345, 6:
         node.ask(f"POST /set/{value}")
@@ -523,12 +523,12 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
     (file := tmp_path / "value").touch(0o644)
     os.chown(file, 33, 33)
     mounted = watch(
-        "--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"]
+        "--file", "value", wrapper=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"]
     )
     assert "it is a mount that this user may not write to" in mounted.line()
     mounted.terminate()
-    assert mounted.wait(PATIENCE) == 0
-    assert "it now belongs to this user" in watch("--file", "value", before=ORDINARY).line()
+    assert mounted.wait(DEFAULT_TIMEOUT) == 0
+    assert "it now belongs to this user" in watch("--file", "value", wrapper=ORDINARY).line()
     assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
 
 
@@ -549,7 +549,7 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
 )
 def test_a_mistake_is_one_line(watch, options, complaint):
     one = watch(*options)
-    assert complaint in one.line() and one.wait(PATIENCE) == 64 and one.lines.empty()
+    assert complaint in one.line() and one.wait(DEFAULT_TIMEOUT) == 64 and one.lines.empty()
 
 
 @pytest.mark.parametrize(

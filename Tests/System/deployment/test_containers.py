@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from unum_harness.client import Client
-from unum_harness.commands import attempt, run, write_secret
+from unum_harness.commands import run, try_run, write_secret
 from unum_harness.documents import blocks
 from unum_harness.hosts.docker import free_ports
 from unum_harness.project import ROOT
@@ -24,7 +24,7 @@ WITH_VOTERS = [Client(("127.0.0.1", port)) for port in range(8090, 8095)]
 
 
 def await_members(nodes, count):
-    until(lambda: all(len(node.alive()) == count for node in nodes), within=60)
+    until(lambda: all(len(node.alive_addresses()) == count for node in nodes), timeout=60)
 
 
 def await_value(nodes, value):
@@ -32,7 +32,7 @@ def await_value(nodes, value):
 
 
 def share(nodes, value):
-    assert nodes[0].ask(f"GET /set/{value}").brief == (200, str(value))
+    assert nodes[0].ask(f"GET /set/{value}").successful_text == str(value)
     await_value(nodes, value)
 
 
@@ -96,7 +96,7 @@ def test_the_image_has_the_manual_page_the_completions_and_certificates(containe
 
 def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
     name = container("--read-only --cap-drop ALL --security-opt no-new-privileges --network none")
-    until(lambda: inspect(name)["State"]["Health"]["Status"] == "healthy", within=60)
+    until(lambda: inspect(name)["State"]["Health"]["Status"] == "healthy", timeout=60)
     run(f"docker stop -t 6 {name}")
     assert inspect(name)["State"]["ExitCode"] == 0
     absent = subprocess.run("docker run --rm unum health".split(), capture_output=True, text=True)
@@ -105,7 +105,7 @@ def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
 
 def test_a_name_in_the_hosts_file_stands_for_all_its_addresses(container):
     name = container("--network none --add-host nodes:127.0.0.2 --add-host nodes:127.0.0.3 -e HTTP_ADDR=127.0.0.3:8080")
-    until(lambda: attempt("docker", "exec", name, "unum", "get", "nodes").stdout == "42\n")
+    until(lambda: try_run("docker", "exec", name, "unum", "get", "nodes").stdout == "42\n")
 
 
 @pytest.fixture
@@ -136,25 +136,25 @@ def swarm():
     (port,) = free_ports(1)
     run(f"docker swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:{port}")
     yield
-    print(attempt("timeout", "10", "docker", "service", "logs", "--tail", "40", "unum").stdout)
+    print(try_run("timeout", "10", "docker", "service", "logs", "--tail", "40", "unum").stdout)
     run("docker swarm leave --force")
-    until(lambda: attempt("docker", "volume", "rm", "--force", *volumes).returncode == 0)
-    attempt("docker", "network", "rm", "docker_gwbridge")
+    until(lambda: try_run("docker", "volume", "rm", "--force", *volumes).returncode == 0)
+    try_run("docker", "network", "rm", "docker_gwbridge")
 
 
 def test_the_guides_swarm_forms_a_cluster_and_keeps_the_value_when_all_tasks_are_replaced(swarm, image):
     def client(words):
-        return attempt("docker", "run", "--rm", "--network", "unum", image, *words.split(), "unum:8080")
+        return try_run("docker", "run", "--rm", "--network", "unum", image, *words.split(), "unum:8080")
 
     (commands,) = blocks(ROOT / "deploy/README.md", "Docker Swarm")
     for command in commands:
-        run(command.line, within=180)
-    until(lambda: client("status").returncode == 0, within=60)
+        run(command.line, timeout=180)
+    until(lambda: client("status").returncode == 0, timeout=60)
     assert client("set 7 --wait all").stdout == "7\n"
     run("docker service scale --detach unum=0")
-    until(lambda: not run("docker ps --all --quiet --filter label=com.docker.swarm.service.name=unum"), within=60)
+    until(lambda: not run("docker ps --all --quiet --filter label=com.docker.swarm.service.name=unum"), timeout=60)
     run("docker service scale --detach unum=3")
-    until(lambda: client("status").returncode == 0, within=90)
+    until(lambda: client("status").returncode == 0, timeout=90)
     assert client("get").stdout == "7\n"
 
 
@@ -177,7 +177,7 @@ def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
     files = "--file deploy/compose/compose.yaml --file deploy/compose/compose.voters.yaml"
     for first in 0, len(WITH_VOTERS):
         compose("up --detach --no-build --wait --wait-timeout 120", files)
-        until(lambda: all(node.try_ask("GET /get?linearizable").brief == (200, str(first)) for node in WITH_VOTERS))
+        until(lambda: all(node.try_ask("GET /get?linearizable").successful_text == str(first) for node in WITH_VOTERS))
         assert [int(node.ask("POST /add/1").text) for node in WITH_VOTERS] == [
             first + 1 + index for index in range(len(WITH_VOTERS))
         ]
@@ -189,7 +189,7 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
         pytest.skip("no registry has the image of Prometheus for us; test_monitoring.py runs its files all the same")
     compose("--profile monitoring up --detach --wait --wait-timeout 120")
     until(
-        lambda: '"5"' in Client(("127.0.0.1", 9090)).try_ask("GET /api/v1/query?query=sum(unum_ready)").text, within=60
+        lambda: '"5"' in Client(("127.0.0.1", 9090)).try_ask("GET /api/v1/query?query=sum(unum_ready)").text, timeout=60
     )
 
 

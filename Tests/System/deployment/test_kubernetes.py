@@ -25,9 +25,9 @@ from unum_harness.chaos.judge import FIRST
 from unum_harness.chaos.service_clients import CounterClients, ValueClients
 from unum_harness.client import Client, Connection
 from unum_harness.documents import blocks
-from unum_harness.hosts.kubernetes import IMAGE, KUBECONFIG, NODES, PATIENCE, Namespace
+from unum_harness.hosts.kubernetes import IMAGE, KUBECONFIG, KUBERNETES_TIMEOUT, NODE_SELECTOR, Namespace
 from unum_harness.project import ROOT
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 
 # Every block of the document that has a `kubectl`, in its order. A new block needs a name here, and a test.
 (
@@ -52,7 +52,7 @@ AWAIT_ROLLOUT = DEPLOY[-1]
 CACHE_SECONDS = 45
 
 # The longest procedures have four rollouts.
-pytestmark = pytest.mark.timeout(4 * PATIENCE)
+pytestmark = pytest.mark.timeout(4 * KUBERNETES_TIMEOUT)
 nightly = pytest.mark.nightly
 
 
@@ -81,9 +81,9 @@ def deployed(namespace):
 @contextlib.contextmanager
 def replacing(namespace, kind, count):
     """Makes sure that a procedure replaces just so many of the nodes' pods or claims."""
-    before = namespace.identities(kind)
+    before = namespace.uids(kind)
     yield
-    after = namespace.identities(kind)
+    after = namespace.uids(kind)
     assert (len(before - after), len(after - before)) == (count, count)
 
 
@@ -99,7 +99,7 @@ def patch_pods(namespace, **fields):
 
 def sizes(namespace):
     """How many pods there are, and the sizes that their nodes were given."""
-    pods = [pod["spec"]["containers"][0] for pod in namespace.get(f"pods {NODES}")["items"]]
+    pods = [pod["spec"]["containers"][0] for pod in namespace.get(f"pods {NODE_SELECTOR}")["items"]]
     return len(pods), {int(one["value"]) for pod in pods for one in pod["env"] if one["name"] == "CLUSTER_SIZE"}
 
 
@@ -107,8 +107,8 @@ def test_five_pods_are_deployed_and_a_forwarded_port_reaches_them(deployed):
     with ValueClients(deployed) as clients:
         assert sizes(deployed) == (5, {5})
         output = deployed.start(PORT_FORWARD.line)
-        port = until(lambda: re.search(r"Forwarding from 127.0.0.1:(\d+)", output()), PATIENCE)[1]
-        assert clients.judge.written.can_be(Client(("127.0.0.1", int(port))).ask("GET /get").numbers)
+        port = until(lambda: re.search(r"Forwarding from 127.0.0.1:(\d+)", output()), timeout=KUBERNETES_TIMEOUT)[1]
+        assert clients.judge.written.can_be(Client(("127.0.0.1", int(port))).stamp())
 
 
 def test_the_service_takes_every_write_during_a_restart(deployed):
@@ -225,10 +225,10 @@ def test_no_write_is_lost_when_all_pods_are_deleted_behind_a_name_server_that_ca
 
     with ValueClients(namespace) as clients:
         old = set(namespace.pods().values())
-        until(lambda: (entry := cached())[0] == old and entry[1] > CACHE_SECONDS - 3, PATIENCE)
+        until(lambda: (entry := cached())[0] == old and entry[1] > CACHE_SECONDS - 3, timeout=KUBERNETES_TIMEOUT)
         with clients.outage():
             namespace.follow(DELETE_ALL[:1])
-            until(lambda: set(namespace.pods().values()) - old, PATIENCE)
+            until(lambda: set(namespace.pods().values()) - old, timeout=KUBERNETES_TIMEOUT)
             assert cached()[0] == old
             namespace.follow(DELETE_ALL[1:])
 
@@ -266,9 +266,9 @@ def test_pods_serve_a_renewed_certificate_without_a_restart(namespace):
         certificates = lambda: {namespace.as_client(served, pod, 8443) for pod in pods}
         assert certificates() == {old}
         new = issue()
-        with meanwhile(lambda: namespace.as_client(served, service, 443), pause=0.2):
+        with repeating(lambda: namespace.as_client(served, service, 443), interval=0.2):
             namespace.follow(RENEW)
-            until(lambda: certificates() == {new}, PATIENCE)
+            until(lambda: certificates() == {new}, timeout=KUBERNETES_TIMEOUT)
 
 
 def test_one_write_drains_a_fleet_and_another_brings_it_back(namespace):
@@ -288,7 +288,7 @@ def test_the_sidecar_follows_the_value_through_a_restart_of_the_nodes(deployed):
     with ValueClients(deployed) as clients:
         deployed.follow(deploy + RESTART)
     _, value = clients.stamp(clients.service.address)
-    until(lambda: limits() == [f"The limit is {value}"] * 2, 60)
+    until(lambda: limits() == [f"The limit is {value}"] * 2, timeout=60)
     deployed.follow([write])
-    until(lambda: read.fits(deployed.run(read.line)), 60)
+    until(lambda: read.matches(deployed.run(read.line)), timeout=60)
     assert deployed.run("kubectl get pods -o jsonpath={..restartCount}").strip("0 ") == ""

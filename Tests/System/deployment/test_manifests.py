@@ -11,8 +11,8 @@ import shutil
 import pytest
 import yaml
 
-from unum_harness.cluster import is_whole
-from unum_harness.commands import run, tool
+from unum_harness.cluster import is_formed
+from unum_harness.commands import require_tool, run
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
@@ -50,7 +50,7 @@ def build(tmp_path):
     def build_overlay(text="resources: [../base]", keys="a key\n"):
         (overlay / "kustomization.yaml").write_text(text)
         (overlay / "keys").write_text(keys)
-        return Objects(run([tool("kubectl"), "kustomize", overlay]))
+        return Objects(run([require_tool("kubectl"), "kustomize", overlay]))
 
     return build_overlay
 
@@ -66,7 +66,7 @@ def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(bu
         "\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text, build(TLS).text])
     )
     # Strict, because otherwise a misspelt field passes.
-    run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
+    run([require_tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
 
 
 def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
@@ -181,13 +181,13 @@ def test_two_pods_with_a_key_meet_over_ipv6(network, build):
     objects = build(ENCRYPTED, run([PROGRAM, "keygen"]))
     hosts = {f"fd77::{number}": network.host(f"fd77::{number}/64") for number in (1, 2)}
     for host in hosts.values():
-        host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
+        host.set_names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
     one, _ = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
-    until(lambda: is_whole(pods))
+    until(lambda: is_formed(pods))
     assert one.ask("POST /set/5?wait=2").status == 200
     assert all("key" in member for member in one.members())
     assert "cluster a-namespace," in one.log()
-    run([*one.host.enter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
+    run([*one.host.nsenter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
 
 
 @pytest.fixture
@@ -213,9 +213,9 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
 def with_voters():
     """The services of both files, as Compose merges them. This needs no engine."""
     files = "--file compose.yaml --file compose.voters.yaml"
-    return yaml.safe_load(run(f"{tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose"))[
-        "services"
-    ]
+    return yaml.safe_load(
+        run(f"{require_tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose")
+    )["services"]
 
 
 def test_voters_start_with_a_free_lock(build, with_voters):

@@ -13,11 +13,11 @@ import pytest
 import yaml
 
 from unum_harness import alarms
-from unum_harness.commands import run, tool, write_secret
+from unum_harness.commands import require_tool, run, write_secret
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.tools import clock
 from unum_harness.tools.strace import attached, strace
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
@@ -27,7 +27,7 @@ GRAPHS = [
 
 
 def test_each_alert_fires_and_clears_in_its_own_tests():
-    run([tool("promtool"), "check", "config", "prometheus.yaml"], cwd=MONITORING)
+    run([require_tool("promtool"), "check", "config", "prometheus.yaml"], cwd=MONITORING)
     run(["promtool", "test", "rules", "alerts_test.yaml"], cwd=MONITORING)
 
 
@@ -37,9 +37,9 @@ def test_each_alert_has_a_severity():
 
 
 def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
-    node = start(disk=True).writable()
+    node = start(disk=True).await_writable()
     assert node.ask("POST /set/1?for=1h").status == 200
-    run([tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
+    run([require_tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
 
 
 def check_queries(directory, series, tests, unit="m"):
@@ -62,7 +62,7 @@ def check_queries(directory, series, tests, unit="m"):
             }
         )
     )
-    run([tool("promtool"), "test", "rules", directory / "test.yaml"])
+    run([require_tool("promtool"), "test", "rules", directory / "test.yaml"])
 
 
 @pytest.mark.parametrize("are_targets_replaced", [False, True], ids=["hosts", "pods"])
@@ -97,7 +97,7 @@ def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):
 
 
 def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
-    node = start("--cluster", "rollout", disk=True).writable()
+    node = start("--cluster", "rollout", disk=True).await_writable()
     series = {name: "0+1x60" for name in node.metrics()}
     assert 'unum_cluster_info{unum_cluster="rollout"}' in series
     check_queries(
@@ -150,13 +150,18 @@ class Prometheus:
             )
             (network.directory / name).write_text(faster(text))
         network.spawn(
-            [tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
+            [
+                require_tool("prometheus"),
+                "--config.file=prometheus.yaml",
+                "--storage.tsdb.path=series",
+                "--log.level=error",
+            ],
             cwd=network.directory,
         )
         self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
         # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
         self.expected = {"UnumSuspicions"}
-        until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, within=60)
+        until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, timeout=60)
 
     def discover(self, count):
         """Makes the first `count` hosts the only targets."""
@@ -194,7 +199,7 @@ class Prometheus:
         self.expected.update(names)
         missing = set(names)
         try:
-            until(lambda: missing.difference_update(self.firing()) or not missing, within=90)
+            until(lambda: missing.difference_update(self.firing()) or not missing, timeout=90)
         finally:
             print(f"of {names}, these did not fire: {missing}")
 
@@ -210,7 +215,7 @@ def restart_in_turn(prometheus, nodes, restart_watch=lambda node: None):
         assert node.stop() == 0
         node.start(keep_log=True)
         restart_watch(node)
-        nodes.await_whole()
+        nodes.await_formed()
         alarms.await_healthy(node)
         back = time.time()
         until(lambda: len(prometheus.query(f"timestamp(unum_ready) > {back}")) == len(nodes))
@@ -250,13 +255,13 @@ def broken_all_at_once(nodes):
 
     with contextlib.ExitStack() as faults:
         outsider = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-        faults.enter_context(meanwhile(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
+        faults.enter_context(repeating(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), interval=0.1))
         # Nineteen of every twenty that a node may have.
         for _ in range(1024 * 19 // 20):
             faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))
         faults.enter_context(attached(strace("fdatasync", "delay_enter=100000"), [nodes[2]]))
         faults.enter_context(attached(strace("fdatasync", "error=EIO"), [nodes[3]]))
-        faults.enter_context(meanwhile(lambda: nodes[3].write(4), be_unheard_at_times, pause=1))
+        faults.enter_context(repeating(lambda: nodes[3].write(4), be_unheard_at_times, interval=1))
         yield
 
 
@@ -279,11 +284,11 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
         )
         for graph in GRAPHS:
             print(graph["expr"])
-            until(lambda: prometheus.shows(graph), within=60)
+            until(lambda: prometheus.shows(graph), timeout=60)
     network.heal()
     # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
-    until(lambda: not prometheus.firing(), within=90)
+    until(lambda: not prometheus.firing(), timeout=90)
     # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
     assert ALERTS - prometheus.expected == {
         "UnumReplayDiffers",
@@ -363,4 +368,4 @@ def test_voters_and_watches_fire_no_alert_in_a_rolling_restart_but_when_killed_o
     until(lambda: prometheus.query('ALERTS{alertstate="firing", alarm="no_quorum", instance="10.0.0.3:8080"}'))
     assert "older value" in alarms.await_raised(three, "no_quorum")
     one.start()
-    until(lambda: prometheus.firing() <= {"UnumSuspicions"}, within=60)
+    until(lambda: prometheus.firing() <= {"UnumSuspicions"}, timeout=60)

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.documents import GUIDE, blocks, dead_links, recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import IMAGE_FILES, PROGRAM, ROOT
@@ -66,7 +66,7 @@ def clean_system(made, tmp_path_factory):
         [
             "unshare",
             "--mount",
-            tool("mmdebstrap"),
+            require_tool("mmdebstrap"),
             "--variant=apt",
             "--include=systemd,nginx,curl",
             "--dpkgopt=force-unsafe-io",
@@ -75,7 +75,7 @@ def clean_system(made, tmp_path_factory):
             "-",
         ],
         input="\n".join(sorted(set(sources.splitlines()))),
-        within=900,
+        timeout=900,
     )
     yield folder
     shutil.rmtree(folder)
@@ -87,7 +87,7 @@ def machine(network, made, clean_system):
     with booted(network, clean_system) as machine:
         for file in made.iterdir():
             machine.put(file, f"/.build-package/{file.name}")
-        assert not machine.can("command -v swift || command -v unum")
+        assert not machine.succeeds("command -v swift || command -v unum")
         yield machine
 
 
@@ -118,7 +118,7 @@ def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path)
 
 def test_lintian_finds_no_error(made):
     # Swift's HTTP client brings a copy of zlib, which we cannot replace.
-    run([tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", *made.glob("*.deb")])
+    run([require_tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", *made.glob("*.deb")])
 
 
 def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
@@ -140,7 +140,7 @@ def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
 
 
 def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
-    tool("swiftc")
+    require_tool("swiftc")
     files = {
         "release/unum.product/Objects.LinkFileList": f"{tmp_path}/release/Secret.build/Secret.swift.o\n",
         "release/Secret.build/sources": f"{tmp_path}/checkouts/secret/Sources/Secret/Secret.swift\n",
@@ -166,7 +166,7 @@ def test_a_program_that_needs_more_than_we_promise_is_not_packaged(tmp_path, cal
         pytest.skip("older linkers pack relocations only for x86-64")
     (tmp_path / "usr/bin").mkdir(parents=True)
     run(
-        f"{tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum",
+        f"{require_tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum",
         input=f"#include <stdlib.h>\nint main() {{ return {call}; }}",
     )
     done = subprocess.run(
@@ -223,7 +223,7 @@ def processes(machine):
 
 def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
     assert "systemctl enable --now unum" in install(machine)
-    assert processes(machine) == [0, 0, 0] and not machine.can("systemctl is-enabled unum")
+    assert processes(machine) == [0, 0, 0] and not machine.succeeds("systemctl is-enabled unum")
     machine.run(
         "cd /usr/share; ls man/man1/unum.1.gz bash-completion/*/unum zsh/vendor-completions/_unum fish/*/unum.fish"
     )
@@ -240,7 +240,7 @@ def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
     await_value(machine, 7)
 
     apt(machine, "apt-get remove unum")
-    assert processes(machine) == [0, 0, 0] and not machine.can("command -v unum")
+    assert processes(machine) == [0, 0, 0] and not machine.succeeds("command -v unum")
     install(machine)
     assert machine.run("cat /etc/default/unum") == variables
     machine.run(f"systemctl start {UNITS}")
@@ -265,7 +265,9 @@ def test_the_archive_brings_a_unit_that_runs(machine):
     await_value(machine, 42)
     machine.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
     assert machine.run("cat /var/lib/unum-watch/file/value") == "42"
-    assert not machine.can("systemctl start unum-watch@b") and "also has the cluster of unum@b" in machine.journal()
+    assert (
+        not machine.succeeds("systemctl start unum-watch@b") and "also has the cluster of unum@b" in machine.journal()
+    )
     assert "Not started" not in machine.run("systemctl status --full unum-watch@file")
 
 
@@ -276,7 +278,7 @@ def add_host(network, clean_system):
 
         def add(number):
             machine = stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24"))
-            machine.take_name(number)
+            machine.become_node(number)
             return machine
 
         yield add
@@ -291,7 +293,7 @@ def type_on(machines, commands):
 def follow(machine, commands):
     def fits(command):
         print(command.line, output := machine.run(f"cd /root; {command.line} || echo failed"), sep="\n")
-        return command.fits(output)
+        return command.matches(output)
 
     for command in commands:
         until(lambda command=command: fits(command))
@@ -306,9 +308,9 @@ def copy_setup(folder, machine):
 def try_switch(machine, count=3):
     names = " ".join(f"node{number}" for number in range(1, count + 1))
     for value, page in (1, "We will be back soon."), (0, "Welcome."):
-        until(lambda value=value: machine.can(f"unum set {value} --force --wait {count} --cluster shop"))
+        until(lambda value=value: machine.succeeds(f"unum set {value} --force --wait {count} --cluster shop"))
         until(lambda page=page: machine.run(f"curl -s {names} || true").splitlines() == [page] * count)
-    until(lambda: machine.can("systemctl is-active unum-watch@maintenance"))
+    until(lambda: machine.succeeds("systemctl is-active unum-watch@maintenance"))
 
 
 def add_cluster(hosts, name, *changes):
@@ -346,7 +348,7 @@ def add_cron_lock(hosts):
     line = re.search(r"(?m)^0 \* \* \* \* (.*)", (GUIDE / "Locks.md").read_text())[1]
     for machine in hosts:
         machine.run("install /dev/stdin /usr/local/bin/report", "#!/bin/sh\necho ran\n")
-        until(lambda machine=machine: machine.can("unum get --linearizable --cluster reports"))
+        until(lambda source=machine: source.succeeds("unum get --linearizable --cluster reports"))
     # With the environment that cron gives.
     assert [machine.run(f"env -i PATH=/usr/bin:/bin {line} 2>&1 || echo $?") for machine in hosts] == [
         "ran",
@@ -376,7 +378,7 @@ def extend_rollout(old, new):
     )
     archive = old.run(f"cd /root; {pack}; base64 rollout.tar")
     new.run("; ".join(["cd /root", "base64 --decode > rollout.tar", *start]), archive)
-    until(lambda: old.can("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
+    until(lambda: old.succeeds("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
 
 
 def remove_unum(machine):
@@ -391,21 +393,23 @@ def remove_unum(machine):
 
 def scrape(network, host, token, folder):
     client = network.host("10.0.0.9/24")
-    client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+    client.set_names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
     (folder / "prometheus.yaml").write_text(
         "global: {scrape_interval: 1s}\n"
         + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1]
     )
     (folder / "unum.token").write_text(host.run(token[0].line))
     run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
-    client.spawn([tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"])
+    client.spawn(
+        [require_tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"]
+    )
     query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
     until(
         lambda: (
             len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", []))
             == 3
         ),
-        60,
+        timeout=60,
     )
 
 
@@ -433,7 +437,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     follow(hosts[0], members)
     type_on(hosts, switch)
     follow(hosts[0], trial + hand_out)
-    until(lambda: hosts[0].can(status[0].line))
+    until(lambda: hosts[0].succeeds(status[0].line))
     hosts[1].run("systemctl stop unum-watch@maintenance")
     until(lambda: "watch_missing" in hosts[0].run(f"{status[0].line} || true"))
     hosts[1].run("systemctl start unum-watch@maintenance")
@@ -441,7 +445,8 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     until(
         lambda: (
             not any(
-                hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)
+                hosts[0].succeeds(f"unum get --secrets-dir /root/writer https://node{number}:8443")
+                for number in (1, 2, 3)
             )
         )
     )
@@ -475,7 +480,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     copy_setup(folder, fourth := add_host(4))
     type_on([fourth], start + switch)
     try_switch(fourth, 4)
-    until(lambda: fourth.can(status[0].line))
+    until(lambda: fourth.succeeds(status[0].line))
     extend_rollout(hosts[0], fourth)
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in hosts[0].run("unum history --cluster shop")

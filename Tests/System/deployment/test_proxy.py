@@ -9,8 +9,9 @@ import httpx_sse
 import pytest
 
 from unum_harness import alarms
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.project import ROOT
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -43,8 +44,8 @@ def client(network, nodes, tmp_path):
     recipe = re.search(r"(?s)```haproxy\n(.*?)```", (ROOT / "deploy/README.md").read_text())[1]
     (tmp_path / "haproxy.cfg").write_text(recipe.replace("/etc/haproxy", str(tmp_path)))
     host = network.join("10.0.0.100/24")
-    host.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
-    host.spawn([tool("haproxy"), "-db", "-f", tmp_path / "haproxy.cfg"], log=tmp_path / "haproxy.log")
+    host.set_names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+    host.spawn([require_tool("haproxy"), "-db", "-f", tmp_path / "haproxy.cfg"], log=tmp_path / "haproxy.log")
     until(lambda: ":443 " in host.run("ss -tln"))
     with httpx.Client(
         base_url="https://127.0.0.1",
@@ -112,25 +113,25 @@ def test_a_stream_passes(client):
 
 def test_each_write_happens_once_from_the_moment_that_the_clients_host_is_off(client, nodes):
     node = serving(client, nodes)
-    generation = node.ask("GET /get").numbers[0]
+    generation = node.stamp().generation
     power_off(node)
     for value, method in enumerate(["POST", "GET", "PUT", "POST"], start=1):
         assert said(client.request(method, f"/set/{value}?wait=2")) == (200, str(value))
-    assert serving(client, nodes).ask("GET /get").numbers == (generation + 4, 4)
+    assert serving(client, nodes).stamp() == Stamp(generation + 4, 4)
 
 
 def test_a_write_that_was_sent_is_not_repeated(client, nodes):
     node = serving(client, nodes)
     witness, paused = (other for other in nodes if other is not node)
-    stamp = node.ask("GET /get").numbers[0] + 1, 11
+    stamp = Stamp(node.stamp().generation + 1, 11)
     paused.process.pause()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         # Proxies are most willing to repeat a GET.
         response = pool.submit(client.get, "/set/11?wait=3&timeout=60s")
-        until(lambda: witness.ask("GET /get").numbers == stamp)
+        until(lambda: witness.stamp() == stamp)
         node.kill()
         paused.process.resume()
-    assert (response.result().status_code, witness.ask("GET /get").numbers) == (502, stamp)
+    assert (response.result().status_code, witness.stamp()) == (502, stamp)
 
 
 def test_a_client_stays_on_a_node_that_is_cut_off_but_leaves_one_that_is_not_ready(network, client, nodes):
@@ -146,7 +147,7 @@ def test_a_client_stays_on_a_node_that_is_cut_off_but_leaves_one_that_is_not_rea
 def test_a_forced_write_reaches_the_first_host_after_a_power_cut(client, nodes, tmp_path):
     for node in nodes:
         power_off(node)
-    until(lambda: "'unum' has no server available" in (tmp_path / "haproxy.log").read_text(), within=60)
+    until(lambda: "'unum' has no server available" in (tmp_path / "haproxy.log").read_text(), timeout=60)
     # The last backup, so that the proxy must pass over the others.
     first = nodes[2]
     first.host.run("ip link set eth0 up")

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from unum_harness.commands import tool
+from unum_harness.commands import require_tool
 from unum_harness.documents import GUIDE, blocks
 from unum_harness.hosts.systemd import booted
 from unum_harness.waiting import until
@@ -56,7 +56,7 @@ class Terminal:
         other.run("base64 --decode | tar -x", self.run(f"tar -c {directory} | base64"))
 
     def await_value(self, value):
-        until(lambda: self.output("unum get --cluster $cluster") == str(value), 40)
+        until(lambda: self.output("unum get --cluster $cluster") == str(value), timeout=40)
 
     def fencing_token(self):
         return int(self.run("unum lock --cluster $cluster --timeout 60s -- printenv UNUM_FENCING_TOKEN"))
@@ -65,7 +65,7 @@ class Terminal:
 @pytest.fixture
 def start_cluster(network, unit):
     """Starts the cluster `shop`, with secrets and these variables, and returns a terminal on each host."""
-    tool("systemctl")
+    require_tool("systemctl")
     with contextlib.ExitStack() as stack:
 
         def start(*variables):
@@ -73,7 +73,7 @@ def start_cluster(network, unit):
                 Terminal(stack.enter_context(booted(network, "/", f"10.0.0.{number}/24")), unit) for number in (1, 2, 3)
             ]
             for number, host in enumerate(hosts, 1):
-                host.machine.take_name(number)
+                host.machine.become_node(number)
                 host.machine.install()
             hosts[0].run("unum keygen secrets")
             for host in hosts:
@@ -99,7 +99,7 @@ def configure(host, unit, variables):
 
 def await_healthy(hosts):
     for host in hosts:
-        until(lambda: "is healthy" in host.output(STATUS.line), 40, pause=0.5)
+        until(lambda: "is healthy" in host.output(STATUS.line), timeout=40, interval=0.5)
 
 
 def await_alarm(hosts, name):
@@ -107,8 +107,8 @@ def await_alarm(hosts, name):
     for host in hosts:
         until(
             lambda: re.search(rf"Alarm {name}: .*Runbooks.md", host.output("unum status --cluster $cluster")),
-            40,
-            pause=0.5,
+            timeout=40,
+            interval=0.5,
         )
 
 
@@ -264,7 +264,7 @@ def replace_keys(hosts, *keys):
     for host in hosts:
         before = host.output(count)
         host.run("cat > /etc/$unit/keys; systemctl reload $unit", "\n".join([*keys, ""]))
-        until(lambda: host.output(count) != before, pause=0.5)
+        until(lambda: host.output(count) != before, interval=0.5)
 
 
 @pytest.mark.release
@@ -274,9 +274,9 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
     (token_check,), (key_check,) = blocks(PAGE, "Replace a leaked secret")
     for host in hosts:
         host.run("umask 077; grep ^write /etc/$unit/tokens > leaked")
-        assert not token_check.fits(host.output(token_check.line))
+        assert not token_check.matches(host.output(token_check.line))
         host.run(f"sed -i '/^write/c write {'n' * 24}' /etc/$unit/tokens")
-        until(lambda: token_check.fits(host.output(token_check.line)), pause=0.5)
+        until(lambda: token_check.matches(host.output(token_check.line)), interval=0.5)
 
     old, new = hosts[0].run("grep -v '^#' /etc/$unit/keys"), hosts[0].run("unum keygen")
     old_name = until(lambda: re.search(r"Keys: .* (\w{16})", hosts[0].run("unum members --cluster $cluster")))[1]
@@ -285,7 +285,7 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
     replace_keys(hosts, old, new)
     replace_keys(hosts, new, old)
     replace_keys(hosts[:2], new)
-    until(lambda: "key_change_unfinished on node3" in hosts[0].output(key_check.line), pause=0.5)
+    until(lambda: "key_change_unfinished on node3" in hosts[0].output(key_check.line), interval=0.5)
     assert not any(host.succeeds(key_check.line) for host in hosts)
     replace_keys(hosts[2:], new)
     await_healthy(hosts)
@@ -294,7 +294,7 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
     assert thief.write(6)
     rejected = 'unum_notifies_sent_total{outcome="rejected"}'
     before = thief.metrics()[rejected]
-    until(lambda: thief.metrics()[rejected] >= before + 2, pause=0.5)
+    until(lambda: thief.metrics()[rejected] >= before + 2, interval=0.5)
     assert [host.run("unum get --cluster $cluster") for host in hosts] == ["5"] * 3
 
 
@@ -324,7 +324,7 @@ def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
         client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
     assert first.succeeds(check.line)
     ((ask_other_host,),) = blocks(GUIDE / "Troubleshooting.md", "Troubleshooting")
-    until(lambda: first.succeeds(ask_other_host.line.replace("/etc/unum", "/etc/$unit")), pause=0.5)
+    until(lambda: first.succeeds(ask_other_host.line.replace("/etc/unum", "/etc/$unit")), interval=0.5)
 
 
 @pytest.mark.release
@@ -341,13 +341,13 @@ def test_the_check_of_a_revocation_finds_the_host_that_was_off(start_cluster):
     power_off([away])
     for host in first, second:
         host.type(revoke)
-    assert not check.fits(first.output(check.line))
+    assert not check.matches(first.output(check.line))
 
     boot([away])
     await_healthy(hosts)
-    assert not check.fits(first.output(check.line))
+    assert not check.matches(first.output(check.line))
     away.type(revoke)
-    until(lambda: check.fits(first.output(check.line)), pause=0.5)
+    until(lambda: check.matches(first.output(check.line)), interval=0.5)
 
 
 @pytest.mark.release
@@ -356,13 +356,13 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
     first, second, old = start_cluster(f"VOTERS={ALL}")
     pack, start, (status,), (check,) = blocks(PAGE, "Replace a host")
     first.run("unum set 7 --timeout 20s --cluster shop; umask 077; grep ^write /etc/$unit/tokens > revoked")
-    assert not check.fits(first.output(check.line))
+    assert not check.matches(first.output(check.line))
     power_off([old])
     for host in first, second:
         host.run("sed -i /^write/d /etc/$unit/tokens")
 
     with booted(network, "/", "10.0.0.4/24") as machine:
-        machine.take_name(3)
+        machine.become_node(3)
         machine.install()
         new = Terminal(machine, unit)
         for host in first, second, new:
@@ -370,10 +370,10 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
         first.type(pack)
         first.copy("host.tar", new)
         new.type(start)
-        until(lambda: new.succeeds(status.line), 40, pause=0.5)
+        until(lambda: new.succeeds(status.line), timeout=40, interval=0.5)
         for host in first, second, new:
             first.copy("revoked", host)
-            until(lambda: check.fits(host.output(check.line)), pause=0.5)
+            until(lambda: check.matches(host.output(check.line)), interval=0.5)
         power_off([first])
         assert new.run("unum add 1 --timeout 20s --cluster shop") == "8"
 
@@ -392,7 +392,7 @@ def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(st
     assert not retired.succeeds("ls /etc/$unit/*")
     assert not retired.succeeds("ls /var/lib/$unit/value")
     for host in others:
-        until(lambda: host.succeeds(check.line), 40, pause=0.5)
+        until(lambda: host.succeeds(check.line), timeout=40, interval=0.5)
         host.await_value(7)
 
 
@@ -416,7 +416,7 @@ def test_hosts_trust_each_other_at_each_step_to_a_new_ca_and_at_last_not_the_old
         for host in hosts:
             host.type([step])
             first.run(ask_all.line)
-    until(lambda: first.succeeds(check.line), pause=0.5)
+    until(lambda: first.succeeds(check.line), interval=0.5)
     first.type(remove_old)
     first.run(ask_all.line)
     assert not first.succeeds(trusts_old)

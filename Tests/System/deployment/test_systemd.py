@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.documents import recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import ROOT
@@ -20,7 +20,7 @@ TEMPLATE = ROOT / "deploy/systemd/unum@.service"
 @pytest.fixture
 def installed(network):
     """A machine that has the program and the units."""
-    tool("systemctl")
+    require_tool("systemctl")
     with booted(network, "/") as machine:
         machine.install()
         yield machine
@@ -41,18 +41,22 @@ def machine(installed):
 def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, path):
     # The program need not be installed here. Only with `--recursive-errors` does the status tell of a line that was left out.
     (unit := tmp_path / path.name).write_text(re.sub("(?m)^ExecStart=.*", "ExecStart=/bin/true", path.read_text()))
-    run([tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
+    run([require_tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
     # An exposure below 2, of 10.
     run(["systemd-analyze", "security", "--offline=true", "--threshold=19", path])
 
 
 def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
-    assert machine.ask("GET /get").brief == (200, "42")
-    until(lambda: machine["StatusText"].startswith("Value 42, generation 0; 1 of 1 members active. Alarm cut_off"))
-    assert (machine["WatchdogUSec"], machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
+    assert machine.ask("GET /get").successful_text == "42"
+    until(
+        lambda: machine.unit_property("StatusText").startswith(
+            "Value 42, generation 0; 1 of 1 members active. Alarm cut_off"
+        )
+    )
+    assert (machine.unit_property("WatchdogUSec"), machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
     # Threads are counted, because `TasksMax` may have no effect in these namespaces.
     assert machine.ask("GET /trace").status == 200
-    assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine["TasksMax"])
+    assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine.unit_property("TasksMax"))
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
     assert "\nwarning Alarm cut_off: " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
     # The runtime's own messages would come through syslog.
@@ -60,34 +64,34 @@ def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
 
 
 def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
-    assert machine.ask("GET /set/5").brief == (200, "5")
+    assert machine.ask("GET /set/5").successful_text == "5"
     machine.run("systemctl stop unum")
-    assert (machine["Result"], machine["ExecMainStatus"]) == ("success", "0")
+    assert (machine.unit_property("Result"), machine.unit_property("ExecMainStatus")) == ("success", "0")
     until(lambda: "Stopping: SIGTERM" in machine.journal())
     machine.run("systemctl start unum")
     # systemd gives up on other units at the sixth start in ten seconds.
     for _ in range(6):
-        machine.replaces("KILL")
-    until(lambda: machine.try_ask("GET /get").brief == (200, "5"))
+        machine.kill_and_await_restart("KILL")
+    until(lambda: machine.try_ask("GET /get").successful_text == "5")
 
 
 def test_the_watchdog_replaces_a_node_that_hangs_and_no_other(machine):
     machine.run("systemd-run /usr/bin/unum --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1")
     machine.restart_with("WatchdogSec=4")
-    process = machine["MainPID"]
+    process = machine.unit_property("MainPID")
     machine.run("systemctl reload unum")
-    assert machine.ask("GET /set/6?wait=2").brief == (200, "6")
-    until(lambda: machine["StatusText"] == "Value 6, generation 1; 2 of 2 members active")
+    assert machine.ask("GET /set/6?wait=2").successful_text == "6"
+    until(lambda: machine.unit_property("StatusText") == "Value 6, generation 1; 2 of 2 members active")
     # Longer than the watchdog waits.
     time.sleep(5)
-    assert machine["MainPID"] == process
-    machine.replaces("STOP")
+    assert machine.unit_property("MainPID") == process
+    machine.kill_and_await_restart("STOP")
 
 
 def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
-    assert not machine.can("echo HTTP_ADDR=nonsense > /etc/default/unum; systemctl restart unum")
-    until(lambda: (machine["ActiveState"], machine["ExecMainStatus"]) == ("failed", "64"))
-    assert machine["RestartPreventExitStatus"] == "64 65"
+    assert not machine.succeeds("echo HTTP_ADDR=nonsense > /etc/default/unum; systemctl restart unum")
+    until(lambda: (machine.unit_property("ActiveState"), machine.unit_property("ExecMainStatus")) == ("failed", "64"))
+    assert machine.unit_property("RestartPreventExitStatus") == "64 65"
 
 
 def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance():
@@ -114,7 +118,7 @@ def test_the_guides_instances_have_their_own_cluster_value_user_and_secrets(inst
         "mkdir -p /etc/unum; cd /etc/unum; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt"
     )
     machine.run("cp /etc/unum/tls.crt /etc/unum/ca.crt")
-    assert not machine.can("systemctl start unum@limits")
+    assert not machine.succeeds("systemctl start unum@limits")
     for name, number in ("rollout", 0), ("limits", 1):
         prepare, start, _ = recipe_for_instance(name, number, "ALONE=yes")
         machine.run("cd /root\n" + "\n".join(command.line for command in prepare + start))
@@ -126,7 +130,9 @@ def test_the_guides_instances_have_their_own_cluster_value_user_and_secrets(inst
 
     # The other instance may not read its secrets, and a reload replaces them.
     own = "unum get --secrets-dir /root/limits/unum@limits :8082"
-    assert machine.can(own) and not machine.can("unum get :8082")
-    assert not machine.can("setpriv --reuid unum-rollout --regid unum-rollout --init-groups cat /etc/unum@limits/keys")
+    assert machine.succeeds(own) and not machine.succeeds("unum get :8082")
+    assert not machine.succeeds(
+        "setpriv --reuid unum-rollout --regid unum-rollout --init-groups cat /etc/unum@limits/keys"
+    )
     machine.run("sed -i /^admin/d /etc/unum@limits/tokens; systemctl reload unum@limits")
-    until(lambda: "SIGHUP" in machine.journal() and not machine.can(own))
+    until(lambda: "SIGHUP" in machine.journal() and not machine.succeeds(own))

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.project import ROOT
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 
 def test_the_first_page_shows_lines_of_the_example():
@@ -34,9 +34,9 @@ def test_the_recipes_of_the_article_are_lines_of_the_swift_tests():
 
 @pytest.mark.builds
 def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
-    tool("swift")
-    run("swift build --package-path deploy/examples --scratch-path .build-example", within=None)
-    node = loopback.start("--cluster", "demo").writable()
+    require_tool("swift")
+    run("swift build --package-path deploy/examples --scratch-path .build-example", timeout=None)
+    node = loopback.start("--cluster", "demo").await_writable()
     node.ask("POST /set/7")
     example = loopback.spawn([ROOT / ".build-example/debug/example", "2", node.address], log=tmp_path / "example.log")
     until(lambda: "The value is 7\n" in example.output() and "2 of 2 members hold 5\n" in example.output())
@@ -44,5 +44,5 @@ def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     node.ask("POST /set/6")
     until(lambda: "Now it is 6\n" in example.output())
     example.terminate()
-    assert example.wait(PATIENCE) == 0
+    assert example.wait(DEFAULT_TIMEOUT) == 0
     until(lambda: re.search(r"Member: \S+ \S+ left\b", node.log()))

@@ -17,7 +17,7 @@ def prints_what_is_shown(command):
     """The exit status does not count, because `unum status` fails while a node is dead."""
     done = subprocess.run(command.line, shell=True, capture_output=True, text=True)
     print(f"$ {command.line}\n{done.stdout}")
-    return command.fits(done.stdout)
+    return command.matches(done.stdout)
 
 
 def test_three_containers_share_the_value_and_outlast_a_kill(program_image):
@@ -27,7 +27,11 @@ def test_three_containers_share_the_value_and_outlast_a_kill(program_image):
         for command in START:
             run(re.sub(r"unum(?=; done)", program_image, command.line))
         for command in SESSION:
-            until(lambda: prints_what_is_shown(command), what=f"`{command.line}` prints {command.shown}", pause=0.5)
+            until(
+                lambda: prints_what_is_shown(command),
+                description=f"`{command.line}` prints {command.expected_output}",
+                interval=0.5,
+            )
     finally:
         run(CLEAN_UP.line)
 
@@ -36,4 +40,4 @@ def test_three_containers_share_the_value_and_outlast_a_kill(program_image):
 @pytest.mark.release
 def test_the_run_of_chaos_holds(program_image):
     said = run(f"{CHAOS.line} --image {program_image}")
-    assert CHAOS.fits(said), said
+    assert CHAOS.matches(said), said

@@ -9,10 +9,10 @@ import subprocess
 import pytest
 import yaml
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.documents import blocks
 from unum_harness.project import PROGRAM, ROOT
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 SIDECAR = ROOT / "deploy/examples/kubernetes-sidecar"
 MANIFEST = SIDECAR / "deployment.yaml"
@@ -33,7 +33,7 @@ def typed(line):
 def test_the_recipes_manifests_are_valid(version):
     run(
         [
-            tool("kubernetes-validate"),
+            require_tool("kubernetes-validate"),
             "--strict",
             "--kubernetes-version",
             version,
@@ -50,7 +50,7 @@ def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_
     assert sidecar["image"] == f"unum:{run([PROGRAM, '--version'])}" and sidecar["restartPolicy"] == "Always"
     (directory,) = {mount["mountPath"] for one in (sidecar, waiter, application) for mount in one["volumeMounts"]}
     node, host = network.host("10.0.0.1/24").start("--http", f":{port}", port=port), network.host("10.0.0.2/24")
-    host.names({service["metadata"]["name"]: ["10.0.0.1"]})
+    host.set_names({service["metadata"]["name"]: ["10.0.0.1"]})
     install(host)
     host.run(f"mkdir -m 777 {directory}")
 
@@ -74,13 +74,13 @@ def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_
     assert stop(contain(waiter["command"])) == 1
     waiting = contain(waiter["command"])
     keeping = contain(["/run/bin/unum", *sidecar["args"]])
-    assert waiting.wait(PATIENCE) == 0
+    assert waiting.wait(DEFAULT_TIMEOUT) == 0
     shop = contain(application["command"], stdout=subprocess.PIPE, text=True)
     with shop.stdout as log:
         assert log.readline() == "The limit is 42\n"
         ((*_, write, read),) = blocks(SIDECAR / "README.md")
         install(node.host)
         node.host.run(typed(f"env UNUM_ADDR=127.0.0.1:{port} {write.line.partition(' -- ')[2]}"))
-        until(lambda: read.fits(log.readline()))
+        until(lambda: read.matches(log.readline()))
         assert stop(shop) == 0
     assert stop(keeping) == 0

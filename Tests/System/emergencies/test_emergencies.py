@@ -10,9 +10,9 @@ import re
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON
+from unum_harness.client import ACCEPT_JSON
 from unum_harness.cluster import Cluster
-from unum_harness.commands import attempt, run, tool
+from unum_harness.commands import require_tool, run, try_run
 from unum_harness.project import ENVIRONMENT, PROGRAM
 from unum_harness.tools.strace import attached, strace
 from unum_harness.waiting import until
@@ -42,7 +42,7 @@ class Transcript:
             first, second = (sees(node, **facts) and self._run(node, "unum status") for _ in range(2))
             return first == second and first
 
-        self.text += until(steady, PATIENCE, f"{node.name} has the expected status", pause=0.5)
+        self.text += until(steady, timeout=PATIENCE, description=f"{node.name} has the expected status", interval=0.5)
 
     def end(self, nodes):
         """Adds the healthy status, and compares the whole with the file."""
@@ -56,8 +56,12 @@ class Transcript:
 
     def _run(self, node, line):
         program, *words = line.split()
-        done = attempt(
-            *node.host.enter, PROGRAM if program == "unum" else tool(program), *words, env=ENVIRONMENT, timeout=PATIENCE
+        done = try_run(
+            *node.host.nsenter,
+            PROGRAM if program == "unum" else require_tool(program),
+            *words,
+            env=ENVIRONMENT,
+            timeout=PATIENCE,
         )
         output = normalise(done.stdout.rstrip("\n"))
         output = re.sub(rf"{re.escape(str(self.directory))}/[\w-]+", "<directory>", output)
@@ -89,7 +93,7 @@ def sees(node, alive, unheard=(), **raised):
 
     found = {
         member["name"]: (member["status"], member["convergence"] == "unheard", set(member.get("alarms", [])))
-        for member in node.ask("GET /status", JSON).json["members"]
+        for member in node.ask("GET /status", ACCEPT_JSON).json["members"]
         if member["status"] != "dead"
     }
     return found == {other.name: expected(other) for other in [*alive, *unheard]}
@@ -107,7 +111,7 @@ def three_nodes(network, **settings):
 
     def launch(_, name):
         host = network.host(f"{ADDRESSES[name]}/24")
-        host.names({other: [address] for other, address in ADDRESSES.items()})
+        host.set_names({other: [address] for other, address in ADDRESSES.items()})
         return host.start(
             "--cluster", "shop", "--size", 3, "--join", ",".join(ADDRESSES), name=name, disk=True, **settings
         )
@@ -116,27 +120,31 @@ def three_nodes(network, **settings):
         file = node.directory / "data/members"
         return file.exists() and all(other.address in file.read_text() for other in nodes if other is not node)
 
-    nodes = Cluster(launch, ADDRESSES).await_whole(PATIENCE)
+    nodes = Cluster(launch, ADDRESSES).await_formed(PATIENCE)
     await_healthy(nodes)
-    assert nodes[0].ask("POST /set/0?wait=all&timeout=30s", within=PATIENCE).status == 200
-    until(lambda: all(map(remembers_the_others, nodes)), PATIENCE)
+    assert nodes[0].ask("POST /set/0?wait=all&timeout=30s", timeout=PATIENCE).status == 200
+    until(lambda: all(map(remembers_the_others, nodes)), timeout=PATIENCE)
     return nodes
 
 
 def await_healthy(nodes):
-    until(lambda: all(node.ask("GET /status", JSON).json["healthy"] for node in nodes), PATIENCE, pause=0.5)
+    until(
+        lambda: all(node.ask("GET /status", ACCEPT_JSON).json["healthy"] for node in nodes),
+        timeout=PATIENCE,
+        interval=0.5,
+    )
 
 
 def power_off(node, noticed_by=()):
     """A host that is off does not even refuse connections."""
     node.host.drop("iifname eth0")
     node.kill()
-    until(lambda: all(other.statuses()[node.name] == "dead" for other in noticed_by), PATIENCE)
+    until(lambda: all(other.statuses()[node.name] == "dead" for other in noticed_by), timeout=PATIENCE)
 
 
 def power_on(*nodes, **variables):
     for node in nodes:
-        node.host.nft()
+        node.host.clear_firewall()
         node.start(**variables)
 
 

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from unum_harness.client import JSON
-from unum_harness.commands import tool
+from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.commands import require_tool
 from unum_harness.project import ROOT
 from unum_harness.tools.nginx import start_nginx
 from unum_harness.waiting import until
@@ -31,10 +31,10 @@ def test_the_status_says_whether_the_value_is_so(node):
     }
     for method in "GET", "HEAD", "OPTIONS":
         assert {path: node.ask(f"{method} /check/{path}", "If-None-Match: *").status for path in expected} == expected
-    response = node.ask("GET /check/4", JSON)
+    response = node.ask("GET /check/4", ACCEPT_JSON)
     assert (
-        response.problem == (503, "check_failed")
-        and response.fields["cache-control"] == "no-store"
+        response.problem == Problem(503, "check_failed")
+        and response.headers["cache-control"] == "no-store"
         and "-3" not in response.text
     )
     assert node.ask("POST /check/4").status == 405 and node.ask("GET /get").text == "-3"
@@ -59,14 +59,14 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0_and_opens_no_route(ne
     lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "deploy/docs/HTTP.md").read_text())[1]
     node = network.host("10.0.0.1/24").start("--initial", "0")
     # Operators put in a name, which the node does not know as its own.
-    node.host.names({"unum.internal": ["10.0.0.1"]})
+    node.host.set_names({"unum.internal": ["10.0.0.1"]})
     lines = lines.replace("127.0.0.1:8080", "unum.internal:8080")
     (tmp_path / "page").write_text("Welcome.")
     if server == "nginx":
         start_nginx(node.host, tmp_path, f"root {tmp_path};\n{lines}")
     else:
         (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
-        node.host.spawn([tool("caddy"), "run", "--config", tmp_path / "Caddyfile"], {"HOME": tmp_path})
+        node.host.spawn([require_tool("caddy"), "run", "--config", tmp_path / "Caddyfile"], {"HOME": tmp_path})
 
     def status(path="/page?for=me"):
         """A browser's request, with a query and fields that are not meant for the node."""

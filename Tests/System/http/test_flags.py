@@ -151,11 +151,11 @@ def test_nothing_that_a_flag_does_not_read_can_fail_it(node, sdk):
 
 
 def test_providers_learn_that_their_node_is_cut_off(start, sdk):
-    other = start().writable()
+    other = start().await_writable()
     node = ready(start("--join", other.address))
     client = sdk(node)
     assert client.get_boolean_details("on", False).flag_metadata == {"state": "ready", "generation": 1}
-    known = "If-None-Match: " + node.ask(f"POST {FLAGS}").fields["etag"]
+    known = "If-None-Match: " + node.ask(f"POST {FLAGS}").headers["etag"]
     events = node.watch("?flags")
     assert [next(events).get("event") for _ in range(3)] == ["state", "value", None]
     other.kill()
@@ -195,7 +195,7 @@ def test_all_flags_at_once_are_the_single_ones_and_their_tag_covers_the_user(nod
     for body in context(early), "{}":
         flags = node.ask(f"POST {FLAGS}", body=body).json["flags"]
         assert len(flags) == 68 and flags == [node.ask(f"POST {FLAGS}/{flag['key']}", body=body).json for flag in flags]
-    known = "If-None-Match: " + node.ask(f"POST {FLAGS}", body=context(early)).fields["etag"]
+    known = "If-None-Match: " + node.ask(f"POST {FLAGS}", body=context(early)).headers["etag"]
     assert [node.ask(f"POST {FLAGS}", known, body=body).status for body in (context(early), context(late), "{}")] == [
         304,
         200,
@@ -222,7 +222,7 @@ def test_only_a_named_site_may_see_responses_and_only_those_of_reads(start):
     node = ready(start("--allowed-origin", f"{SITE.upper()}:443,http://localhost:3000"))
 
     def grant(line, origin):
-        return node.ask(line, f"Origin: {origin}").fields.get("access-control-allow-origin")
+        return node.ask(line, f"Origin: {origin}").headers.get("access-control-allow-origin")
 
     for line in "GET /get", "HEAD /watch", f"POST {FLAGS}", f"POST {FLAGS}/nothing", f"OPTIONS {FLAGS}/on":
         assert grant(line, SITE) == SITE, line
@@ -232,7 +232,7 @@ def test_only_a_named_site_may_see_responses_and_only_those_of_reads(start):
         assert grant(line, SITE) is None, line
     for line in "POST /set/5", "POST /notify/5/9", "GET /watch?failing=x":
         assert node.ask(line, f"Origin: {SITE}").status == 403, line
-    assert node.stamp() == "0.42"
+    assert node.etag() == "0.42"
 
 
 def test_the_recipe_for_a_rollout(network, tmp_path):
@@ -244,4 +244,4 @@ def test_the_recipe_for_a_rollout(network, tmp_path):
     for step in steps:
         reader.run(step)
     reader.stop_nodes()
-    reader.run(Command(steps[-1].line, steps[0].shown))
+    reader.run(Command(steps[-1].line, steps[0].expected_output))

@@ -9,7 +9,7 @@ import httpx_sse
 import jsonschema
 import pytest
 
-from unum_harness.client import JSON
+from unum_harness.client import ACCEPT_JSON
 from unum_harness.commands import run
 from unum_harness.waiting import until
 
@@ -49,7 +49,7 @@ def operations(document):
 
 def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, document):
     for path, item in document["paths"].items():
-        allowed = node.ask("OPTIONS " + re.sub(r"{\w+}", "1", path)).fields["allow"].lower().split(", ")
+        allowed = node.ask("OPTIONS " + re.sub(r"{\w+}", "1", path)).headers["allow"].lower().split(", ")
         assert METHODS & item.keys() == set(allowed) - {"head", "options"}, path
     for _, path, _, responses in operations(document):
         for response in responses.values():
@@ -58,7 +58,7 @@ def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, do
 
 
 def test_each_operation_takes_the_format_that_generated_clients_send(start, document):
-    node = start("--voters", "a", name="a", disk=True).writable()
+    node = start("--voters", "a", name="a", disk=True).await_writable()
     for method, path, parameters, _ in operations(document):
         assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
         line = f"{method} {filled(path)}?format=json"
@@ -67,7 +67,7 @@ def test_each_operation_takes_the_format_that_generated_clients_send(start, docu
 
 
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_response(node, start, document):
-    timed = start().writable()
+    timed = start().await_writable()
     assert timed.ask("POST /set/1?for=1h").status == 200
     circumstances = [
         (timed, "?for=1h&then=0", []),
@@ -91,18 +91,18 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_respo
             line = f"{method} {filled(path)}" + (
                 "" if server is timed and path not in ("/set", "/set/{value}") else query
             )
-            response = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
+            response = server.ask(line, ACCEPT_JSON, content_type(path), *fields, body="5" * (path == "/set"))
             documented = resolved(document, responses.get(str(response.status), responses["default"]))
             assert str(response.status) in responses or str(response.status) in documented["description"], (
                 line,
                 response,
             )
             # The document says once which responses have Unum-State.
-            telling = {name for name in document["components"]["headers"] if name.lower() in response.fields} - {
+            telling = {name for name in document["components"]["headers"] if name.lower() in response.headers} - {
                 "Unum-State"
             }
             assert telling <= documented.get("headers", {}).keys(), (line, response)
-            if "json" in (kind := response.fields.get("content-type", "")) and response.text:
+            if "json" in (kind := response.headers.get("content-type", "")) and response.text:
                 schema = documented["content"][kind.split(";")[0]]["schema"]
                 jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(response.json)
 
@@ -138,7 +138,7 @@ def test_the_documents_patterns_allow_what_the_node_takes(node, document, line, 
 
 
 def test_no_reading_route_changes_the_stamp_whatever_its_parameters(start, document):
-    node = start().writable()
+    node = start().await_writable()
     names = {
         parameter["name"]
         for _, _, parameters, _ in operations(document)
@@ -154,7 +154,7 @@ def test_no_reading_route_changes_the_stamp_whatever_its_parameters(start, docum
                 f"{method} {filled(path)}?{name}={text}", 'If-None-Match: "9.666"', "Last-Event-ID: 9.666"
             ).head()
             node.disconnect()
-        assert node.stamp() == "1.42", path
+        assert node.etag() == "1.42", path
 
 
 def test_httpx_sse_follows_a_stream_through_a_silence_longer_than_its_timeout(start):

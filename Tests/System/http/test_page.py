@@ -13,10 +13,10 @@ import pytest
 from selenium.webdriver.common.keys import Keys
 
 from unum_harness.certificates import tls_options
-from unum_harness.commands import run, tool
+from unum_harness.commands import require_tool, run
 from unum_harness.project import PROGRAM
 from unum_harness.tools.browser import Browser, colour_name
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 
 TOKEN = "0123456789abcdefghijkl"
 BEARER = f"Authorization: Bearer {TOKEN}"
@@ -37,7 +37,7 @@ def site(tmp_path):
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         server.timeout = 0.1
-        with meanwhile(server.handle_request):
+        with repeating(server.handle_request):
             yield f"http://localhost:{server.server_port}"
 
 
@@ -57,7 +57,7 @@ def browse():
 
 
 def test_the_page_can_force_a_write(start, browse):
-    node = start().writable()
+    node = start().await_writable()
     page = browse(node.url)
     until(lambda: page["force"].is_displayed())
     assert page["force"].size["width"] < 30, "the box is far from its label"
@@ -65,7 +65,7 @@ def test_the_page_can_force_a_write(start, browse):
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: page["number"].text == "7")
     # The generation is the clock in milliseconds.
-    assert re.fullmatch(r"\d{13}\.7", node.stamp())
+    assert re.fullmatch(r"\d{13}\.7", node.etag())
 
 
 def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse):
@@ -81,7 +81,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     until(lambda: last.colours() == ["green"] * 6)
 
     victim.kill()
-    until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
+    until(lambda: last.select_all("td.dead") and "its port refuses connections" in last["tape"].text)
     until(lambda: "on 5 of 5 nodes; down or unreachable: victim" in last["copies"].text)
     until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
     first["new"].send_keys("99999999999999999999", Keys.ENTER)
@@ -92,7 +92,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
 
 
 def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start, browse):
-    node = start().writable()
+    node = start().await_writable()
     assert node.ask("POST /set/1?for=2h&then=-7").status == 200
     assert re.search(
         r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0]
@@ -108,16 +108,16 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     until(lambda: (page["number"].text, page["countdown"].text) == ("-7", ""))
     page.execute_script("show = realShow")
     until(lambda: page["origin"].text == "Generation 5, the end of a timed write")
-    page.all("#history summary")[0].click()
+    page.select_all("#history summary")[0].click()
     until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
 
 
 def test_the_history_names_a_changed_bit_and_counts_repetitions(start, browse):
-    node = start().writable()
+    node = start().await_writable()
     for value in 42 - 2**63, 42, 42, 42:
         node.ask(f"POST /set/{value}")
     page = browse(node.url)
-    page.all("#history summary")[0].click()
+    page.select_all("#history summary")[0].click()
     until(
         lambda: all(
             words in page["entries"].text for words in ("766 (bit 63 on)", "42 (bit 63 off)", "repeated 2 times until")
@@ -128,7 +128,7 @@ def test_the_history_names_a_changed_bit_and_counts_repetitions(start, browse):
 def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(
     start, browse, tmp_path
 ):
-    node = start("--cluster", "shop").writable()
+    node = start("--cluster", "shop").await_writable()
     page = browse(node.url, setDeviceMetricsOverride=PHONE)
     until(page["new"].is_displayed)
     for name, text in ("for", "1h30m"), ("then", "-2"), ("new", "1" + Keys.ENTER):
@@ -139,17 +139,19 @@ def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_
         page["new"].send_keys(Keys.ENTER)
         assert "cancels that timer" in page.switch_to.alert.text
         getattr(page.switch_to.alert, reaction)()
-        until(lambda: node.stamp() == stamp)
-    page.all("#history summary")[0].click()
+        until(lambda: node.etag() == stamp)
+    page.select_all("#history summary")[0].click()
     until(lambda: "1 (for 1h 30m, then -2)" in page["entries"].text)
-    assert max(page.each("#entries td", "it.offsetHeight")) < 30 and page.each("html", "it.scrollWidth") == [360]
-    page.all("#past")[0].screenshot(str(tmp_path / "history.png"))
-    page.all("#value")[0].screenshot(str(tmp_path / "value.png"))
+    assert max(page.evaluate_all("#entries td", "it.offsetHeight")) < 30 and page.evaluate_all(
+        "html", "it.scrollWidth"
+    ) == [360]
+    page.select_all("#past")[0].screenshot(str(tmp_path / "history.png"))
+    page.select_all("#value")[0].screenshot(str(tmp_path / "value.png"))
 
 
 def rows(page):
     """The name, status, value and copy that the user sees of each member."""
-    return page.each("#rows tr", "[...it.querySelectorAll('td:not(.more)')].map(cell => cell.innerText)")
+    return page.evaluate_all("#rows tr", "[...it.querySelectorAll('td:not(.more)')].map(cell => cell.innerText)")
 
 
 def see(page, words, picture):
@@ -163,11 +165,13 @@ def see(page, words, picture):
 def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first(start, browse, tmp_path, size):
     node = start(*size, name="node10")
     others = [start(*size, "--join", node.address, name=name) for name in ("Node9", "web", "node2")]
-    page = browse(node.writable().url)
+    page = browse(node.await_writable().url)
     names = ["node2", "Node9", "node10", "web"]
     until(
         lambda: (
-            page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names
+            page.evaluate_all("#rows td:first-child", "it.textContent")
+            == page.evaluate_all("#ring text", "it.textContent")
+            == names
         )
     )
     for value in 1, 2, 3:
@@ -196,7 +200,7 @@ def test_another_members_alarm_is_at_the_top_of_a_phone_until_it_ends(start, bro
     other = start(
         "--join", node.address, name="web<i>.frankfurt.example.com", keys=f"{new}\n{old}\n", wrapper=["setsid"]
     )
-    page = browse(node.writable().url, setDeviceMetricsOverride=PHONE)
+    page = browse(node.await_writable().url, setDeviceMetricsOverride=PHONE)
     until(
         lambda: page["alarms"].text.startswith(
             f"Alarm key_change_unfinished on {other.name}\nWhen all members use the new key"
@@ -207,14 +211,14 @@ def test_another_members_alarm_is_at_the_top_of_a_phone_until_it_ends(start, bro
     assert page["alarms"].location["y"] < page["value"].location["y"]
     node.ask(f"POST /set/{-(2**63)}")
     until(lambda: rows(page)[0] == [f"{other.name}\nkey_change_unfinished", "alive", str(-(2**63)), "current"])
-    assert max(page.each("#rows td.copy", "it.offsetHeight")) < 30, "a value is broken across lines"
-    assert page.each("html, #members .wide", "it.scrollWidth - it.clientWidth") == [0, 0]
+    assert max(page.evaluate_all("#rows td.copy", "it.offsetHeight")) < 30, "a value is broken across lines"
+    assert page.evaluate_all("html, #members .wide", "it.scrollWidth - it.clientWidth") == [0, 0]
     other.reload("keys", new)
     see(page, "Live", tmp_path / "mended.png")
     assert not page["alarms"].is_displayed()
     page.get(other.url)
     ended = "it.textContent.endsWith('has ended') ? getComputedStyle(it).color : ''"
-    assert colour_name(until(lambda: "".join(page.each("#tape li", ended)))) != "red"
+    assert colour_name(until(lambda: "".join(page.evaluate_all("#tape li", ended)))) != "red"
 
 
 # Holds back each request for /status in `held`, until the test lets it pass or fail.
@@ -230,7 +234,7 @@ HOLD_STATUS = """
 def test_the_page_asks_for_one_status_at_a_time_and_shows_no_copy_that_it_has_not_confirmed(start, browse, tmp_path):
     node = start(name="a")
     start("--join", node.address, name="b")
-    page = browse(node.writable().url)
+    page = browse(node.await_writable().url)
     until(lambda: page.colours() == ["green"] * 2)
     page.execute_script(HOLD_STATUS)
     for value in "1", "2", "3":
@@ -245,7 +249,7 @@ def test_the_page_asks_for_one_status_at_a_time_and_shows_no_copy_that_it_has_no
 
 
 def test_hidden_tabs_hold_no_connection_and_catch_up_when_they_are_shown(start, browse):
-    node = start().writable()
+    node = start().await_writable()
     page = browse(node.url)
     first = page.current_window_handle
     for _ in range(5):
@@ -263,7 +267,7 @@ def test_hidden_tabs_hold_no_connection_and_catch_up_when_they_are_shown(start, 
 
 
 def test_a_write_that_gets_no_connection_is_given_up_and_never_sent(start, browse):
-    node = start().writable()
+    node = start().await_writable()
     page = browse(node.url)
     until(lambda: page["link"].text == "Live" and page["new"].is_displayed())
     # With the page's own stream, these take all six connections.
@@ -272,13 +276,13 @@ def test_a_write_that_gets_no_connection_is_given_up_and_never_sent(start, brows
     until(lambda: "may or may not be written" in page["receipt"].text)
     # One free connection serves the queue in order.
     page.execute_script("await streams[0].body.cancel(); await fetch('/get')")
-    assert node.stamp() == "1.42"
+    assert node.etag() == "1.42"
 
 
 def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):
     node = start(name="a")
     other = start("--join", node.address, name="b")
-    page = browse(node.writable().url)
+    page = browse(node.await_writable().url)
     until(lambda: page.colours() == ["green", "green"])
     # A suspicion is soon over, so the page keeps the first one that it shows.
     page.execute_script(
@@ -298,7 +302,7 @@ def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start
     until(lambda: "Alarm cut_off" in page["alarms"].text and page["link"].text == "Not healthy: see the alarms")
     until(lambda: page["copies"].text == "n1 does not know the value yet." and page.title == "unum: ? · Unum")
     first, *others = loopback.voters("abc")
-    page.get(first.writable().url)
+    page.get(first.await_writable().url)
     see(page, "Live", tmp_path / "voters.png")
     others[0].kill()
     until(lambda: page["voters"].get_attribute("class") == "bad")
@@ -309,7 +313,7 @@ def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start
 
 
 def test_the_script_makes_the_picture_of_the_readme(tmp_path):
-    tool("chromedriver")
+    require_tool("chromedriver")
     run([sys.executable, "Tests/System/documents/readme_picture", tmp_path / "page.png"])
     assert (tmp_path / "page.png").read_bytes().startswith(b"\x89PNG")
 
@@ -348,7 +352,7 @@ def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
 
 
 def test_without_javascript_the_page_has_the_value_and_the_members(start, browse):
-    page = browse(start(name="lonely").writable().url, setScriptExecutionDisabled={"value": True})
+    page = browse(start(name="lonely").await_writable().url, setScriptExecutionDisabled={"value": True})
     assert page["number"].text == "42" and "lonely" in page["rows"].text
 
 
@@ -356,12 +360,12 @@ def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(n
     node = network.join("10.0.0.1/24").start()
     page = browse("http://127.0.0.1:8080")
     for _ in range(2):
-        until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.all("body.stale"))
+        until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.select_all("body.stale"))
         node.stop()
         until(
             lambda: (
                 "this page is out of date" in page["link"].text
-                and page.all("body.stale")
+                and page.select_all("body.stale")
                 and page.colours() == ["grey"]
             )
         )
@@ -373,19 +377,21 @@ def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(n
 )
 def test_the_page_carries_nothing_over_to_the_next_node_at_its_address(network, browse, cluster, typed):
     host = network.join("10.0.0.1/24")
-    old = host.start("--cluster", "staging", name="old").writable()
+    old = host.start("--cluster", "staging", name="old").await_writable()
     old.ask("POST /set/7")
     page = browse("http://127.0.0.1:8080")
     until(lambda: page["origin"].text == "Generation 2, written here" and page["new"].is_displayed())
     page["new"].send_keys("5")
     old.kill()
-    new = host.start("--cluster", cluster, name="new").writable()
-    until(lambda: (page.all("h1")[0].text, page["origin"].text) == (f"{cluster} new", "Generation 1, written here"))
+    new = host.start("--cluster", cluster, name="new").await_writable()
+    until(
+        lambda: (page.select_all("h1")[0].text, page["origin"].text) == (f"{cluster} new", "Generation 1, written here")
+    )
     until(lambda: "NewVal: 7" not in page["tape"].text)
     assert page["new"].get_attribute("value") == typed
     page["new"].clear()
     page["new"].send_keys("1", Keys.ENTER)
-    until(lambda: new.stamp() == "2.1")
+    until(lambda: new.etag() == "2.1")
 
 
 @pytest.mark.parametrize(
@@ -393,7 +399,7 @@ def test_the_page_carries_nothing_over_to_the_next_node_at_its_address(network, 
 )
 def test_a_write_is_refused_by_a_node_that_lacks_what_the_page_shows(network, browse, cluster, status):
     host = network.join("10.0.0.1/24")
-    old = host.start("--cluster", "a b+c").writable()
+    old = host.start("--cluster", "a b+c").await_writable()
     old.ask("POST /set/7")
     page = browse("http://127.0.0.1:8080")
     until(lambda: page["link"].text == "Live" and page["new"].is_displayed())
@@ -402,15 +408,15 @@ def test_a_write_is_refused_by_a_node_that_lacks_what_the_page_shows(network, br
       const send = fetch;
       fetch = async (path, options) => options.method ? window.answer = await send(path, options) : Promise.reject();""")
     old.kill()
-    new = host.start("--cluster", cluster).writable()
+    new = host.start("--cluster", cluster).await_writable()
     page["new"].send_keys("1", Keys.ENTER)
     until(lambda: page["receipt"].get_attribute("class") == "bad")
-    assert (page.execute_script("return answer.status"), new.stamp()) == (status, "1.42")
+    assert (page.execute_script("return answer.status"), new.etag()) == (status, "1.42")
 
 
 def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     read, write = "0123456789abcdefghijkl", "zyxwvutsrqponmlkjihgfe"
-    page = browse(start(tokens=f"read {read}\nwrite {write}\n").writable(f"Authorization: Bearer {write}").url)
+    page = browse(start(tokens=f"read {read}\nwrite {write}\n").await_writable(f"Authorization: Bearer {write}").url)
     until(page["token"].is_displayed)
     assert (page["number"].text, page["rows"].text) == ("?", "")
     page.switch_to.active_element.send_keys(Keys.TAB)
@@ -420,7 +426,7 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     until(lambda: page["number"].text == "42" and page["link"].text == "Live" and page["new"].is_displayed())
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: "needs a token with the scope write" in page["receipt"].text)
-    assert page.each("input, #write button:not([hidden])", "it.id || it.textContent") == [
+    assert page.evaluate_all("input, #write button:not([hidden])", "it.id || it.textContent") == [
         "token",
         "new",
         "force",
@@ -435,9 +441,9 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
 
 
 def test_the_page_shows_who_wrote_to_an_admin(start, browse):
-    node = start(tokens=f"admin {TOKEN} alice\n").writable(BEARER)
+    node = start(tokens=f"admin {TOKEN} alice\n").await_writable(BEARER)
     page = browse(node.url)
-    page.all("summary")[0].click()
+    page.select_all("summary")[0].click()
     until(lambda: "scope admin" in page["history-note"].text)
     page["token"].send_keys(TOKEN, Keys.ENTER)
     until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
@@ -471,11 +477,11 @@ HOSTILE_PAGE = """<!doctype html><title>evil</title><img src="NODE/set/666"><ifr
 
 
 def test_a_page_of_another_site_neither_reads_nor_writes(start, site, browse, tmp_path):
-    node = start().writable()
+    node = start().await_writable()
     (tmp_path / "index.html").write_text(HOSTILE_PAGE.replace("NODE", node.url))
     page = browse(site)
     until(lambda: page.title.startswith("tried"))
-    assert (page.title, node.stamp()) == ("tried", "1.42")
+    assert (page.title, node.etag()) == ("tried", "1.42")
 
 
 FRIEND = """<!doctype html><script type=module>
@@ -491,11 +497,11 @@ FRIEND = """<!doctype html><script type=module>
 
 
 def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(start, site, browse, tmp_path):
-    node = start("--allowed-origin", site, tokens=f"write {TOKEN}").writable(BEARER)
+    node = start("--allowed-origin", site, tokens=f"write {TOKEN}").await_writable(BEARER)
     (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", TOKEN))
     page = browse(site)
     until(lambda: page.title.startswith("read"))
-    assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 503", "1.42")
+    assert (page.title, node.etag()) == ("read 42 304 refetchEvaluation refused 503", "1.42")
 
 
 # What a description cannot say: some parameters only make sense with another one, `cluster` has one right value, and stamps and
@@ -542,7 +548,7 @@ parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" =
 def test_responses_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
     voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
-    url = start("--cluster", "local", "--size", "1", *voters).writable().url
+    url = start("--cluster", "local", "--size", "1", *voters).await_writable().url
     # A fixed parameter would replace the invalid one that should be refused.
     (tmp_path / "schemathesis.toml").write_text("" if "negative" in choice else SCHEMATHESIS)
     run(

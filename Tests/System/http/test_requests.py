@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from unum_harness.client import JSON, request
+from unum_harness.client import ACCEPT_JSON, request
 from unum_harness.waiting import until
 
 
@@ -24,7 +24,7 @@ def rows():
 @pytest.mark.parametrize("expected, data", list(rows()))
 def test_each_request_gets_the_responses_that_the_rfcs_ask_for(node, expected, data):
     for size in len(data), 1:
-        before = node.stamp()
+        before = node.etag()
         sent = data.replace(b"0.42", before.encode())
         with contextlib.closing(node.connect()) as connection:
             # The node may have refused the request and closed before the last byte.
@@ -40,8 +40,8 @@ def test_each_request_gets_the_responses_that_the_rfcs_ask_for(node, expected, d
                 assert re.fullmatch(pattern, str(response.status)), f"in pieces of {size}: {response}"
                 if response.status == 100:
                     connection.write(b"ab")
-            assert connection.finish().rest() == b"", f"in pieces of {size}"
-        assert "200" in expected or node.stamp() == before
+            assert connection.half_close().read_to_end() == b"", f"in pieces of {size}"
+        assert "200" in expected or node.etag() == before
 
 
 def fields(count):
@@ -69,9 +69,9 @@ SIZES = {
 @pytest.mark.parametrize("case", SIZES)
 def test_a_request_has_a_limit_on_each_size(node, case):
     status, data = SIZES[case]
-    before = node.stamp()
+    before = node.etag()
     assert node.connect().write(data).response().status == status
-    assert status == 200 or node.stamp() == before
+    assert status == 200 or node.etag() == before
 
 
 def test_a_refused_client_may_keep_sending_and_still_reads_why(node):
@@ -83,7 +83,7 @@ def test_a_refused_client_may_keep_sending_and_still_reads_why(node):
 def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, data):
     connection = node.connect().write(data + request("GET /get"))
     response = connection.response()
-    assert response.status in (400, 505) and response.text.endswith(".\n") and connection.rest() == b""
+    assert response.status in (400, 505) and response.text.endswith(".\n") and connection.read_to_end() == b""
 
 
 @pytest.mark.parametrize("line", ["GET /get", "GET /members"], ids=["on the event loop", "in a task"])
@@ -91,21 +91,21 @@ def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, d
 def test_the_node_closes_a_connection_that_the_client_does_not_want_to_keep(node, line, version, field):
     connection = node.connect()
     assert connection.ask(line, field, version=version).status == 200
-    assert connection.rest() == b""
+    assert connection.read_to_end() == b""
 
 
 def test_an_http_1_0_client_is_told_that_its_connection_stays(node):
-    assert node.ask("GET /get", "Connection: keep-alive", version="1.0").fields["connection"] == "keep-alive"
+    assert node.ask("GET /get", "Connection: keep-alive", version="1.0").headers["connection"] == "keep-alive"
 
 
 @pytest.mark.parametrize("version, wish", [("1.0", "keep-alive"), ("1.1", "close")])
 def test_a_response_from_a_task_says_what_becomes_of_its_connection(node, version, wish):
-    assert node.ask("GET /members", f"Connection: {wish}", version=version).fields.get("connection") == wish
+    assert node.ask("GET /members", f"Connection: {wish}", version=version).headers.get("connection") == wish
 
 
 def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_its_connection(node):
     connection = node.connect().send("GET /trace?last=1ms", "Connection: keep-alive", version="1.0")
-    assert connection.head().fields["connection"] == "close" and connection.rest().endswith(b" state.\n")
+    assert connection.head().headers["connection"] == "close" and connection.read_to_end().endswith(b" state.\n")
 
 
 def test_a_request_behind_a_stream_gets_its_response_when_that_ends(node):
@@ -114,13 +114,13 @@ def test_a_request_behind_a_stream_gets_its_response_when_that_ends(node):
 
 
 def test_each_line_of_a_repeated_field_counts(node):
-    fields = [f'If-None-Match: "{stamp}"' for stamp in (node.stamp(), "0.41")]
+    fields = [f'If-None-Match: "{stamp}"' for stamp in (node.etag(), "0.41")]
     assert [node.ask("GET /get", *order).status for order in (fields, fields[::-1])] == [304, 304]
 
 
 def test_the_date_advances_while_nothing_else_changes(node):
-    first = node.ask("GET /get").fields["date"]
-    until(lambda: node.ask("GET /get").fields["date"] != first)
+    first = node.ask("GET /get").headers["date"]
+    until(lambda: node.ask("GET /get").headers["date"] != first)
 
 
 @pytest.mark.parametrize("disk", [False, True])
@@ -135,21 +135,21 @@ def test_pipelined_requests_get_responses_in_order_and_each_read_sees_the_write_
 
 @pytest.mark.parametrize("query", ["", "?wait=1"])
 def test_a_client_that_closes_its_sending_side_gets_all_its_responses(node, query):
-    connection = node.connect().write(b"".join(request(f"POST /set/{n}{query}") for n in range(100))).finish()
+    connection = node.connect().write(b"".join(request(f"POST /set/{n}{query}") for n in range(100))).half_close()
     assert [connection.response().text for _ in range(100)] == [str(n) for n in range(100)]
-    assert connection.rest() == b""
+    assert connection.read_to_end() == b""
 
 
 @pytest.mark.parametrize("disk", [False, True])
 def test_writes_of_many_connections_in_one_turn_keep_their_results_and_their_order(start, disk):
-    node = start(disk=disk).writable()
+    node = start(disk=disk).await_writable()
     values = {node.connect(): range(first, first + 5) for first in range(0, 100, 5)}
-    node.send_in_one_turn(
+    node.send_while_paused(
         (connection, b"".join(request(f"POST /set/{n}") for n in own)) for connection, own in values.items()
     )
     generations = set()
     for connection, own in values.items():
-        stamps = [tuple(map(int, connection.response().stamp.split("."))) for _ in own]
+        stamps = [tuple(map(int, connection.response().etag.split("."))) for _ in own]
         assert [value for _, value in stamps] == list(own)
         assert stamps == sorted(stamps)
         generations.update(generation for generation, _ in stamps)
@@ -169,13 +169,13 @@ def test_one_body_does_not_become_part_of_the_next(node):
 def test_head_has_the_fields_of_get_and_no_body(node, path):
     connection = node.connect()
     head, get = connection.ask(f"HEAD {path}"), connection.ask(f"GET {path}")
-    assert (head.status, head.fields | {"date": ""}) == (get.status, get.fields | {"date": ""})
+    assert (head.status, head.headers | {"date": ""}) == (get.status, get.headers | {"date": ""})
 
 
 def test_head_of_a_stream_ends(node):
     connection = node.connect()
     for path in "/watch", "/trace?last=1ms":
-        fields = connection.ask(f"HEAD {path}").fields
+        fields = connection.ask(f"HEAD {path}").headers
         assert "content-length" not in fields and fields["transfer-encoding"] == "chunked"
     assert connection.ask("GET /livez").status == 200
 
@@ -195,16 +195,16 @@ def test_head_of_a_stream_ends(node):
 def test_the_refusal_of_head_has_the_length_of_that_of_get_and_no_body(node, data):
     connection = node.connect().write(request("GET /livez") + data)
     get = node.connect().write(data.replace(b"HEAD", b"GET")).response()
-    assert connection.response().status == 200 and connection.head().fields["content-length"] == str(len(get.text))
-    assert get.status >= 400 and connection.rest() == b""
+    assert connection.response().status == 200 and connection.head().headers["content-length"] == str(len(get.text))
+    assert get.status >= 400 and connection.read_to_end() == b""
 
 
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /members", "GET /nothing", "GET /set/x", "G(T /"])
-@pytest.mark.parametrize("form", [None, JSON])
+@pytest.mark.parametrize("form", [None, ACCEPT_JSON])
 def test_each_response_has_the_date_and_no_cache_may_use_it_unasked(node, line, form):
     response = node.ask(line, form)
-    assert abs(email.utils.parsedate_to_datetime(response.fields["date"]).timestamp() - time.time()) < 5
-    assert response.fields["cache-control"] == "no-store"
+    assert abs(email.utils.parsedate_to_datetime(response.headers["date"]).timestamp() - time.time()) < 5
+    assert response.headers["cache-control"] == "no-store"
 
 
 def test_a_target_of_4_kib_is_served(node):

@@ -6,7 +6,7 @@ import urllib.parse
 
 import pytest
 
-from unum_harness.client import JSON
+from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.waiting import until
 
 LARGEST = 2**63 - 1
@@ -17,10 +17,14 @@ LARGEST = 2**63 - 1
     "text, value", [("5", 5), ("+5", 5), ("%2B5", 5), ("-5", -5), ("007", 7), (LARGEST,) * 2, (~LARGEST,) * 2]
 )
 def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
-    generation = node.ask("GET /get", JSON).json["generation"] + 1
+    generation = node.ask("GET /get", ACCEPT_JSON).json["generation"] + 1
     for response in node.ask(f"{method} /set/{text}"), node.ask("GET /get"):
-        assert (response.status, response.text, response.fields["etag"]) == (200, str(value), f'"{generation}.{value}"')
-    assert node.ask("GET /get", JSON).json == {"value": value, "generation": generation, "text": str(value)}
+        assert (response.status, response.text, response.headers["etag"]) == (
+            200,
+            str(value),
+            f'"{generation}.{value}"',
+        )
+    assert node.ask("GET /get", ACCEPT_JSON).json == {"value": value, "generation": generation, "text": str(value)}
 
 
 def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(start):
@@ -32,7 +36,7 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
         ("POST /notify/8/3", "3.9"),
     ):
         response = node.ask(line)
-        assert (response.status, response.text, connection.ask("GET /get").stamp) == (200, "", stamp)
+        assert (response.status, response.text, connection.ask("GET /get").etag) == (200, "", stamp)
     assert node.ask("POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier=" + "%C3%A9" * 40).status == 200
     until(
         lambda: (
@@ -42,19 +46,19 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
 
 
 def test_only_a_posted_notify_that_succeeds_gets_a_bare_status(node):
-    assert node.ask("POST /notify/42/0").fields.keys() == {"cache-control", "content-length"}
+    assert node.ask("POST /notify/42/0").headers.keys() == {"cache-control", "content-length"}
     refused = node.ask("POST /notify/x/0")
     assert "invalid value" in refused.text
     for response in refused, node.ask("GET /notify/42/0"), node.ask("POST /set/5"):
-        assert "unum-state" in response.fields
+        assert "unum-state" in response.headers
 
 
 def test_a_time_may_have_a_fraction(start):
-    assert start().writable().ask("POST /set/1?for=1.5h&then=0").stamp == "2.1.5400000.0"
+    assert start().await_writable().ask("POST /set/1?for=1.5h&then=0").etag == "2.1.5400000.0"
 
 
 def test_a_stream_leaves_out_what_is_switched_off(start):
-    node = start().writable()
+    node = start().await_writable()
     stream = node.watch("?members=false&log=no&state=0&flags=off")
     start("--join", node.address)
     until(lambda: len(node.members()) == 2)
@@ -134,19 +138,19 @@ REFUSED = [(line, *problem) for problem, lines in ERRORS.items() for line in lin
 
 @pytest.mark.parametrize("line, status", [row[:2] for row in REFUSED])
 def test_an_error_is_a_sentence_and_changes_nothing(node, line, status):
-    before = node.stamp()
+    before = node.etag()
     connection = node.connect().send(line)
     response = connection.head()
-    assert response.status == status and response.fields["content-type"].startswith("text/plain")
-    assert re.fullmatch(rb".{20,}\n", connection.input.read(int(response.fields["content-length"])))
-    assert node.stamp() == before
+    assert response.status == status and response.headers["content-type"].startswith("text/plain")
+    assert re.fullmatch(rb".{20,}\n", connection.input.read(int(response.headers["content-length"])))
+    assert node.etag() == before
 
 
 @pytest.mark.parametrize("line, status, reason", REFUSED)
 def test_an_error_in_json_is_problem_details_with_a_reason(node, line, status, reason):
-    assert node.connect().send(line, JSON).head().fields["content-type"] == "application/problem+json"
-    response = node.ask(line, JSON)
-    assert response.problem == (status, reason)
+    assert node.connect().send(line, ACCEPT_JSON).head().headers["content-type"] == "application/problem+json"
+    response = node.ask(line, ACCEPT_JSON)
+    assert response.problem == Problem(status, reason)
     assert response.json["status"] == status and {"type", "title", "detail"} <= response.json.keys()
 
 
@@ -183,11 +187,11 @@ def test_what_means_nothing_to_a_node_is_ignored(node, line):
     ],
 )
 def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
-    before = node.stamp()
+    before = node.etag()
     for method in {"OPTIONS"} | {"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} - set(allowed.split(", ")):
         response = node.ask(f"{method} {path}")
-        assert (response.status, response.fields["allow"]) == (200 if method == "OPTIONS" else 405, allowed)
-    assert node.stamp() == before
+        assert (response.status, response.headers["allow"]) == (200 if method == "OPTIONS" else 405, allowed)
+    assert node.etag() == before
 
 
 @pytest.mark.parametrize(
@@ -206,7 +210,7 @@ def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
 )
 def test_the_form_follows_the_parameter_and_then_accept(node, query, accept, is_json):
     response = node.ask(f"GET /get{query}", f"Accept: {accept}")
-    assert response.fields["content-type"].startswith("application/json" if is_json else "text/plain")
+    assert response.headers["content-type"].startswith("application/json" if is_json else "text/plain")
     assert response.text.startswith("{") == is_json
 
 
@@ -217,14 +221,14 @@ def test_json_has_sorted_keys(node, line):
     def check(pairs):
         assert [key for key, _ in pairs] == sorted(key for key, _ in pairs)
 
-    json.loads(node.ask(line, JSON).text, object_pairs_hook=check)
+    json.loads(node.ask(line, ACCEPT_JSON).text, object_pairs_hook=check)
 
 
 def test_probes_and_members_have_their_published_keys(node):
-    assert node.ask("GET /livez", JSON).json == {"alive": True}
-    assert node.ask("GET /readyz", JSON).json.keys() == {"ready", "reason"}
-    stamp = node.ask(f"POST /set/{LARGEST}", JSON).json
-    found = node.ask("GET /members", JSON).json
+    assert node.ask("GET /livez", ACCEPT_JSON).json == {"alive": True}
+    assert node.ask("GET /readyz", ACCEPT_JSON).json.keys() == {"ready", "reason"}
+    stamp = node.ask(f"POST /set/{LARGEST}", ACCEPT_JSON).json
+    found = node.ask("GET /members", ACCEPT_JSON).json
     assert found.keys() == set("cluster members stamp count alarms summary voters problems notes node".split())
     [member] = found["members"]
     assert member.keys() == set(
@@ -239,42 +243,42 @@ def test_probes_and_members_have_their_published_keys(node):
     "line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"]
 )
 def test_every_response_says_that_it_is_from_a_ready_node(node, line):
-    assert node.connect().send(line).head().fields.get("unum-state") == "ready"
+    assert node.connect().send(line).head().headers.get("unum-state") == "ready"
 
 
 def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(start):
     node = start("--cluster", "a b&c+é")
     for line in "GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /watch":
-        name = node.connect().send(line).head().fields.get("unum-cluster", "")
+        name = node.connect().send(line).head().headers.get("unum-cluster", "")
         assert urllib.parse.unquote_plus(name) == "a b&c+é"
         assert node.ask(f"GET /get?cluster={name}").status == 200
 
 
 def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):
-    node = start("--drain", "600").writable()
+    node = start("--drain", "600").await_writable()
     other = start("--join", node.address)
-    until(lambda: other.stamp() == "1.42" and len(node.alive()) == 2)
+    until(lambda: other.etag() == "1.42" and len(node.alive_addresses()) == 2)
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
-    assert node.ask("GET /get").fields["unum-state"] == "ready"
+    assert node.ask("GET /get").headers["unum-state"] == "ready"
     other.kill()
-    until(lambda: node.ask("GET /get").fields["unum-state"] == "alone")
+    until(lambda: node.ask("GET /get").headers["unum-state"] == "alone")
 
 
 def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(start):
-    node = start(name="Node1").writable()
+    node = start(name="Node1").await_writable()
     node.ask("POST /set/-5")
     page, again = (node.ask("GET /", "Accept: text/html,*/*;q=0.8") for _ in range(2))
-    assert page.fields["content-type"].startswith("text/html") and len(page.text) < 40_000
+    assert page.headers["content-type"].startswith("text/html") and len(page.text) < 40_000
     assert all(piece in page.text for piece in [">-5<", "Node1", node.address]) and "{{" not in page.text
-    policy = page.fields["content-security-policy"]
+    policy = page.headers["content-security-policy"]
     nonce = re.match(r"default-src 'none'; script-src 'nonce-([^']{20,})'", policy)[1]
     assert page.text.count(f'nonce="{nonce}"') == 2 and nonce not in again.text
     text = node.ask("GET /?format=text", "Accept: text/html").text
     assert "one integer: -5 now" in text and all(
         path in text for path in ["/get", "/set", "/watch", "/members", "/trace"]
     )
-    assert node.ask("GET /", JSON).json == node.ask("GET /openapi.json").json
+    assert node.ask("GET /", ACCEPT_JSON).json == node.ask("GET /openapi.json").json
 
 
 def test_untrusted_text_never_becomes_markup_in_the_page(start):
@@ -288,7 +292,7 @@ def test_metrics_follow_the_conventions_of_prometheus_and_keep_large_integers_ex
     node.ask(f"POST /set/{LARGEST}")
     response = node.ask("GET /metrics")
     assert (
-        response.fields["content-type"].startswith("text/plain; version=0.0.4")
+        response.headers["content-type"].startswith("text/plain; version=0.0.4")
         and f"\nunum_value {LARGEST}\n" in response.text
     )
     families = re.findall(r"# HELP (unum_[a-z_]+) .+\n# TYPE \1 (\w+)\n((?:\1.* \S+\n)*)", response.text)

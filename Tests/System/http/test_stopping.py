@@ -13,34 +13,34 @@ import threading
 
 import pytest
 
-from unum_harness.client import JSON, request
-from unum_harness.commands import tool
-from unum_harness.waiting import meanwhile, until
+from unum_harness.client import ACCEPT_JSON, Problem, request
+from unum_harness.commands import require_tool
+from unum_harness.waiting import repeating, until
 
 
 def test_from_the_start_of_a_drain_each_response_closes_its_connection(start):
-    node = start("--drain", "30").writable()
+    node = start("--drain", "30").await_writable()
     kept = node.connect()
-    assert "connection" not in kept.ask("POST /set/1").fields
+    assert "connection" not in kept.ask("POST /set/1").headers
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
     for connection in kept, node.connect():
         response = connection.ask("POST /set/2")
-        assert (response.status, response.fields["connection"], connection.rest()) == (200, "close", b"")
+        assert (response.status, response.headers["connection"], connection.read_to_end()) == (200, "close", b"")
 
 
 def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_response(start):
-    node = start().writable()
+    node = start().await_writable()
     new, used = node.connect(), node.connect()
     assert used.ask("GET /get").status == 200
     node.process.terminate()
     # This close shows that the node now only finishes what has begun.
-    assert used.rest() == b""
-    assert new.ask("POST /set/5").brief == (200, "5")
+    assert used.read_to_end() == b""
+    assert new.ask("POST /set/5").successful_text == "5"
 
 
 def test_a_write_that_still_waits_in_the_accept_queue_gets_its_response(start):
-    node = start().writable()
+    node = start().await_writable()
     used = node.connect()
     assert used.ask("GET /get").status == 200
     # Without descriptors the node accepts nothing, like one that is too busy.
@@ -48,14 +48,14 @@ def test_a_write_that_still_waits_in_the_accept_queue_gets_its_response(start):
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
     write = node.connect().send("POST /set/5")
     node.process.terminate()
-    assert used.rest() == b""
+    assert used.read_to_end() == b""
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
-    assert write.response().brief == (200, "5")
+    assert write.response().successful_text == "5"
 
 
 def test_a_write_gets_its_copies_during_the_stop(start):
     node = start()
-    other = start("--join", node.address).writable()
+    other = start("--join", node.address).await_writable()
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
     other.process.pause()
     write, stream = node.connect().send("POST /set/2?wait=2&timeout=60s"), node.connect().send("GET /watch")
@@ -70,16 +70,16 @@ def test_a_write_gets_its_copies_during_the_stop(start):
 
 def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(loopback):
     node, *others = loopback.voters("abc")
-    node.writable()
+    node.await_writable()
     for other in others:
         other.process.pause()
     write, read = (
-        node.connect().send("POST /add/1?timeout=60s", JSON),
+        node.connect().send("POST /add/1?timeout=60s", ACCEPT_JSON),
         node.connect().write(request("GET /get") + b"GET /g"),
     )
     assert read.response().status == 200
     node.process.terminate()
-    assert write.response().problem == (504, "unknown") and read.response().status == 503
+    assert write.response().problem == Problem(504, "unknown") and read.response().status == 503
     assert node.process.wait(10) == 0
 
 
@@ -91,9 +91,9 @@ def test_clients_that_connect_for_each_write_are_served_or_refused(start):
             refusals.append(1)
 
     for _ in range(3):
-        node, refusals = start().writable(), []
-        with meanwhile(*[lambda: write(node, refusals)] * 16):
-            until(lambda: int(node.stamp().split(".")[0]) > 200)
+        node, refusals = start().await_writable(), []
+        with repeating(*[lambda: write(node, refusals)] * 16):
+            until(lambda: int(node.etag().split(".")[0]) > 200)
             assert node.stop() == 0
             until(lambda: refusals)
 
@@ -120,7 +120,7 @@ def start_balancer(name, host, directory):
     if name == "a pool":
         return [(address, 8080) for address in ADDRESSES]
     (directory / "haproxy.cfg").write_text(HAPROXY)
-    host.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
+    host.spawn([require_tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
     until(lambda: socket.socket().connect_ex(("127.0.0.1", 8080)) == 0)
     return [("127.0.0.1", 8080)]
 
@@ -163,9 +163,9 @@ def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_pat
         )
 
     until(lambda: PooledClient(addresses).write() == 200)
-    with meanwhile(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], pause=0.01):
+    with repeating(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], interval=0.01):
         for node in nodes:
-            until(are_all_in_use, within=60)
+            until(are_all_in_use, timeout=60)
             assert node.stop() == 0
             until(node.start().is_ready)
     assert set(statuses) == {200}, statuses

@@ -2,19 +2,19 @@
 
 import pytest
 
-from unum_harness.client import JSON, Client
-from unum_harness.project import memory_limit
+from unum_harness.client import ACCEPT_JSON, Client, Problem
+from unum_harness.project import memory_limit_mib
 from unum_harness.waiting import until
 
 
 def test_a_trace_tells_what_the_node_did_as_text_and_as_json(start):
-    node = start().writable()
+    node = start().await_writable()
     assert node.ask("GET /trace?last=60s").text.endswith("the replay ended in the node's own state.\n")
-    trace = node.ask("GET /trace", JSON).json
+    trace = node.ask("GET /trace", ACCEPT_JSON).json
     assert trace.keys() == {"lines", "events", "exact", "took_ms"} and trace["exact"] and trace["events"] > 0
     assert all(line.keys() == {"time", "direction", "text"} for line in trace["lines"])
     assert any("42" in line["text"] for line in trace["lines"])
-    assert node.ask("GET /trace?about=nobody", JSON).json["lines"] == []
+    assert node.ask("GET /trace?about=nobody", ACCEPT_JSON).json["lines"] == []
 
 
 @pytest.mark.parametrize(
@@ -41,16 +41,16 @@ def test_another_machine_gets_a_trace_only_if_the_node_allows_it(network, option
 
 
 def test_a_node_that_records_nothing_says_so(start):
-    assert start("--trace-memory", "0").ask("GET /trace", JSON).problem == (503, "off")
+    assert start("--trace-memory", "0").ask("GET /trace", ACCEPT_JSON).problem == Problem(503, "off")
 
 
 def test_traces_of_a_busy_node_are_streamed_one_at_a_time_and_fit_the_manifests_memory_limit(start):
-    node = start().writable()
-    node.write_often(150_000)
-    stuck = node.connect(window=4096).send("GET /trace")
-    assert stuck.head().fields.get("transfer-encoding") == "chunked"
-    assert node.ask("GET /trace", JSON).problem == (429, "busy")
+    node = start().await_writable()
+    node.write_many(150_000)
+    stuck = node.connect(receive_buffer=4096).send("GET /trace")
+    assert stuck.head().headers.get("transfer-encoding") == "chunked"
+    assert node.ask("GET /trace", ACCEPT_JSON).problem == Problem(429, "busy")
     assert node.ask("POST /set/5").status == 200
     assert b"".join(stuck.chunks()).endswith(b"the node's own state.\n")
-    assert len(stuck.ask("GET /trace", JSON).json["lines"]) > 10_000
-    assert node.process.mebibytes() < memory_limit()
+    assert len(stuck.ask("GET /trace", ACCEPT_JSON).json["lines"]) > 10_000
+    assert node.process.memory_mib() < memory_limit_mib()

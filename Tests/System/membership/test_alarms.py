@@ -16,9 +16,9 @@ from unum_harness.waiting import until
 def test_two_of_five_are_cut_off_together_and_stay_ready(network):
     one, two, *others = network.cluster(5, "--size", 5)
     network.partition([one, two], others)
-    assert f"{one.name} cannot reach " in alarms.await_raised(one, "cut_off", seen_by=two, within=40)
-    assert one.is_ready() and unum("health", before=one.host.enter).returncode == 0
-    assert [node.ask("GET /get").fields["unum-state"] for node in (one, others[0])] == ["alone", "ready"]
+    assert f"{one.name} cannot reach " in alarms.await_raised(one, "cut_off", seen_by=two, timeout=40)
+    assert one.is_ready() and unum("health", wrapper=one.host.nsenter).returncode == 0
+    assert [node.ask("GET /get").headers["unum-state"] for node in (one, others[0])] == ["alone", "ready"]
     assert not any(map(alarms.raised, others))
     network.heal()
     alarms.await_ended(one, "cut_off")
@@ -32,7 +32,7 @@ def test_a_cut_off_node_warns_if_it_stops_with_the_only_copy_of_its_write(start,
         start("--join", node.address)
     until(node.is_ready)
     response = node.ask("POST /set/7?wait=2&timeout=10s" if copy == "member" else "POST /set/7")
-    assert (response.status, response.fields["unum-state"], node.stop()) == (200, "alone", 0)
+    assert (response.status, response.headers["unum-state"], node.stop()) == (200, "alone", 0)
     assert ("may have the only copy" in node.log()) == (copy is None)
 
 
@@ -48,7 +48,7 @@ def test_nodes_that_wait_for_a_majority_are_cut_off(start):
 
 def test_a_fence_around_an_old_member_is_no_fault_in_a_cluster_of_full_size(network):
     one, _, old = network.cluster(3, "--size", 2)
-    one.host.nft(
+    one.host.set_firewall(
         f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {old.address} drop; }}; }}"
     )
     alarms.await_raised(one, "send_refused")
@@ -59,7 +59,7 @@ def test_a_fence_around_an_old_member_is_no_fault_in_a_cluster_of_full_size(netw
 def test_a_fence_around_an_old_member_does_not_hide_one_around_a_live_member(network):
     one, old, _, live = network.cluster(4, "--size", 3)
     rule = f"ip daddr {{ {old.address}, {live.address} }} drop"
-    one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; {rule}; }}; }}")
+    one.host.set_firewall(f"table inet test {{ chain leaving {{ type filter hook output priority 0; {rule}; }}; }}")
     until(lambda: f"send datagrams to {old.address}" in one.log())
     old.kill()
     until(lambda: f"send datagrams to {live.address}" in one.ask("GET /members").text)
@@ -67,7 +67,7 @@ def test_a_fence_around_an_old_member_does_not_hide_one_around_a_live_member(net
 
 def test_a_firewall_that_refuses_datagrams_to_one_member_shows_at_another(network):
     one, two, three = network.cluster(3)
-    one.host.nft(
+    one.host.set_firewall(
         f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {three.address} drop; }}; }}"
     )
     assert three.address in alarms.await_raised(one, "send_refused", seen_by=two)
@@ -98,5 +98,5 @@ def test_no_node_can_force_a_write_until_the_clock_has_reached_the_generation(ne
         one, "cannot_force", seen_by=two
     )
     alarms.await_ended(one, "cannot_force")
-    assert one.ask("POST /set/1?force").brief == (200, "1")
+    assert one.ask("POST /set/1?force").successful_text == "1"
     alarms.await_healthy(two)

@@ -25,7 +25,7 @@ def chaos(tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
 
     def verdict(*options):
-        said = run([ROOT / "deploy/chaos", *options], within=600)
+        said = run([ROOT / "deploy/chaos", *options], timeout=600)
         # A run succeeds without the faults that it cannot make. Only a tool that is not installed is a reason for that.
         assert not re.findall(r" s  skipping the fault \w+: (?![\w -]+ not found$).*", said, re.M)
         return Ending(*said.splitlines()[-2:])

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from unum_harness.cluster import is_whole
+from unum_harness.cluster import is_formed
 from unum_harness.waiting import until
 
 
@@ -19,14 +19,14 @@ def test_three_nodes_share_a_value_through_a_kill_a_restart_and_a_stop(network):
         network.host(f"10.0.0.{number}/24").start(ADVERTISE_ADDR=f"10.0.0.{number}", CLUSTER_ADDR=seed)
         for number, seed in enumerate(["", "10.0.0.1", "10.0.0.2"], 1)
     ]
-    until(lambda: is_whole(nodes))
-    assert one.ask("GET /set/5").brief == (200, "5")
+    until(lambda: is_formed(nodes))
+    assert one.ask("GET /set/5").successful_text == "5"
     until(lambda: two.value() == three.value() == "5")
     three.kill()
     until(lambda: counts(one, "dead") == counts(two, "dead") == 1)
-    assert two.ask("GET /set/-6").brief == (200, "-6")
+    assert two.ask("GET /set/-6").successful_text == "-6"
     three.start()
-    until(lambda: is_whole(nodes) and one.value() == three.value() == "-6")
+    until(lambda: is_formed(nodes) and one.value() == three.value() == "-6")
     two.process.terminate()
     assert two.process.wait(5) == 0
     until(lambda: counts(one, "left") == counts(three, "left") == 1)
@@ -41,12 +41,12 @@ MAPPING = """table ip mapping {
 
 def write_to_random_nodes(nodes, seconds, rate=48):
     """Returns the share of writes that were lost. Each write that stays has raised the generation by one."""
-    first, begun = max(node.ask("GET /get").numbers for node in nodes)[0], time.monotonic()
+    first, begun = max(node.stamp() for node in nodes).generation, time.monotonic()
     for number in range(seconds * rate):
         time.sleep(max(0, begun + number / rate - time.monotonic()))
         assert random.choice(nodes).write(number)
-    until(lambda: len({node.ask("GET /get").numbers for node in nodes}) == 1)
-    return 1 - (nodes[0].ask("GET /get").numbers[0] - first) / (seconds * rate)
+    until(lambda: len({node.stamp() for node in nodes}) == 1)
+    return 1 - (nodes[0].stamp().generation - first) / (seconds * rate)
 
 
 @pytest.mark.slow
@@ -56,9 +56,9 @@ def test_behind_port_mappings_nobody_is_suspected_and_few_writes_are_lost(networ
     seeds = ",".join(f"{address}:17946" for address in addresses[:3])
     for address in addresses:
         host = network.host(f"{address}/24")
-        host.nft(MAPPING)
+        host.set_firewall(MAPPING)
         nodes.append(host.start("--advertise", f"{address}:17946", "--join", seeds))
-    until(lambda: is_whole(nodes))
+    until(lambda: is_formed(nodes))
 
     def total(metric):
         return sum(node.metrics()[metric] for node in nodes)

@@ -27,7 +27,7 @@ def test_all_hosts_may_throw_the_switch_at_once(network, disks):
     with concurrent.futures.ThreadPoolExecutor() as threads:
         commands = []
         for node in nodes:
-            commands.append(threads.submit(unum, "set 1 --force --wait all --timeout 20s", before=node.host.enter))
+            commands.append(threads.submit(unum, "set 1 --force --wait all --timeout 20s", wrapper=node.host.nsenter))
             until(lambda node=node: writes(node) and nodes[1].value() == "1")
         for node in nodes:
             node.host.drop()
@@ -42,7 +42,7 @@ def test_a_forced_write_that_loses_to_a_fast_clock_is_reported(network):
     nodes[2].start(
         **clock.variables(LD_PRELOAD=clock.copy_library(network.directory / "faketime.so"), FAKETIME="+120s")
     )
-    nodes.await_whole()
+    nodes.await_formed()
     assert nodes[0].ask("POST /set/5?wait=all&timeout=10s").status == 200
     network.partition(nodes[:2], nodes[2:])
     assert nodes[2].ask("POST /set/0?force").status == nodes[0].ask("POST /set/1?force").status == 200
@@ -60,7 +60,7 @@ def test_the_only_host_that_is_back_takes_a_forced_write(network):
     nodes.kill()
     nodes[0].start()
     assert [nodes[0].ask(f"POST /set/1{query}").status for query in ("", "?force&for=1h")] == [503, 503]
-    assert unum("set 1 --force", before=nodes[0].host.enter).returncode == 0
+    assert unum("set 1 --force", wrapper=nodes[0].host.nsenter).returncode == 0
     assert nodes[0].is_ready()
     for node in nodes[1:]:
         node.start()

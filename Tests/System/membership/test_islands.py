@@ -3,7 +3,7 @@
 import socket
 
 from unum_harness import alarms
-from unum_harness.cluster import is_whole
+from unum_harness.cluster import is_formed
 from unum_harness.commands import run, write_secret
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
@@ -18,7 +18,7 @@ def seed_with(network, value, *options):
 def test_a_node_waits_for_a_look_up_that_hangs(network):
     seed_with(network, 3)
     host = network.host("10.0.0.2/24")
-    host.names({"peers": ["10.0.0.1"]})
+    host.set_names({"peers": ["10.0.0.1"]})
     # The name server takes questions and never responds; only then is the file asked.
     (order := network.directory / "nsswitch.conf").write_text("hosts: dns files\n")
     host.run(f"mount --bind {order} /etc/nsswitch.conf")
@@ -32,12 +32,12 @@ def test_a_node_waits_for_a_look_up_that_hangs(network):
 
 def test_readyz_gives_the_present_reason(network):
     node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    cut_off = 200, "ready: it is cut off: too few members are active, so it goes on with its own copy"
-    until(lambda: node.ask("GET /readyz").brief == cut_off)
+    cut_off = "ready: it is cut off: too few members are active, so it goes on with its own copy"
+    until(lambda: node.ask("GET /readyz").successful_text == cut_off)
     seed = network.host("10.0.0.1/24").start()
-    until(lambda: node.ask("GET /readyz").brief == (200, "ready: has the cluster's value"))
+    until(lambda: node.ask("GET /readyz").successful_text == "ready: has the cluster's value")
     seed.kill()
-    until(lambda: node.ask("GET /readyz").brief == cut_off)
+    until(lambda: node.ask("GET /readyz").successful_text == cut_off)
 
 
 def test_writes_cross_a_firewall_that_blocks_udp_and_an_alarm_says_so(network):
@@ -45,7 +45,7 @@ def test_writes_cross_a_firewall_that_blocks_udp_and_an_alarm_says_so(network):
     blocked.host.drop("iif eth0 meta l4proto udp")
     for node in one, two:
         node.host.drop(f"ip saddr {blocked.address} meta l4proto udp")
-    until(lambda: len(one.alive()) == 2 and len(blocked.alive()) == 1)
+    until(lambda: len(one.alive_addresses()) == 2 and len(blocked.alive_addresses()) == 1)
     assert one.ask("POST /set/7").status == 200
     until(lambda: blocked.value() == "7")
     facts = alarms.await_raised(one, "gossip_blocked", seen_by=two)
@@ -60,7 +60,7 @@ def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_ha
     def start(addresses):
         hosts = [network.host(f"{address}/24") for address in addresses]
         for host in hosts:
-            host.names({"peers": old})
+            host.set_names({"peers": old})
         return [
             host.start("--join", "peers", "--size", 3, "--data", network.directory / f"data-{index}")
             for index, host in enumerate(hosts)
@@ -73,8 +73,8 @@ def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_ha
     for node in (nodes := start(new)):
         until(lambda: "has met 1 of the 2 nodes" in node.ask("GET /readyz").text)
         assert node.ask("POST /set/9").status == 503
-    nodes[0].host.names({"peers": new})
-    until(lambda: is_whole(nodes))
+    nodes[0].host.set_names({"peers": new})
+    until(lambda: is_formed(nodes))
     assert [node.value() for node in nodes] == ["5", "5"]
 
 
@@ -89,9 +89,9 @@ def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_
 def test_a_node_warns_when_a_lost_members_address_brings_in_another_cluster(network):
     first = seed_with(network, 5)
     lost = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    until(lambda: is_whole([first, lost]))
+    until(lambda: is_formed([first, lost]))
     lost.kill()
-    until(lambda: len(first.alive()) == 1)
+    until(lambda: len(first.alive_addresses()) == 1)
     # It is ready after three seconds, and by then the first node is no longer new.
     until(network.host("10.0.0.3/24").start("--join", "10.0.0.3").is_ready)
     lost.host.start("--join", "10.0.0.3")

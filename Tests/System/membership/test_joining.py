@@ -7,16 +7,16 @@ import socket
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON
+from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.commands import run
 from unum_harness.hosts.namespaces import Host
 from unum_harness.project import PROGRAM
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 
 
 def await_refusal(node, reason):
     until(lambda: reason in (response := node.ask("GET /readyz")).text and response.status == 503)
-    assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").fields.get("etag") in (None, '"0.42"')
+    assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").headers.get("etag") in (None, '"0.42"')
 
 
 def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
@@ -42,7 +42,7 @@ def test_a_node_whose_only_seed_has_no_address_says_why(network):
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.0.0.2"])
 def test_a_node_with_another_cluster_name_waits_even_if_its_seed_responds_from_another_address(start, host):
-    seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").writable()
+    seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").await_writable()
     address = f"{host}:{seed.address.rpartition(':')[2]}"
     node = start("--join", address, "--cluster", "mistyped")
     await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
@@ -63,12 +63,12 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_
                 datagram, sender = seed.recvfrom(2048)
                 seed.sendto(b"\xc8\0" + datagram[2:10], sender)
 
-        with meanwhile(respond_with_a_header_of_version_200):
+        with repeating(respond_with_a_header_of_version_200):
             node = start("--join", address)
             await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
-            start("--join", f"{node.address},{address}", "--alone").writable()
+            start("--join", f"{node.address},{address}", "--alone").await_writable()
             until(
-                lambda: node.ask("GET /get").fields.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200
+                lambda: node.ask("GET /get").headers.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200
             )
 
 
@@ -77,8 +77,8 @@ def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
     start("--cluster", "prod & ü+1", "--notify", f"127.0.0.1:{own.port},127.0.0.1:{other.port}").ask(
         "GET /notify/777/1"
     )
-    until(lambda: own.stamp() == "1.777" and re.search(r'route="notify",\w+="409"', other.ask("GET /metrics").text))
-    assert other.stamp() == "0.42"
+    until(lambda: own.etag() == "1.777" and re.search(r'route="notify",\w+="409"', other.ask("GET /metrics").text))
+    assert other.etag() == "0.42"
 
 
 def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_stays_secret(start):
@@ -87,8 +87,8 @@ def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_st
         f"Authorization: Bearer {'w' * 24}",
     )
     for target in "/notify/7/7?", "/set/7?", "/get?", "/watch?", "/readyz?", "/get?cluster=staging&":
-        response = node.ask(f"GET {target}cluster=production", JSON)
-        assert response.problem == (409, "other_cluster") and "staging" not in response.text
+        response = node.ask(f"GET {target}cluster=production", ACCEPT_JSON)
+        assert response.problem == Problem(409, "other_cluster") and "staging" not in response.text
     assert node.ask("GET /notify/7/7?cluster=staging").status == 401
     assert [node.ask(f"GET /set/5?cluster={name}", writer).status for name in ("", "staging")] == [409, 200]
 
@@ -114,7 +114,7 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
             until(lambda: node.log().count("Reloaded the keys") == step)
         # Only the first and the fourth step begin to use another key.
         keys.append(until(lambda: (key := common_key()) and (key != keys[-1]) == (step in (1, 4)) and key))
-        assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
+        assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].etag() == f"{step}.{step}"
         await_alarm = alarms.await_raised if len(lines) > 1 else alarms.await_ended
         await_alarm(one, "key_change_unfinished", seen_by=nodes[1])
     for node in nodes:
@@ -144,7 +144,7 @@ def test_a_killed_process_is_detected_by_its_closed_port(start):
         )
 
     # On a busy machine the missing acks may decide first.
-    until(is_detected, within=60)
+    until(is_detected, timeout=60)
 
 
 def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_original(start, tmp_path):
@@ -152,14 +152,14 @@ def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_origi
     keeper = start("--join", original.address, "--data", tmp_path / "data")
     until((tmp_path / "data/members").exists)
     run("cp -R data copy; cp -R data moved", cwd=tmp_path)
-    copy = start("--join", "none", "--data", tmp_path / "copy").writable()
+    copy = start("--join", "none", "--data", tmp_path / "copy").await_writable()
     assert "this node ignores the members of its last run (1)" in copy.log()
     copy.kill()
-    again = start("--data", tmp_path / "copy").writable()
+    again = start("--data", tmp_path / "copy").await_writable()
     # Without the option the list is used. This node starts last, so the others had more time to find the original.
     start("--data", tmp_path / "moved", name="moved")
     until(lambda: "moved" in original.statuses())
-    assert (len(original.statuses()), len(again.statuses()), keeper.stamp()) == (3, 1, "0.42")
+    assert (len(original.statuses()), len(again.statuses()), keeper.etag()) == (3, 1, "0.42")
 
 
 def test_a_node_that_waits_for_its_network_stops_when_it_is_told_to(network):

@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 
-from unum_harness.commands import NOT_ACQUIRED, unum
+from unum_harness.commands import ExitStatus, unum
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 ARM64 = ROOT / ".build-platforms/bin/unum"
 # Its bytes all differ, and it is negative.
@@ -24,11 +24,11 @@ def start_mixed(cluster, one, other):
     """Two voters run the first program. The third voter and a node that does not vote run the other."""
     for name, program in zip("abcd", [one, one, other, other]):
         cluster.start(name, program=program)
-    return list(cluster.settle())
+    return list(cluster.await_voters())
 
 
 def agreed_value(node):
-    return until(lambda: (response := node.read()).status == 200 and response).json["value"]
+    return until(lambda: (response := node.linearizable_read()).status == 200 and response).json["value"]
 
 
 def add_concurrently(nodes, before):
@@ -63,24 +63,24 @@ def test_a_mixed_cluster_counts_each_addition_once_and_its_voters_keep_their_sea
 
 @both_ways
 def test_a_node_without_voters_finds_its_stamp_on_the_other_processor(start, tmp_path, one, other):
-    node = start("--data", tmp_path / "data", name="a", program=one).writable()
-    stamp = node.ask(f"POST /set/{VALUE}").stamp
+    node = start("--data", tmp_path / "data", name="a", program=one).await_writable()
+    stamp = node.ask(f"POST /set/{VALUE}").etag
     node.kill()
-    assert start("--data", tmp_path / "data", name="a", program=other).stamp() == stamp
+    assert start("--data", tmp_path / "data", name="a", program=other).etag() == stamp
 
 
 @both_ways
 def test_a_lock_excludes_the_other_processor_until_it_is_released(start, one, other):
-    voter = start("--voters", "a", name="a", disk=True, program=one).writable()
+    voter = start("--voters", "a", name="a", disk=True, program=one).await_writable()
     assert voter.ask("POST /set/0").status == 200
 
     def contend():
         return subprocess.run(
-            [other, "lock", "--no-wait", voter.url, "--", "true"], env=ENVIRONMENT, timeout=PATIENCE
+            [other, "lock", "--no-wait", voter.url, "--", "true"], env=ENVIRONMENT, timeout=DEFAULT_TIMEOUT
         ).returncode
 
     command = [one, "lock", voter.url, "--", "sh", "-c", "echo holding; cat"]
     with subprocess.Popen(command, env=ENVIRONMENT, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout.readline() == "holding\n"
-        assert contend() == NOT_ACQUIRED
+        assert contend() == ExitStatus.NOT_ACQUIRED
     assert (holder.returncode, contend()) == (0, 0)

@@ -63,7 +63,7 @@ LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; UNUM_LONG=1 runs i
 )
 def test_a_skip_fails_its_list_unless_it_is_expected(command, tmp_path):
     (test := tmp_path / "test_tool.py").write_text(
-        "from unum_harness.commands import tool\ndef test_tool(): tool('absent')"
+        "from unum_harness.commands import require_tool\ndef test_tool(): require_tool('absent')"
     )
     body = f"step_skips() {{ {command.format(test=f'-c Tests/pyproject.toml {test}')}; }}; start skips good; await"
     done = run_list(body)
@@ -121,5 +121,5 @@ def test_a_host_ends_with_the_script_that_made_it(tmp_path):
     if os.geteuid() != 0:
         pytest.skip("network namespaces need root")
     script = f"from unum_harness.hosts.namespaces import Network; print(Network('{tmp_path}').host().holder.pid)"
-    holder = int(run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", within=20))
+    holder = int(run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", timeout=20))
     until(lambda: not os.path.exists(f"/proc/{holder}/ns/net"))

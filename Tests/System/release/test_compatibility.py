@@ -116,7 +116,7 @@ def test_metrics_have_their_published_names(node):
 
 def test_the_metrics_of_voters_disks_and_requests_have_their_published_labels(start):
     voter = start("--voters", "a", "--size", "1", name="a", disk=True)
-    assert voter.writable().ask("POST /set/1").status == 200
+    assert voter.await_writable().ask("POST /set/1").status == 200
     labels = {}
     for series in voter.metrics():
         labels.setdefault(metric_of(series), set()).update(re.findall(r'(\w+)="', series))

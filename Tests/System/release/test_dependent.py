@@ -33,7 +33,7 @@ def swift(command, *words):
         "GIT_CONFIG_VALUE_0": URL,
     }
     own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
-    return run(["swift", command, *own_caches, *words], within=None, cwd=APPLICATION, env=variables)
+    return run(["swift", command, *own_caches, *words], timeout=None, cwd=APPLICATION, env=variables)
 
 
 def tag_working_tree():

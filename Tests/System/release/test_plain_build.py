@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from unum_harness.commands import attempt, run, shell, tool
+from unum_harness.commands import bash_wrapper, require_tool, run, try_run
 from unum_harness.project import ROOT
 
 # What `swift run unum local` does, as far as `.ci/readme` can see.
@@ -29,8 +29,8 @@ def type_readme(tmp_path):
             (tmp_path / name).chmod(0o755)
         write_files(tmp_path, {"README.md": (ROOT / "README.md").read_text().replace(*change), "typed": ""})
         # As in a run in the background, SIGINT is ignored.
-        command = [*shell('trap "" INT; exec "$@"'), ROOT / ".ci/readme", part]
-        done = attempt(*command, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.defpath}", "UNUM_FUZZ": "1"}, timeout=60)
+        command = [*bash_wrapper('trap "" INT; exec "$@"'), ROOT / ".ci/readme", part]
+        done = try_run(*command, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.defpath}", "UNUM_FUZZ": "1"}, timeout=60)
         return done, (tmp_path / "typed").read_text().splitlines()
 
     return type_commands
@@ -87,8 +87,8 @@ def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_depend
     )
 
     def check():
-        run([tool("swift"), "build"], cwd=tmp_path)
-        return attempt(ROOT / ".ci/warnings", cwd=tmp_path)
+        run([require_tool("swift"), "build"], cwd=tmp_path)
+        return try_run(ROOT / ".ci/warnings", cwd=tmp_path)
 
     # The second build compiles nothing, and prints no warning.
     for done in check(), check():
@@ -102,8 +102,8 @@ def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_depend
 
 @pytest.mark.builds
 def test_the_shipped_build_checks_our_exclusive_access_and_allows_warnings(tmp_path):
-    tool("swift")
-    log = run(f"deploy/build --scratch-path {tmp_path} --target UnumText --verbose 2>&1", within=None)
+    require_tool("swift")
+    log = run(f"deploy/build --scratch-path {tmp_path} --target UnumText --verbose 2>&1", timeout=None)
     (command,) = re.findall(r".*swift-frontend -frontend -c .* -module-name UnumText .*", log)
     # The last of these options counts.
     assert re.findall(r"-enforce-exclusivity=(\w+)", command)[-1] == "checked" and "-warnings-as-errors" not in command

@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 
-from unum_harness.commands import attempt, run, tool
+from unum_harness.commands import require_tool, run, try_run
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
@@ -30,20 +30,20 @@ for word; do [ ! -f "$word" ] || cp "$word" "$RELEASED"; done
 @pytest.mark.parametrize("tag", ["9.9.9", "v{}", "{}-rc.1"])
 def test_a_tag_that_is_not_the_version_is_refused(step, tag, tmp_path):
     tag = tag.format(run([PROGRAM, "--version"]))
-    done = attempt(ROOT / ".ci/release", step, tag, tmp_path, env=os.environ | GITHUB)
+    done = try_run(ROOT / ".ci/release", step, tag, tmp_path, env=os.environ | GITHUB)
     assert done.returncode == 1 and f"the tag is '{tag}', but the version" in done.stdout
 
 
 @pytest.mark.parametrize("harm", ["rm unum.deb", "echo >> unum.deb"])
 def test_a_build_with_a_missing_or_damaged_file_is_refused(harm, tmp_path):
     run(f"mkdir amd64; cd amd64; touch unum.deb unum.tar.gz; sha256sum unum.* > SHA256SUMS; {harm}", cwd=tmp_path)
-    done = attempt(ROOT / ".ci/release", "publish", run([PROGRAM, "--version"]), tmp_path, env=os.environ | GITHUB)
+    done = try_run(ROOT / ".ci/release", "publish", run([PROGRAM, "--version"]), tmp_path, env=os.environ | GITHUB)
     assert done.returncode == 1 and "amd64 are missing or damaged" in done.stdout
 
 
 def test_a_program_that_the_system_tests_have_not_run_is_not_packaged(image, tmp_path):
     variables = os.environ | GITHUB | {"UNUM_BIN": "/bin/true"}
-    done = attempt(ROOT / ".ci/release", "build", run([PROGRAM, "--version"]), tmp_path, env=variables)
+    done = try_run(ROOT / ".ci/release", "build", run([PROGRAM, "--version"]), tmp_path, env=variables)
     assert (
         done.returncode == 1
         and "is not /bin/true, which the system tests ran" in done.stdout
@@ -57,7 +57,7 @@ def registry(image, loopback, tmp_path):
     (settings := tmp_path / "registry.yaml").write_text(
         "{version: 0.1, storage: {inmemory: {}}, http: {addr: '127.0.0.1:0'}}"
     )
-    server = loopback.spawn([tool("docker-registry"), "serve", settings], log=tmp_path / "registry.log")
+    server = loopback.spawn([require_tool("docker-registry"), "serve", settings], log=tmp_path / "registry.log")
     address = until(lambda: re.search(r"listening on ([\d.:]+)", server.output()))[1]
     yield address
     run(f"docker images --format '{{{{.Repository}}}}:{{{{.Tag}}}}' '{address}/*/*' | xargs -r docker rmi")
@@ -83,10 +83,10 @@ def test_a_tag_publishes_the_files_and_one_image_for_both_architectures(registry
         | GITHUB
         | {"REGISTRY": registry, "RELEASED": str(released), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
     )
-    run([".ci/release", "build", version, built / own], env=variables, within=None)
+    run([".ci/release", "build", version, built / own], env=variables, timeout=None)
     run(f"docker rmi {name}-{own}")
 
-    half = attempt(ROOT / ".ci/release", "publish", version, built, env=variables)
+    half = try_run(ROOT / ".ci/release", "publish", version, built, env=variables)
     assert half.returncode == 1 and "missing or damaged" in half.stdout and not list(released.iterdir())
     add_other_architecture(built, name, version, {"amd64": "arm64", "arm64": "amd64"}[own])
     run([".ci/release", "publish", version, built], env=variables)
@@ -102,7 +102,7 @@ def test_a_tag_publishes_the_files_and_one_image_for_both_architectures(registry
 
 @pytest.mark.builds
 def test_the_api_is_compared_with_the_last_release(tmp_path):
-    tool("swift")
+    require_tool("swift")
     (package := tmp_path / "tiny").mkdir()
 
     def commit(code, tag=None):
@@ -114,7 +114,7 @@ def test_the_api_is_compared_with_the_last_release(tmp_path):
         )
 
     def compare():
-        done = attempt(ROOT / ".ci/api", cwd=package)
+        done = try_run(ROOT / ".ci/api", cwd=package)
         return done.returncode, done.stdout
 
     run("git init; mkdir -p Sources/Tiny .ci/api-breaks", cwd=package)

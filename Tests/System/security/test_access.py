@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from unum_harness.client import JSON, request
+from unum_harness.client import ACCEPT_JSON, Problem, request
 from unum_harness.commands import run
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
@@ -38,7 +38,7 @@ def statuses(node, lines, *fields, **options):
 
 @pytest.fixture(scope="module")
 def guarded(start_shared):
-    return start_shared(tokens=file(*TOKENS)).writable(WRITER)
+    return start_shared(tokens=file(*TOKENS)).await_writable(WRITER)
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def guarded(start_shared):
     ],
 )
 def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
-    before = guarded.stamp(READER)
+    before = guarded.etag(READER)
     for lines, status in (
         (FREE, 200),
         (READS + ["GET /get?seen=0.42"], read),
@@ -61,15 +61,15 @@ def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, w
     ):
         assert statuses(guarded, lines, token) == {status}, lines
     assert guarded.ask("POST /set", token, body="5").status == write
-    assert (guarded.stamp(READER) == before) == (write != 200)
+    assert (guarded.etag(READER) == before) == (write != 200)
 
 
 @pytest.mark.parametrize(
     "path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"]
 )
 def test_no_spelling_of_a_path_gets_around_the_tokens(guarded, path):
-    before = guarded.stamp(READER)
-    assert guarded.ask(f"POST {path}").status in (400, 401, 404) and guarded.stamp(READER) == before
+    before = guarded.etag(READER)
+    assert guarded.ask(f"POST {path}").status in (400, 401, 404) and guarded.etag(READER) == before
 
 
 @pytest.mark.parametrize("options, notify", [([], 401), (["--open-notify"], 200)])
@@ -89,7 +89,7 @@ def test_a_refusal_says_how_to_send_a_token(guarded):
         (UNKNOWN_TOKEN, 'error="invalid_token"'),
         (READER, 'scope="write"'),
     ):
-        assert piece in guarded.ask("POST /set/5", token).fields["www-authenticate"]
+        assert piece in guarded.ask("POST /set/5", token).headers["www-authenticate"]
     assert guarded.ask("POST /set/5", WRITER.replace("Bearer", "bearer")).status == 200
     for fields in (
         [WRITER, WRITER],
@@ -102,10 +102,10 @@ def test_a_refusal_says_how_to_send_a_token(guarded):
 
 
 def test_refusals_have_their_reasons(guarded):
-    assert guarded.ask("POST /set/5", JSON).problem == (401, "token_needed")
-    assert guarded.ask("POST /set/5", JSON, READER).problem == (403, "forbidden")
-    assert guarded.ask("POST /set/5?cluster=other", JSON).problem == (409, "other_cluster")
-    assert guarded.ask("GET /get", JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == (
+    assert guarded.ask("POST /set/5", ACCEPT_JSON).problem == Problem(401, "token_needed")
+    assert guarded.ask("POST /set/5", ACCEPT_JSON, READER).problem == Problem(403, "forbidden")
+    assert guarded.ask("POST /set/5?cluster=other", ACCEPT_JSON).problem == Problem(409, "other_cluster")
+    assert guarded.ask("GET /get", ACCEPT_JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == Problem(
         421,
         "other_host",
     )
@@ -129,9 +129,9 @@ def test_a_browser_without_a_token_gets_the_page_but_none_of_its_data(guarded):
 
 
 def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request_arrives(start):
-    node = start(tokens=file("read", "write")).writable(WRITER)
+    node = start(tokens=file("read", "write")).await_writable(WRITER)
     kept, stream = node.connect(), node.watch("", READER)
-    before = kept.ask("POST /set/5", WRITER).stamp
+    before = kept.ask("POST /set/5", WRITER).etag
     poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
     late_head = node.connect().write(request("POST /set/6", WRITER)[:-2])
     late_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
@@ -142,7 +142,7 @@ def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request
     assert kept.ask("POST /set/6", WRITER).status == kept.ask("GET /get", READER).status == 401
     assert late_head.write(b"\r\n").response().status == 401
     assert late_body.write(b"7").response().status in (401, 503)
-    assert node.stamp(ADMIN) == before
+    assert node.etag(ADMIN) == before
     # Watchers have to ask again, and hear nothing of a later write.
     assert poll.response().status == 401
     node.ask("POST /set/8", ADMIN)
@@ -150,8 +150,8 @@ def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request
 
 
 def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_change(start):
-    one = start(tokens=file("write")).writable(WRITER)
-    write, stream = one.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, JSON), one.watch()
+    one = start(tokens=file("write")).await_writable(WRITER)
+    write, stream = one.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, ACCEPT_JSON), one.watch()
     until(lambda: one.ask("GET /get").text == "7")
     one.reload("tokens", file("admin"))
     # The stream's end shows that the node has sent away those who must ask again.
@@ -162,8 +162,8 @@ def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_cha
 
 
 def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_revoked(start):
-    node = start(tokens=file("read", "write")).writable(WRITER)
-    stream, writer = node.watch("", READER, window=1024), node.connect()
+    node = start(tokens=file("read", "write")).await_writable(WRITER)
+    stream, writer = node.watch("", READER, receive_buffer=1024), node.connect()
     for value in range(1500):
         writer.ask(f"POST /set/{value}", WRITER)
     node.reload("tokens", f"read {'y' * 24}\n" + file("write"))
@@ -184,24 +184,26 @@ def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_rev
 def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(
     start, query, status, shortfalls
 ):
-    node = start(tokens=file("read", "write")).writable(WRITER)
+    node = start(tokens=file("read", "write")).await_writable(WRITER)
     # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
     assert node.ask(f"POST /notify/42/{10**13}", WRITER).status == 200
-    write = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, JSON)
+    write = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, ACCEPT_JSON)
     until(lambda: node.ask("GET /get", READER).text == "43")
     node.reload("tokens", file("read"))
     until(lambda: node.ask("GET /get", WRITER).status == 401)
     if status == 200:
         start("--join", node.address)
     response = write.response()
-    assert response.status == status and "43" not in response.text and "etag" not in response.fields
+    assert response.status == status and "43" not in response.text and "etag" not in response.headers
     assert (response.json["shortfalls"] if response.text else None) == shortfalls
 
 
 def test_an_open_notify_tells_nothing_of_the_voters_value(start):
-    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=file("read", "write")).writable(WRITER)
-    assert node.ask("POST /notify/43/1", JSON, READER).json["value"] == 42
-    responses = [node.ask(f"POST /notify/{guess}/1", JSON) for guess in (41, 43)]
+    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=file("read", "write")).await_writable(
+        WRITER
+    )
+    assert node.ask("POST /notify/43/1", ACCEPT_JSON, READER).json["value"] == 42
+    responses = [node.ask(f"POST /notify/{guess}/1", ACCEPT_JSON) for guess in (41, 43)]
     assert {(response.status, response.text) for response in responses} == {(200, "")}
 
 
@@ -216,7 +218,7 @@ def test_a_reload_of_tokens_warns_only_if_it_opens_what_was_closed(start):
     assert not warns_of_opening(node)
     node.reload("tokens", file("admin"))
     until(lambda: node.ask("GET /get").status == 200)
-    until(lambda: warns_of_opening(node), within=5)
+    until(lambda: warns_of_opening(node), timeout=5)
 
 
 def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
@@ -224,7 +226,7 @@ def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
     node = start(keys=key)
     assert node.ask("POST /notify/5/1").status == 401 and not warns_of_opening(node)
     node.reload("keys", key + "accept\n")
-    until(lambda: warns_of_opening(node), within=5)
+    until(lambda: warns_of_opening(node), timeout=5)
 
 
 FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
@@ -298,10 +300,10 @@ BROWSERS = [
 
 @pytest.mark.parametrize("host, fields, read, write", BROWSERS, ids=str)
 def test_a_browser_asks_only_under_the_nodes_names_and_writes_only_for_its_user(node, host, fields, read, write):
-    before = node.stamp()
+    before = node.etag()
     assert statuses(node, READS, *fields, host=host) == {read}
     assert statuses(node, SETS + NOTIFIES, *fields, host=host) == {write}
-    assert (node.stamp() == before) == (write != 200)
+    assert (node.etag() == before) == (write != 200)
 
 
 def test_a_browser_is_judged_by_the_host_of_an_absolute_target(node):

@@ -22,10 +22,11 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from unum_harness.cluster import Cluster, is_whole
+from unum_harness.cluster import Cluster, is_formed
 from unum_harness.commands import write_secret
 from unum_harness.project import ROOT
-from unum_harness.waiting import meanwhile, until
+from unum_harness.stamp import Stamp
+from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash
 
 # Version, flags, cluster; name of the key, boot id, counter, salt.
@@ -102,7 +103,7 @@ class RecordedCluster(Cluster):
             ]
             return len(found) > 9 and found[-MAXIMUM_DATAGRAMS:]
 
-        return until(some, within=60)
+        return until(some, timeout=60)
 
     def start_at(self, address, *options):
         port = 8080 + len(self)
@@ -111,7 +112,7 @@ class RecordedCluster(Cluster):
 
     def restart(self, address):
         self[address].start()
-        until(lambda: is_whole(self.running()))
+        until(lambda: is_formed(self.running()))
 
     def running(self):
         return [node for node in self if node.is_running()]
@@ -142,7 +143,7 @@ class RecordedCluster(Cluster):
                 == {
                     it.source
                     for it in self.sent
-                    if (body := self.key.decrypt(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp
+                    if (body := self.key.decrypt(it.bytes)) and Stamp(*BODY.unpack_from(body)[-2:]) == stamp
                 }
             )
         )
@@ -151,10 +152,10 @@ class RecordedCluster(Cluster):
 @pytest.fixture
 def cluster(network):
     made = RecordedCluster(network)
-    with made.tap, meanwhile(made.record):
+    with made.tap, repeating(made.record):
         for address in NODES:
             made.start(address, "--join", ",".join(NODES))
-        yield made.await_whole()
+        yield made.await_formed()
 
 
 def test_the_known_datagram_of_the_swift_tests_can_be_decrypted():
@@ -218,7 +219,7 @@ class Attacker:
     def states(self):
         fields = "name", "address", "status", "incarnation"
         return [
-            (node.stamp(), node.is_ready(), [[member[field] for field in fields] for member in node.members()])
+            (node.etag(), node.is_ready(), [[member[field] for field in fields] for member in node.members()])
             for node in self.cluster.running()
         ]
 

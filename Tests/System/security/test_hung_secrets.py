@@ -7,7 +7,7 @@ import pytest
 
 from unum_harness.certificates import tls_options
 from unum_harness.commands import run, write_secret
-from unum_harness.waiting import PATIENCE, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 pytestmark = pytest.mark.skipif(
     os.geteuid() != 0 or not os.path.exists("/dev/fuse"), reason="a hung mount needs root and /dev/fuse"
@@ -38,7 +38,7 @@ def hanging(directory, process):
 def test_a_node_reports_a_hung_certificate_and_still_reloads_its_tokens(start, share):
     node = start("--https", "127.0.0.1:0", *tls_options(share), tokens=TOKENS, wrapper=OWN_MOUNTS)
     with hanging(share, node.process):
-        until(lambda: "cannot use the new certificate" in node.log(), 2 * PATIENCE)
+        until(lambda: "cannot use the new certificate" in node.log(), timeout=2 * DEFAULT_TIMEOUT)
         node.reload("tokens", f"write {'n' * 24}")
         until(lambda: "Reloaded the tokens" in node.log())
     until(lambda: "Alarm secrets_refused has ended" in node.log())
@@ -51,13 +51,16 @@ def test_a_watch_reconnects_and_exits_while_its_token_file_hangs(network, spawn,
     value = tmp_path / "value"
     watch = spawn(
         ["watch", node.url, "--token-file", f"share/{tokens.name}", "--file", value],
-        before=[*OWN_MOUNTS, f"--wd={tmp_path}"],
+        wrapper=[*OWN_MOUNTS, f"--wd={tmp_path}"],
     )
     until(value.exists)
     with hanging(share, watch):
         node.stop()
-        until(lambda: "Keeping the old tokens" in watch.output() and "a read hangs" in watch.output(), 2 * PATIENCE)
-        node.start().writable().write(7)
+        until(
+            lambda: "Keeping the old tokens" in watch.output() and "a read hangs" in watch.output(),
+            timeout=2 * DEFAULT_TIMEOUT,
+        )
+        node.start().await_writable().write(7)
         until(lambda: value.read_text().strip() == "7")
         watch.terminate()
-        assert watch.wait(PATIENCE) == 0
+        assert watch.wait(DEFAULT_TIMEOUT) == 0

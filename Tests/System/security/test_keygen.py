@@ -6,7 +6,7 @@ import stat
 import pytest
 
 from unum_harness.certificates import AUTHORITY, GOOD
-from unum_harness.commands import complaint, shell, unum, write_secret
+from unum_harness.commands import assert_fails, bash_wrapper, unum, write_secret
 from unum_harness.waiting import until
 
 
@@ -21,7 +21,7 @@ def contents(directory):
 
 
 def test_the_files_are_private_and_random_and_the_output_shows_no_secret(tmp_path, secrets):
-    done = unum("keygen a/b", tmp_path, shell('umask 0; exec "$@"'))
+    done = unum("keygen a/b", tmp_path, bash_wrapper('umask 0; exec "$@"'))
     made = tmp_path / "a/b"
     assert [stat.S_IMODE(path.stat().st_mode) for path in (made, made / "keys", made / "tokens")] == [
         0o700,
@@ -39,19 +39,19 @@ def test_nothing_is_overwritten_or_added_if_a_file_exists(secrets, missing):
     for name in missing:
         (secrets / name).unlink()
     before = contents(secrets)
-    assert "it exists, and a cluster may be using it" in complaint(unum(["keygen", secrets]), 1)
+    assert "it exists, and a cluster may be using it" in assert_fails(unum(["keygen", secrets]), 1)
     assert contents(secrets) == before
 
 
 def test_a_path_that_cannot_be_a_directory_is_refused(secrets):
-    assert "keys is not a directory" in complaint(unum("keygen keys/more", secrets), 1)
-    assert "names no directory" in complaint(unum(["keygen", ""], secrets), 64)
+    assert "keys is not a directory" in assert_fails(unum("keygen keys/more", secrets), 1)
+    assert "names no directory" in assert_fails(unum(["keygen", ""], secrets), 64)
 
 
 @pytest.mark.parametrize("missing, options", [("keys", ""), ("tokens", ""), ("tls.crt", "--https :0")])
 def test_a_node_does_not_start_without_one_of_its_files(secrets, missing, options):
     (secrets / missing).unlink(missing_ok=True)
-    line = complaint(unum(f"--secrets-dir secrets {options}", secrets.parent), 64)
+    line = assert_fails(unum(f"--secrets-dir secrets {options}", secrets.parent), 64)
     assert f"--secrets-dir secrets: secrets/{missing}: cannot be read" in line
 
 
@@ -80,7 +80,7 @@ def test_a_client_trusts_the_authority(start, secrets):
     for name, text in ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()), ("ca.crt", AUTHORITY.chain):
         write_secret(secrets / name, text)
     node = start("--secrets-dir", secrets, "--https", "127.0.0.1:0")
-    assert unum(["members", f"https://localhost:{node.secure_port}", "--secrets-dir", secrets]).returncode == 0
+    assert unum(["members", f"https://localhost:{node.https_port}", "--secrets-dir", secrets]).returncode == 0
     until(
         lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0
     )
@@ -106,9 +106,9 @@ def test_messages_show_the_names_of_files_and_of_this_host_and_no_token(tmp_path
     assert (
         name
         in unum(
-            ["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *shell(f'hostname {name}; exec "$@"')]
+            ["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *bash_wrapper(f'hostname {name}; exec "$@"')]
         ).stderr
     )
     (tmp_path / name).touch()
     assert name in unum(["get", "--ca-file", name], tmp_path).stderr
-    assert token[-8:] not in complaint(unum(["get", token], tmp_path, ["unshare", "--net"]), 2)
+    assert token[-8:] not in assert_fails(unum(["get", token], tmp_path, ["unshare", "--net"]), 2)

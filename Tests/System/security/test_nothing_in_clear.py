@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from unum_harness.certificates import tls_options
 from unum_harness.commands import unum, write_secret
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash
 
 OLD, NEW = (base64.b64encode(secrets.token_bytes(32)).decode() for _ in range(2))
@@ -84,8 +84,8 @@ def test_all_traffic_between_members_shows_no_value_and_no_name(network, tmp_pat
     until(lambda: first.write(f"{values[1]}?for=1h&then={values[2]}", ADMIN))
     before = notifies_delivered(last)
     until(
-        lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.stamp(ADMIN) == first.stamp(ADMIN)),
-        pause=0.3,
+        lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.etag(ADMIN) == first.etag(ADMIN)),
+        interval=0.3,
     )
     assert all(node.stop() == 0 for node in nodes)
 
@@ -102,7 +102,7 @@ def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_c
     one, two = nodes = [
         network.host(f"10.0.0.{number}/24").start("--join", "10.0.0.1", keys=f"{OLD}\naccept\n") for number in (1, 2)
     ]
-    until(lambda: len(one.alive()) == len(two.alive()) == 2 and one.is_ready() and two.is_ready())
+    until(lambda: len(one.alive_addresses()) == len(two.alive_addresses()) == 2 and one.is_ready() and two.is_ready())
     for node in nodes:
         node.host.drop("iif eth0 meta l4proto udp")
 
@@ -116,19 +116,19 @@ def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_c
         take(one, lines)
         for writer, reader, value in (one, two, step), (two, one, -step):
             assert writer.write(value)
-            until(lambda: reader.value() == str(value), pause=0.2)
+            until(lambda: reader.value() == str(value), interval=0.2)
         take(two, lines)
 
 
 def test_a_node_that_only_accepts_encryption_still_notifies_a_member_without_a_key(start):
     plain = start()
     node = start("--join", plain.address, keys=f"{OLD}\naccept\n")
-    until(lambda: node.metrics()['unum_notifies_sent_total{outcome="delivered"}'], pause=0.2)
+    until(lambda: node.metrics()['unum_notifies_sent_total{outcome="delivered"}'], interval=0.2)
 
 
 def test_extra_peers_get_a_plain_and_signed_notify(start):
     peers = start(), start(keys=OLD)
-    start("--notify", ",".join(f"127.0.0.1:{peer.port}" for peer in peers), keys=OLD).writable().write(7)
+    start("--notify", ",".join(f"127.0.0.1:{peer.port}" for peer in peers), keys=OLD).await_writable().write(7)
     until(lambda: [peer.value() for peer in peers] == ["7", "7"])
 
 
@@ -145,12 +145,12 @@ def post(node, body):
     """The status of the response, which must have nothing else."""
     head = "POST /notify", "Content-Type: application/octet-stream", f"Content-Length: {len(body)}"
     response = node.connect().send(*head).write(body).response()
-    assert response.fields == {"cache-control": "no-store", "content-length": "0"}
+    assert response.headers == {"cache-control": "no-store", "content-length": "0"}
     return response.status
 
 
 def test_an_encrypted_notify_counts_only_with_the_key_and_gets_only_a_status(start):
-    node, keyless = start("--open-notify", keys=OLD).writable(), start()
+    node, keyless = start("--open-notify", keys=OLD).await_writable(), start()
     good = encrypted(7)
     wrong = [
         encrypted(7, key=NEW),
@@ -163,9 +163,9 @@ def test_an_encrypted_notify_counts_only_with_the_key_and_gets_only_a_status(sta
     assert {post(node, body) for body in wrong} == {post(keyless, good)} == {401}
     assert {post(one, encrypted(7, cluster="other")) for one in (node, keyless)} == {409}
     assert post(node, encrypted(7, generation=2**64 - 1, milliseconds=1000)) == 400
-    assert node.stamp() == "1.42"
+    assert node.etag() == "1.42"
     assert [post(node, body) for body in (good, encrypted(8, more=b"of a later version"), good)] == [200] * 3
-    assert node.stamp() == "9.8"
+    assert node.etag() == "9.8"
     until(lambda: "NewVal: 8 Gen: 9 Notifier: far" in node.log())
 
 
@@ -185,15 +185,15 @@ def test_no_command_gives_the_token_to_another_service_at_the_port_of_a_member(n
     hosts = network.host("10.0.0.1/24"), network.join("10.0.0.2/24")
     node, _ = (host.start("--join", "10.0.0.1", "--voters", "h2", tokens=TOKENS, disk=True) for host in hosts)
     until(lambda: node.statuses(ADMIN).get("h2") == "alive")
-    hosts[1].nft(
+    hosts[1].set_firewall(
         "table ip nat { chain in { type nat hook prerouting priority -100; tcp dport 8080 redirect to 9000; }; }"
     )
     service = socketserver.TCPServer(("", 9000), Service)
     service.timeout = 0.1
-    with service, meanwhile(service.handle_request):
+    with service, repeating(service.handle_request):
         results = {
             command: unum(
-                command, before=hosts[0].enter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS))
+                command, wrapper=hosts[0].nsenter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS))
             )
             for command in ("history", "health --voter h2", "status", "members")
         }

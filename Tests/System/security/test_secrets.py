@@ -77,7 +77,7 @@ def nodes(start):
     settings = {"tokens": TOKENS, "keys": f"{KEY}\n{OTHER}\n", "disk": True}
     first = start("--log-level", "trace", **settings)
     second = start("--log-level", "trace", "--log-format", "json", "--join", first.address, **settings)
-    return [node.writable(f"Authorization: Bearer {WRITE}") for node in (first, second)]
+    return [node.await_writable(f"Authorization: Bearer {WRITE}") for node in (first, second)]
 
 
 def test_the_search_finds_a_piece_of_each_kind_of_secret():

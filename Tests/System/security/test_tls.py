@@ -10,12 +10,12 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from unum_harness import alarms
 from unum_harness.certificates import AUTHORITY, GOOD, Certificate, client_context, tls_options
-from unum_harness.client import JSON, request
-from unum_harness.commands import USAGE, complaint, outcome, run, tool, unum, write_secret
+from unum_harness.client import ACCEPT_JSON, request
+from unum_harness.commands import ExitStatus, Outcome, assert_fails, outcome, require_tool, run, unum, write_secret
 from unum_harness.hosts.loopback import ANY_PORTS
-from unum_harness.project import PROGRAM, memory_limit
-from unum_harness.tools.crowds import WORST, peak_with_all_connections_in_use
-from unum_harness.waiting import PATIENCE, meanwhile, until
+from unum_harness.project import PROGRAM, memory_limit_mib
+from unum_harness.tools.crowds import WORST_REQUESTS, peak_with_all_connections_in_use
+from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
 
 TOKEN = "canary-7d1fe0c2b9-of-tls"
 BEARER = f"Authorization: Bearer {TOKEN}"
@@ -44,14 +44,14 @@ def secure(start, tmp_path):
         node = start(
             "--https", "127.0.0.1:0", *tls_options(tmp_path, certificate.chain, certificate.key_text()), **settings
         )
-        assert node.secure_port
+        assert node.https_port
         return node
 
     return start_secure
 
 
 def connect(node, **options):
-    return node.connect(node.secure_port, tls=CLIENT, **options)
+    return node.connect(node.https_port, tls=CLIENT, **options)
 
 
 def serial(connection):
@@ -66,7 +66,7 @@ def test_requests_of_every_kind_get_responses_in_order_and_within_the_same_limit
     assert connection.ask("GET /openapi.json").json == node.ask("GET /openapi.json").json
     assert (
         connection.ask("GET https://localhost/get", "Connection: close").text.strip() == "999"
-        and connection.rest() == b""
+        and connection.read_to_end() == b""
     )
     assert connect(node).ask("GET /get", "X: " + "x" * 20_000).status == 431
 
@@ -74,7 +74,9 @@ def test_requests_of_every_kind_get_responses_in_order_and_within_the_same_limit
 def test_curl_and_openssl_are_served_with_tls_1_2_or_later(secure, tmp_path):
     node = secure()
     assert (
-        run(f"{tool('curl')} -sS --noproxy '*' --cacert {tmp_path}/root.pem https://localhost:{node.secure_port}/get")
+        run(
+            f"{require_tool('curl')} -sS --noproxy '*' --cacert {tmp_path}/root.pem https://localhost:{node.https_port}/get"
+        )
         == "42"
     )
     for version, words in (
@@ -83,45 +85,45 @@ def test_curl_and_openssl_are_served_with_tls_1_2_or_later(secure, tmp_path):
         ("1_1", "alert protocol version"),
     ):
         assert words in run(
-            f"{tool('openssl')} s_client -connect 127.0.0.1:{node.secure_port} -tls{version} -cipher DEFAULT@SECLEVEL=0 -alpn h2,http/1.1 "
+            f"{require_tool('openssl')} s_client -connect 127.0.0.1:{node.https_port} -tls{version} -cipher DEFAULT@SECLEVEL=0 -alpn h2,http/1.1 "
             f"-CAfile {tmp_path}/root.pem < /dev/null 2>&1 || true"
         )
 
 
 def test_both_ports_share_their_places_and_clients_that_never_finish_lose_them(secure):
-    node = secure(files=300)
+    node = secure(file_limit=300)
     limit = int(node.metrics()["unum_http_connections_limit"])
     for number in range(2 * limit):
-        node.connect(node.secure_port).write(b"\x16\x03\x01") if number % 2 else connect(node)
+        node.connect(node.https_port).write(b"\x16\x03\x01") if number % 2 else connect(node)
     until(lambda: limit - 1 <= node.metrics()["unum_http_connections"] <= limit)
     assert connect(node).ask("GET /get").status == 200
-    assert node.connect(node.secure_port).send("GET /get").rest()[:4] != b"HTTP"
+    assert node.connect(node.https_port).send("GET /get").read_to_end()[:4] != b"HTTP"
     assert node.stop() == 0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", WORST)
+@pytest.mark.parametrize("kind", WORST_REQUESTS)
 def test_with_all_connections_and_watchers_in_use_a_node_fits_the_memory_limit_for_tls(secure, kind):
     node = secure()
     peak = peak_with_all_connections_in_use(node, kind, lambda **options: connect(node, **options))
-    assert peak < memory_limit("kubernetes/tls/kustomization.yaml") * 3 / 4
+    assert peak < memory_limit_mib("kubernetes/tls/kustomization.yaml") * 3 / 4
 
 
 def test_a_stop_ends_a_stream_in_order(secure):
     connection = connect(node := secure()).send("GET /watch")
     assert connection.head().status == 200 and next(events := connection.events())["data"]["value"] == 42
     node.process.terminate()
-    assert list(events) == [] and connection.rest() == b""
+    assert list(events) == [] and connection.read_to_end() == b""
     connection.close()
-    assert node.process.wait(PATIENCE) == 0
+    assert node.process.wait(DEFAULT_TIMEOUT) == 0
 
 
 def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(secure, spawn, tmp_path):
-    node = secure().writable()
+    node = secure().await_writable()
     # The kernel still accepts connections, as it does for a node that is busy with other handshakes.
     node.process.pause()
-    watch = spawn(["watch", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"])
-    assert "timed out after 9 s" in complaint(unum(["watch", node.url]), 2)
+    watch = spawn(["watch", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.https_port}"])
+    assert "timed out after 9 s" in assert_fails(unum(["watch", node.url]), 2)
     node.process.resume()
     assert until(watch.output) == "42\n"
 
@@ -129,7 +131,7 @@ def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(secure, spawn,
 @pytest.mark.parametrize("name", ["127.0.0.1", "localhost"])
 def test_a_watch_does_not_wait_that_long_for_tcp(network, name):
     network.join("10.0.0.1/24").drop("tcp dport 8443")
-    text = complaint(unum(f"watch https://{name}:8443"), 2)
+    text = assert_fails(unum(f"watch https://{name}:8443"), 2)
     assert set(re.findall(r"timed out after (\S+) s", text)) == {"2"}
 
 
@@ -165,7 +167,7 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
 def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(
     secure, start, tmp_path, days, words, renewal
 ):
-    node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).writable()
+    node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).await_writable()
     other = start("--join", node.address)
     assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(
         f"{node.name}'s certificate {words} 20"
@@ -241,7 +243,7 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
     mount(ours, chain=renewed.chain, key=renewed.key_text(), tokens=new, keys="\n".join(keys))
     until(lambda: "Reloaded the certificate" in node.log() and node.log().count("Keys: ") == 2)
     mount(theirs, root=root.chain, tokens=new)
-    assert outcome(unum(["set", "7", *trust])) == (0, "7", "")
+    assert outcome(unum(["set", "7", *trust])) == Outcome(0, "7", "")
     until(lambda: "\n7\n" in watched())
     assert node.log().count("Keeping the old") == 2 and node.log().count("Reloaded the tokens") == 1
     assert abs(node.metrics(BEARER)["unum_certificate_expiry_timestamp_seconds"] - time.time() - 30 * 86_400) < 600
@@ -249,15 +251,13 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
 
 @pytest.mark.parametrize("has_certificate", [True, False])
 def test_a_watch_takes_a_new_ca_file_and_keeps_it_when_it_vanishes(secure, spawn, tmp_path, has_certificate):
-    plain, untrusted = secure().writable(), secure().writable()
+    plain, untrusted = secure().await_writable(), secure().await_writable()
     untrusted.write(7)
     (directory := tmp_path / "client").mkdir()
     write_secret(directory / "tokens", f"read {TOKEN}")
     if has_certificate:
         (directory / "tls.crt").write_text(Certificate().chain)
-    output = spawn(
-        ["watch", "--secrets-dir", directory, plain.url, f"https://localhost:{untrusted.secure_port}"]
-    ).output
+    output = spawn(["watch", "--secrets-dir", directory, plain.url, f"https://localhost:{untrusted.https_port}"]).output
     until(lambda: output() == "42\n")
     (directory / "ca.crt").write_text(AUTHORITY.chain)
     until(lambda: "\n7\n" in output())
@@ -279,7 +279,7 @@ def test_a_certificate_that_comes_too_early_is_taken_once_it_is_valid(secure, tm
 def test_a_file_that_is_still_being_written_is_not_taken(start):
     node = start(tokens=f"write {TOKEN}")
     # Each of these is a valid file, and none lasts from one reading to the next.
-    with open(node.directory / "tokens", "a", buffering=1) as file, meanwhile(lambda: file.write("\n"), pause=0.005):
+    with open(node.directory / "tokens", "a", buffering=1) as file, repeating(lambda: file.write("\n"), interval=0.005):
         file.write(f"\nread {'r' * 24}\n")
         for count in range(1, 4):
             node.process.send_signal(signal.SIGHUP)
@@ -292,17 +292,19 @@ def test_a_file_that_is_still_being_written_is_not_taken(start):
     "key", [ec.generate_private_key(ec.SECP521R1()), ed25519.Ed25519PrivateKey.generate(), RENEWED.key]
 )
 def test_commands_accept_every_kind_of_key_that_a_node_can_serve(secure, tmp_path, key):
-    node = secure(Certificate("localhost", issuer=AUTHORITY, key=key)).writable()
-    assert outcome(unum(["get", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"])) == (
+    node = secure(Certificate("localhost", issuer=AUTHORITY, key=key)).await_writable()
+    assert outcome(
+        unum(["get", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.https_port}"])
+    ) == Outcome(
         0,
         "42",
         "",
     )
 
 
-def refusal(*options, status=USAGE):
+def refusal(*options, status=ExitStatus.USAGE):
     """Why a node with these options does not start."""
-    return complaint(unum([*ANY_PORTS.split(), *options]), status).removeprefix("unum: ").strip()
+    return assert_fails(unum([*ANY_PORTS.split(), *options]), status).removeprefix("unum: ").strip()
 
 
 @pytest.mark.parametrize("pattern", MISTAKES)
@@ -331,14 +333,15 @@ def test_a_token_from_another_machine_counts_only_over_tls(network, tmp_path):
 
     def ask(host, url, *fields):
         return host.run(
-            f"{tool('curl')} -sS --cacert {tmp_path}/root.pem {url}" + "".join(f" -H '{field}'" for field in fields)
+            f"{require_tool('curl')} -sS --cacert {tmp_path}/root.pem {url}"
+            + "".join(f" -H '{field}'" for field in fields)
         )
 
     assert ask(other, "https://10.0.0.1:8443/set/1", BEARER) == "1"
     assert [ask(node.host, f"http://{own}:8080/set/2", BEARER) for own in ("127.0.0.1", "10.0.0.1")] == ["2", "2"]
     for path in "set/3", "get":
         assert "only over https://" in ask(other, f"http://10.0.0.1:8080/{path}", BEARER)
-        assert '"reason":"tls_needed"' in ask(other, f"http://10.0.0.1:8080/{path}", BEARER, JSON)
+        assert '"reason":"tls_needed"' in ask(other, f"http://10.0.0.1:8080/{path}", BEARER, ACCEPT_JSON)
     assert "only over https://" in other.run(f"! UNUM_TOKEN_FILE={tokens} {PROGRAM} set 4 10.0.0.1 2>&1")
     assert ask(other, "http://10.0.0.1:8080/get") == "2" and "Anyone who can reach HTTPS" not in node.log()
     # Without --ca-file, commands trust the file that the image has too.
@@ -356,17 +359,17 @@ def test_without_a_token_only_a_notify_gets_401_at_the_plain_port(network, tmp_p
     """Members rely on that status."""
     network.host("10.0.0.1/24").start("--https", "0.0.0.0", *tls_options(tmp_path), tokens=f"write {TOKEN}")
     other = network.host("10.0.0.2/24")
-    curl = f"{tool('curl')} -sS -o /dev/null -w '%{{http_code}}'"
+    curl = f"{require_tool('curl')} -sS -o /dev/null -w '%{{http_code}}'"
     assert [other.run(f"{curl} 10.0.0.1:8080/{path}") for path in ("notify/5/5", "set/5")] == ["401", "403"]
 
 
 def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
-    node = secure().writable()
-    trust = ["--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"]
+    node = secure().await_writable()
+    trust = ["--ca-file", tmp_path / "root.pem", f"https://localhost:{node.https_port}"]
     assert (
         outcome(unum(["set", "-5", *trust]))
         == outcome(unum(["get", trust[-1]], UNUM_CA_FILE=trust[1]))
-        == (0, "-5", "")
+        == Outcome(0, "-5", "")
     )
     commands = re.findall(r"^  ([a-z]+) ", unum("--help").stdout.partition("SUBCOMMANDS:")[2], re.M)
     asking = {command for command in commands if "<address>" in unum(["help", command]).stdout}
@@ -382,25 +385,25 @@ def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
 def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
     node, root = secure(Certificate("elsewhere.example", issuer=AUTHORITY)), tmp_path / "root.pem"
     for host in "localhost", "127.0.0.1":
-        text = complaint(unum(["set", "5", "--ca-file", root, f"https://{host}:{node.secure_port}"]), 2)
+        text = assert_fails(unum(["set", "5", "--ca-file", root, f"https://{host}:{node.https_port}"]), 2)
         assert "its certificate is for another name" in text and "subjectAltName" in text
-    url = f"https://localhost:{secure().secure_port}"
+    url = f"https://localhost:{secure().https_port}"
     (tmp_path / "other.pem").write_text(Certificate().chain)
     for trust in [], ["--ca-file", tmp_path / "other.pem"]:
-        text = complaint(unum(["get", url, *trust]), 2)
+        text = assert_fails(unum(["get", url, *trust]), 2)
         assert "is not trusted" in text and "--ca-file" in text
     for words, arguments in {
         "without TLS": [root, url, "192.0.2.1"],
         "(No such file": ["/missing", url],
         "no certificate": [tmp_path / "key.pem", url],
     }.items():
-        assert words in complaint(unum(["get", "--ca-file", *arguments]), USAGE)
+        assert words in assert_fails(unum(["get", "--ca-file", *arguments]), ExitStatus.USAGE)
 
 
 def test_a_wrong_scheme_or_a_missing_port_gets_a_hint(secure, network):
     node = secure()
     for command in ["get"], ["set", "5"], ["watch"]:
-        assert "if that port speaks TLS, use https://" in unum([*command, f"localhost:{node.secure_port}"]).stderr
+        assert "if that port speaks TLS, use https://" in unum([*command, f"localhost:{node.https_port}"]).stderr
     assert (
         "does not speak TLS, so use its HTTPS port, or http://"
         in unum(["get", f"https://localhost:{node.port}"]).stderr
@@ -427,7 +430,7 @@ def test_the_history_sends_no_token_to_the_plain_port_of_a_member_with_tls(netwo
     far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
     far.start("--https", "0.0.0.0", *tls_options(tmp_path), "--token-file", tokens)
     node = near.start("--token-file", tokens, "--join", "10.0.0.1")
-    until(lambda: len(node.alive()) == 2)
+    until(lambda: len(node.alive_addresses()) == 2)
     said = near.run(f"! UNUM_TOKEN_FILE={tokens} {PROGRAM} history 2>&1")
     assert "only over https://" in said
     assert "was not encrypted" not in said

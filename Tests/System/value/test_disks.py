@@ -11,8 +11,8 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.commands import run, unum
-from unum_harness.tools.strace import FOR_EVER, attached, strace, syncs_take
-from unum_harness.waiting import meanwhile, until
+from unum_harness.tools.strace import FOREVER, attached, strace, syncs_take
+from unum_harness.waiting import repeating, until
 
 # Root may do anything, except without these.
 ORDINARY = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
@@ -36,9 +36,9 @@ def kill_during_writes(nodes, seconds):
 
     def write(node):
         if stamp := node.write(random.randrange(1000)):
-            acknowledged.append(stamp[0])
+            acknowledged.append(stamp.generation)
 
-    with meanwhile(*[functools.partial(write, node) for node in nodes] * 3):
+    with repeating(*[functools.partial(write, node) for node in nodes] * 3):
         until(lambda: acknowledged)
         time.sleep(random.random() * seconds)
         for node in nodes:
@@ -110,11 +110,11 @@ def test_a_node_whose_disk_fails_later_takes_no_more_writes_and_loses_none(netwo
 def test_if_the_disk_cannot_read_one_copy_the_other_counts(network, data, reads):
     node = network.host("10.0.0.1/24").start("--data", data)
     until(node.is_ready)
-    assert [node.write(value)[0] for value in range(7)][-1] == 7
+    assert [node.write(value).generation for value in range(7)][-1] == 7
     assert generation_on_disk(node.start(failing("pread64", reads, "EIO", data / "value"))) == 7
     assert "is incomplete" in node.log()
     # The blocks can be read again, and that is no change of the file.
-    assert until(lambda: node.write(1))[0] == 8
+    assert until(lambda: node.write(1)).generation == 8
 
 
 def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
@@ -135,13 +135,13 @@ def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
 def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_its_end(
     start, data, calls, error, words
 ):
-    node = start("--data", data).writable()
+    node = start("--data", data).await_writable()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with attached([*strace(calls, f"error={error}"), "-P", data / "value"], [node]):
             before = (data / "value").read_bytes()
             response = pool.submit(node.ask, "POST /set/6")
             until(lambda: words in node.log())
-            assert (response.done(), node.stamp(), (data / "value").read_bytes() == before) == (False, "1.42", True)
+            assert (response.done(), node.etag(), (data / "value").read_bytes() == before) == (False, "1.42", True)
         assert response.result().status == 200
     until(lambda: "has ended" in node.log())
     assert node.log().count(words) == 1
@@ -150,21 +150,21 @@ def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_i
 @pytest.mark.slow
 def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_not_final(start):
     other = start()
-    read_only, hung, away = nodes = [start("--join", other.address, disk=True).writable() for _ in range(3)]
+    read_only, hung, away = nodes = [start("--join", other.address, disk=True).await_writable() for _ in range(3)]
 
     def injected(node, file, calls, fault):
         return attached([*strace(calls, fault), "-P", node.directory / "data" / file], [node])
 
-    hang = f"delay_enter={FOR_EVER}s"
+    hang = f"delay_enter={FOREVER}s"
     with (
         injected(read_only, "probe", "pwrite64", "error=EROFS"),
         injected(hung, "probe", "fdatasync", hang),
         injected(away, "value", "pread64", hang),
     ):
         for node, words in zip(nodes, ["read-only file system", "has not answered", "has not answered"], strict=True):
-            assert words in alarms.await_raised(node, "disk_degraded", seen_by=other, within=60)
-            assert node.ask("GET /readyz").fields["unum-disk"] == "degraded"
-        assert "unum-disk" not in other.ask("GET /readyz").fields
+            assert words in alarms.await_raised(node, "disk_degraded", seen_by=other, timeout=60)
+            assert node.ask("GET /readyz").headers["unum-disk"] == "degraded"
+        assert "unum-disk" not in other.ask("GET /readyz").headers
         assert read_only.write(5) and hung.write(6) and read_only.is_ready() and hung.is_ready()
     for node in nodes:
         alarms.await_ended(node, "disk_degraded", seen_by=other)
@@ -173,14 +173,14 @@ def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_
 
 @pytest.mark.slow
 def test_probes_are_rare_and_spare_a_directory_that_was_replaced(start, data, tmp_path):
-    start("--data", data).writable()
+    start("--data", data).await_writable()
     data.rename(tmp_path / "old")
     data.mkdir()
     # This node starts later, so the first node's probe is due before its own.
     probe = start(disk=True).directory / "data/probe"
-    until(lambda: probe.exists() and probe.stat().st_size, within=60)
+    until(lambda: probe.exists() and probe.stat().st_size, timeout=60)
     first = probe.stat().st_mtime
-    until(lambda: probe.stat().st_mtime > first + 1, within=60)
+    until(lambda: probe.stat().st_mtime > first + 1, timeout=60)
     assert probe.stat().st_mtime - first > 15
     assert not (data / "probe").exists()
 
@@ -196,22 +196,22 @@ def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one
           int result = fstatat(file, "", found, AT_EMPTY_PATH);
           return result || found->st_nlink || !S_ISREG(found->st_mode) ? result : (errno = ESTALE, -1); }""",
     )
-    node = start("--data", data, wrapper=["env", f"LD_PRELOAD={tmp_path}/share.so"]).writable()
+    node = start("--data", data, wrapper=["env", f"LD_PRELOAD={tmp_path}/share.so"]).await_writable()
     run("cp value backup; mv backup value", cwd=data)
     until(lambda: "was replaced" in node.log())
 
 
 def test_a_block_that_a_running_node_cannot_read_is_reported_and_stops_no_write(start, data):
-    node = start("--data", data).writable()
+    node = start("--data", data).await_writable()
     with attached([*strace("pread64", "error=EIO:when=1"), "-P", data / "value"], [node]):
         assert node.ask("POST /set/6").status == 200
     until(lambda: "Input/output error" in node.log())
 
 
 def test_both_copies_of_a_record_are_written_before_the_sync(start, data):
-    node = start("--data", data).writable()
+    node = start("--data", data).await_writable()
     before = (data / "value").read_bytes()
-    with syncs_take(FOR_EVER, [node]):
+    with syncs_take(FOREVER, [node]):
         node.ask("GET /notify/9/9")
         until(lambda: (now := (data / "value").read_bytes()) != before and now.startswith(now[65536:]))
 
@@ -219,10 +219,10 @@ def test_both_copies_of_a_record_are_written_before_the_sync(start, data):
 @pytest.mark.parametrize("change, status", [("true", 200), ("rm value", 504)])
 @pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to enter a directory that the node may not")
 def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, change, status):
-    node = start("--data", data, wrapper=ORDINARY).writable()
+    node = start("--data", data, wrapper=ORDINARY).await_writable()
     before = (data / "value").read_bytes()
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        with syncs_take(FOR_EVER, [node]):
+        with syncs_take(FOREVER, [node]):
             response = pool.submit(node.ask, "POST /set/6")
             until(lambda: (data / "value").read_bytes() != before)
             data.chmod(0o600)
@@ -233,7 +233,7 @@ def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, 
 
 
 def test_a_node_stops_while_a_write_waits_for_a_check(start, data):
-    node = start("--data", data, wrapper=ORDINARY).writable()
+    node = start("--data", data, wrapper=ORDINARY).await_writable()
     data.chmod(0o600)
     node.ask("GET /notify/9/9")
     until(lambda: "may not enter" in node.log())
@@ -243,9 +243,9 @@ def test_a_node_stops_while_a_write_waits_for_a_check(start, data):
 @pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to give files away")
 @pytest.mark.parametrize("name, action", [("", "enter"), ("lock", "use"), ("value", "use")])
 def test_a_permission_error_names_both_users_and_advises_no_other_directory(start, spawn, data, name, action):
-    start("--data", data).writable().kill()
+    start("--data", data).await_writable().kill()
     os.chown(data / name, 54321, 0)
-    node = spawn(f"--bind 127.0.0.1:0 --http 127.0.0.1:0 --data {data}", before=ORDINARY)
+    node = spawn(f"--bind 127.0.0.1:0 --http 127.0.0.1:0 --data {data}", wrapper=ORDINARY)
     assert node.wait(20) == 1
     assert (
         f"runs as user 0 (root) and may not {action} {data / name}, which belongs to user 54321 and has mode "
@@ -259,7 +259,7 @@ def test_a_file_of_secrets_that_belongs_to_another_user_says_what_mends_it(spawn
     # The message cuts a path of this length short.
     (secret := tmp_path / ("secret" * 15)).touch(0o600)
     os.chown(secret, 54321, 0)
-    node = spawn(f"--token-file {secret}", before=ORDINARY)
+    node = spawn(f"--token-file {secret}", wrapper=ORDINARY)
     assert node.wait(20) == 64
     assert "belongs to user 54321" in node.output() and "chown" in node.output()
 
@@ -270,7 +270,7 @@ def test_a_node_without_its_seeds_finds_the_members_that_it_knew(network, data):
     until((data / "members").exists)
     # At another address, so that the member cannot find the node instead.
     node.start(CLUSTER_ADDR="", BIND_ADDR="0.0.0.0:7947")
-    until(lambda: "10.0.0.1:7946" in node.alive())
+    until(lambda: "10.0.0.1:7946" in node.alive_addresses())
 
 
 def test_a_node_does_not_start_on_a_full_disk(network, data):
@@ -281,7 +281,7 @@ def test_a_node_does_not_start_on_a_full_disk(network, data):
 
 def node_with_backup(start):
     """A node that holds the stamp 2.6, and a directory `backup` from before that write."""
-    node = start(disk=True).writable()
+    node = start(disk=True).await_writable()
     run("cp -R data backup", cwd=node.directory)
     assert node.ask("POST /set/6").status == 200
     return node
@@ -306,7 +306,7 @@ def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, ch
     run(change, cwd=node.directory)
     response = node.ask("POST /set/7?wait=1")
     assert response.status in (503, 504) and reason in response.text
-    assert (node.ask("POST /set/8").status, node.ask("GET /readyz").status, node.stamp()) == (503, 503, "2.6")
+    assert (node.ask("POST /set/8").status, node.ask("GET /readyz").status, node.etag()) == (503, 503, "2.6")
 
 
 def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
@@ -324,8 +324,8 @@ def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
 
 
 def test_a_node_whose_disk_has_failed_serves_readers_as_before_and_clients_write_elsewhere(start, spawn):
-    node = start(disk=True).writable()
-    other = start("--join", node.address).writable()
+    node = start(disk=True).await_writable()
+    other = start("--join", node.address).await_writable()
     watch = spawn(f"watch {node.url}")
     (node.directory / "data/value").unlink()
     until(lambda: node.ask("POST /set/42").status == 503)
@@ -335,4 +335,4 @@ def test_a_node_whose_disk_has_failed_serves_readers_as_before_and_clients_write
     assert node.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == 7
     assert node.ask("GET /readyz").status == 503
     other.kill()
-    until(lambda: node.ask("GET /get").fields["unum-state"] == "alone")
+    until(lambda: node.ask("GET /get").headers["unum-state"] == "alone")

@@ -8,8 +8,8 @@ import signal
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON
-from unum_harness.commands import run, tool, unum, write_secret
+from unum_harness.client import ACCEPT_JSON
+from unum_harness.commands import require_tool, run, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM
 from unum_harness.waiting import until
 
@@ -22,7 +22,7 @@ def brief(entries, *keys):
 
 
 def history(node, *keys):
-    return brief(node.ask("GET /history", JSON, ADMIN).json["entries"], *keys)
+    return brief(node.ask("GET /history", ACCEPT_JSON, ADMIN).json["entries"], *keys)
 
 
 def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start):
@@ -34,8 +34,8 @@ def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start)
     assert zero.ask("POST /notify/43/0", ALICE).status == 200
     # A reader's session from the other node must not lock it out either.
     assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
-    assert (zero.stamp(), forgetful.stamp()) == ("0.0", "0.42")
-    assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.stamp() == "1.-7"
+    assert (zero.etag(), forgetful.etag()) == ("0.0", "0.42")
+    assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.etag() == "1.-7"
     alarms.await_ended(zero, alarm, seen_by=forgetful)
     alarms.await_healthy(zero)
 
@@ -55,23 +55,23 @@ def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
     data = ["--data", tmp_path / "data"]
     for initial in "100", "-1":
         node = start(*data, "--initial", initial)
-        assert node.stamp() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
+        assert node.etag() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
         node.stop()
-    start(*data).writable().kill()
+    start(*data).await_writable().kill()
     (tmp_path / "data/history").unlink(missing_ok=True)
     node = start(*data, "--initial", "100")
-    assert node.stamp() == "1.42" and history(node, "origin") == [("1.42", "disk")]
+    assert node.etag() == "1.42" and history(node, "origin") == [("1.42", "disk")]
 
 
 def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(start):
     began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
-    node = start(tokens=TOKENS, disk=True).writable(NAMELESS)
-    node.ask("POST /set/2", ALICE, machine=2)
-    node.ask("POST /set/3", ALICE, machine=3)
-    node.ask("POST /set/4?wait=1", ADMIN, machine=4)
+    node = start(tokens=TOKENS, disk=True).await_writable(NAMELESS)
+    node.ask("POST /set/2", ALICE, source=2)
+    node.ask("POST /set/3", ALICE, source=3)
+    node.ask("POST /set/4?wait=1", ADMIN, source=4)
     assert node.ask("POST /set/666").status == 401
-    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)
-    node.ask("POST /notify/6/6?notifier=client", ADMIN, machine=6)
+    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, source=5)
+    node.ask("POST /notify/6/6?notifier=client", ADMIN, source=6)
     assert history(node, "origin", "from", "token") == [
         ("0.42", "initial", None, None),
         ("1.42", "client", "127.0.0.1", None),
@@ -95,7 +95,7 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
 
 
 def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, tmp_path):
-    node = start(tokens=f"{TOKENS}admin {'y' * 24} admin\n").writable(ADMIN)
+    node = start(tokens=f"{TOKENS}admin {'y' * 24} admin\n").await_writable(ADMIN)
     files = {
         "a shared file": TOKENS,
         "root": f"read {'r' * 24} reader\nadmin {'x' * 24} root",
@@ -112,29 +112,29 @@ def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, t
 
 
 def test_a_file_with_one_named_and_one_nameless_writer_is_shared(start):
-    node = start(tokens=f"write {'n' * 24}\nadmin {'x' * 24} root\n").writable(ADMIN)
+    node = start(tokens=f"write {'n' * 24}\nadmin {'x' * 24} root\n").await_writable(ADMIN)
     assert unum(["set", "1", "--token-file", node.directory / "tokens", node.url]).returncode == 0
     assert history(node, "token")[-1] == ("2.1", "a shared file")
 
 
 def test_a_changed_bit_is_named_only_if_the_old_or_the_new_value_has_four_digits(start):
-    node = start().writable()
+    node = start().await_writable()
     for value in 998, 999, 992, 1000, 992:
         node.write(value)
     assert re.findall(r"\d+ \(bit .*?\)", node.ask("GET /history").text) == ["1000 (bit 3 on)", "992 (bit 3 off)"]
 
 
 def test_a_client_on_another_machine_cannot_hide_its_name(network):
-    node = network.host("10.0.0.1/24").start(tokens=TOKENS).writable(ADMIN)
-    curl = f"{tool('curl')} -fsS -H '{ALICE}' -H 'Unum-Shared-Token: true'"
+    node = network.host("10.0.0.1/24").start(tokens=TOKENS).await_writable(ADMIN)
+    curl = f"{require_tool('curl')} -fsS -H '{ALICE}' -H 'Unum-Shared-Token: true'"
     network.host("10.0.0.2/24").run(f"{curl} 10.0.0.1:8080/set/1")
     node.host.run(f"{curl} -H 'X-Forwarded-For: 10.0.0.2' 127.0.0.1:8080/set/2")
     assert [name for _, name in history(node, "token")[-2:]] == ["alice@ops"] * 2
 
 
 def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be(start):
-    node = start().writable()
-    node.write_often(600)
+    node = start().await_writable()
+    node.write_many(600)
     assert history(node) == [(f"{value + 1}.{value}",) for value in range(101, 601)]
     assert node.ask("POST /notify/9999/601").status == 200
     # That stamp did not say what it was written on top of, and neither does the next.
@@ -156,10 +156,10 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     # Two nodes that know nothing of each other are the sides of a partition, until a third joins both.
     one, two = (start(tokens=TOKENS) for _ in range(2))
     until(lambda: one.ask("POST /set/5", ALICE).status == 200)
-    until(lambda: two.ask("POST /set/3", ADMIN, machine=2).status == 200)
-    two.ask("POST /set/4", NAMELESS, machine=3)
+    until(lambda: two.ask("POST /set/3", ADMIN, source=2).status == 200)
+    two.ask("POST /set/4", NAMELESS, source=3)
     three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
-    until(lambda: one.stamp() == three.stamp() == "2.4" and len(three.alive()) == 3)
+    until(lambda: one.etag() == three.etag() == "2.4" and len(three.alive_addresses()) == 3)
     variables = {"UNUM_TOKEN_FILE": str(write_secret(tmp_path / "tokens", TOKENS)), "UNUM_ADDR": three.url}
 
     done = unum("history", **variables)
@@ -172,7 +172,7 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     ]
     assert unum(["history", three.url]).returncode == 1
     assert one.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
-    opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
+    opened = run(f"{require_tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
     # Once, and not for each of the three members. A slow run checks it again.
     assert opened.count(variables["UNUM_TOKEN_FILE"]) in (1, 2)
 
@@ -196,13 +196,13 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
 
 def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(start):
     # One side of a partition repeats 42. The other side writes 0, and then hears of root's repetition.
-    one, two = start(tokens=TOKENS).writable(ALICE), start(tokens=TOKENS).writable(NAMELESS)
+    one, two = start(tokens=TOKENS).await_writable(ALICE), start(tokens=TOKENS).await_writable(NAMELESS)
     for token in ALICE, ADMIN, ALICE:
         assert one.ask("POST /set/42", token).status == 200
     for path in "set/0", "notify/42/3?notifier=n1":
         assert two.ask(f"POST /{path}", NAMELESS).status == 200
     three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
-    until(lambda: len(three.alive()) == 3)
+    until(lambda: len(three.alive_addresses()) == 3)
     entries = json.loads(unum(["history", "--json", "--token-file", one.directory / "tokens", three.url]).stdout)[
         "entries"
     ]
@@ -210,7 +210,7 @@ def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(st
 
 
 def test_the_command_names_a_dead_member_until_it_runs_again(start):
-    node = start().writable()
+    node = start().await_writable()
     other = start("--join", node.address, name="other")
     until(lambda: node.statuses().get("other") == "alive")
     other.kill()
@@ -231,10 +231,10 @@ def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
 
 
 def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(start):
-    node = start(tokens=TOKENS).writable(NAMELESS)
+    node = start(tokens=TOKENS).await_writable(NAMELESS)
     lines = node.watch("?log", ADMIN)
-    node.ask("POST /set/5", ALICE, machine=7)
-    node.ask("POST /notify/6/9?notifier=far", ADMIN, machine=8)
+    node.ask("POST /set/5", ALICE, source=7)
+    node.ask("POST /notify/6/9?notifier=far", ADMIN, source=8)
     until(lambda: "NewVal: 6" in node.log())
     assert re.findall(r"NewVal: .*", node.log().replace('"', "")) == [
         "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1",
@@ -246,29 +246,29 @@ def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(st
 
 
 def test_the_last_value_of_a_burst_is_logged_with_its_client(start):
-    node = start().writable()
-    node.write_often(200)
-    node.ask("POST /set/7777", machine=7)
+    node = start().await_writable()
+    node.write_many(200)
+    node.ask("POST /set/7777", source=7)
     assert until(lambda: re.search(r"NewVal: 7777 .*", node.log()))[0].endswith("client=127.0.0.7")
 
 
 def test_with_voters_each_write_is_logged_with_its_client(start):
-    voter = start("--voters", "a", name="a", disk=True).writable()
-    follower = start("--voters", "a", "--join", voter.address).writable()
+    voter = start("--voters", "a", name="a", disk=True).await_writable()
+    follower = start("--voters", "a", "--join", voter.address).await_writable()
     for machine in 5, 6, 7:
-        follower.ask("POST /add/1", machine=machine)
+        follower.ask("POST /add/1", source=machine)
         until(lambda: f"client=127.0.0.{machine}" in follower.log())
 
 
 def test_the_log_names_who_sent_a_write_with_an_unknown_outcome(start):
-    voter = start("--voters", "a", name="a", disk=True).writable()
+    voter = start("--voters", "a", name="a", disk=True).await_writable()
     follower = start("--voters", "a", "--join", voter.address, tokens=TOKENS)
 
     def write_while_the_voter_stalls():
-        follower.writable(ADMIN)
+        follower.await_writable(ADMIN)
         voter.process.send_signal(signal.SIGSTOP)
         try:
-            return follower.ask("POST /set/1", ALICE, machine=7).status
+            return follower.ask("POST /set/1", ALICE, source=7).status
         finally:
             voter.process.send_signal(signal.SIGCONT)
 
@@ -277,16 +277,16 @@ def test_the_log_names_who_sent_a_write_with_an_unknown_outcome(start):
 
 
 def test_the_log_does_not_say_that_a_refused_write_may_take_effect(start):
-    voter = start("--voters", "a", name="a", disk=True).writable()
-    assert voter.ask("POST /set/1", 'If-Match: "0.7"', machine=7).status == 412
+    voter = start("--voters", "a", name="a", disk=True).await_writable()
+    assert voter.ask("POST /set/1", 'If-Match: "0.7"', source=7).status == 412
     # The log is in order, so a line about the refusal would come before that of this write.
-    voter.ask("POST /set/2", machine=8)
+    voter.ask("POST /set/2", source=8)
     until(lambda: "client=127.0.0.8" in voter.log())
     assert "may still take effect client=127.0.0.7" not in voter.log()
 
 
 def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):
-    one = start("--log-level", "debug", tokens=TOKENS).writable(ADMIN)
+    one = start("--log-level", "debug", tokens=TOKENS).await_writable(ADMIN)
     two = start("--join", one.address, tokens=TOKENS)
     until(lambda: len(one.statuses()) == 2)
     writes = [(one, ALICE, "1h")] * 3 + [(two, ALICE, "1h")] * 2 + [(one, ADMIN, "1h")] * 2 + [(one, ADMIN, "2h")]
@@ -305,7 +305,7 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
 
 @pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["plain", "voters"])
 def test_a_job_that_repeats_a_value_on_changing_nodes_pushes_no_change_out(start, options):
-    one = start(*options, tokens=TOKENS, disk=True).writable(ADMIN)
+    one = start(*options, tokens=TOKENS, disk=True).await_writable(ADMIN)
     two = start(*options, "--join", one.address, tokens=TOKENS)
     until(lambda: len(one.statuses()) == 2 and two.is_ready())
     for node, token in [(one, ALICE)] + [(two, ADMIN), (one, ADMIN)] * 260:
@@ -340,7 +340,7 @@ def test_a_member_without_http_for_other_machines_is_only_a_warning(network):
     node = one.start()
     two.start("--join", node.address, "--http", "127.0.0.1:8080", name="embedded")
     until(lambda: node.statuses().get("embedded") == "alive")
-    done = unum("history", before=one.enter)
+    done = unum("history", wrapper=one.nsenter)
     assert done.returncode == 0
     assert (
         done.stderr == "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"

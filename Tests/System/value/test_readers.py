@@ -102,7 +102,7 @@ READERS = {
     "/watch": read_stream,
     "/metrics": read_metric,
     "unum get": read_with_command,
-    "Unum-State": lambda node: node.ask("GET /livez").fields["unum-state"],
+    "Unum-State": lambda node: node.ask("GET /livez").headers["unum-state"],
     "/readyz": lambda node: str(node.ask("GET /readyz").status),
 }
 

@@ -9,19 +9,19 @@ import time
 
 import pytest
 
-from unum_harness.client import JSON
-from unum_harness.commands import REFUSED, complaint, run, unum
+from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.commands import ExitStatus, assert_fails, run, unum
 from unum_harness.waiting import until
 
 
 def post(node, target, *fields):
-    response = node.ask(f"POST {target}", JSON, *fields)
+    response = node.ask(f"POST {target}", ACCEPT_JSON, *fields)
     assert response.status == 200, response.text
     return response
 
 
 def get(node):
-    return node.ask("GET /get", JSON).json
+    return node.ask("GET /get", ACCEPT_JSON).json
 
 
 def command(node, line):
@@ -41,7 +41,7 @@ def await_end(nodes, stamp, earliest):
     """Asks all nodes in each round, so that it notices whichever is early."""
 
     def has_ended(node):
-        is_over = node.stamp() == stamp
+        is_over = node.etag() == stamp
         assert not is_over or time.monotonic() >= earliest, "it ended early"
         return is_over
 
@@ -53,13 +53,13 @@ def trio(module_loopback):
     first = module_loopback.start()
     nodes = [first, *(module_loopback.start("--join", first.address) for _ in range(2))]
     until(lambda: all(node.is_ready() and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
-    return [node.writable() for node in nodes]
+    return [node.await_writable() for node in nodes]
 
 
 @pytest.fixture
 def nodes(trio):
     """Three nodes without voters, which all hold 5 without a timer."""
-    until(lambda: len({node.stamp() for node in trio}) == 1)
+    until(lambda: len({node.etag() for node in trio}) == 1)
     post(trio[0], "/set/5?wait=all&timeout=15s")
     return trio
 
@@ -67,7 +67,7 @@ def nodes(trio):
 @pytest.fixture(scope="module")
 def voters(module_loopback):
     """Three voters and a follower, which no test breaks."""
-    return module_loopback.voters().settle()
+    return module_loopback.voters().await_voters()
 
 
 def test_a_write_goes_back_to_the_value_before_on_all_nodes_also_on_one_that_was_stopped(nodes):
@@ -85,10 +85,10 @@ def test_a_write_goes_back_to_the_value_before_on_all_nodes_also_on_one_that_was
 def test_readers_see_the_time_left_and_what_follows(nodes):
     stamp = command(nodes[0], "set 1 --for 30d --then -7 --etag")
     assert stamp.endswith(".1.2592000000.-7")
-    until(lambda: nodes[1].stamp() == stamp)
-    response = nodes[1].ask(f"GET /get?seen={stamp}", JSON)
-    assert (response.stamp, response.fields["unum-then"]) == (stamp, "-7")
-    assert 2591900 < float(response.fields["unum-time-left"]) <= 2592000
+    until(lambda: nodes[1].etag() == stamp)
+    response = nodes[1].ask(f"GET /get?seen={stamp}", ACCEPT_JSON)
+    assert (response.etag, response.headers["unum-then"]) == (stamp, "-7")
+    assert 2591900 < float(response.headers["unum-time-left"]) <= 2592000
     members = json.loads(command(nodes[1], "members --json"))
     for shown in response.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
         assert (
@@ -106,9 +106,9 @@ def test_an_event_has_the_time_left(node):
 
 def test_a_notify_carries_the_timer_to_a_node_that_is_no_member(start):
     receiver = start()
-    stamp = post(start("--notify", f"127.0.0.1:{receiver.port}").writable(), "/set/1?for=1h&then=-7").stamp
-    until(lambda: receiver.stamp().startswith("2."))
-    assert receiver.stamp() == stamp == "2.1.3600000.-7"
+    stamp = post(start("--notify", f"127.0.0.1:{receiver.port}").await_writable(), "/set/1?for=1h&then=-7").etag
+    until(lambda: receiver.etag().startswith("2."))
+    assert receiver.etag() == stamp == "2.1.3600000.-7"
 
 
 def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, tmp_path):
@@ -128,7 +128,7 @@ def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, t
 
 
 def test_a_wrong_request_writes_nothing(node):
-    stamp = post(node, "/set/5").stamp
+    stamp = post(node, "/set/5").etag
     for target in (
         "1?for=999ms",
         "1?for=31d",
@@ -143,8 +143,8 @@ def test_a_wrong_request_writes_nothing(node):
     assert run(["curl", "-sw", "%{http_code}", "-d", "for=5s", f"{node.url}/set/1"]).endswith("400")
     assert node.ask("POST /set/bit-64/on").status in (400, 404)
     for line in "set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on", "get --hex --json":
-        complaint(unum(line, UNUM_ADDR=node.url), 64)
-    assert node.stamp() == stamp
+        assert_fails(unum(line, UNUM_ADDR=node.url), 64)
+    assert node.etag() == stamp
 
 
 def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
@@ -155,15 +155,15 @@ def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
     ]
     post(node, "/set/bit-1/on")
     assert [command(node, f"get --{form}") for form in ("bits", "hex")] == ["1 2 63", "0x8000000000000006"]
-    stamp = post(node, "/set/1?for=1h").stamp
-    assert node.ask("POST /set/bit-3/on", JSON).problem == (409, "timer_running")
-    complaint(unum("set --bit 3 on", UNUM_ADDR=node.url), REFUSED)
-    assert node.stamp() == stamp
+    stamp = post(node, "/set/1?for=1h").etag
+    assert node.ask("POST /set/bit-3/on", ACCEPT_JSON).problem == Problem(409, "timer_running")
+    assert_fails(unum("set --bit 3 on", UNUM_ADDR=node.url), ExitStatus.CONFLICT)
+    assert node.etag() == stamp
     post(node, "/set/5")
 
 
 def test_it_ends_after_a_restart_from_disk(start, tmp_path):
-    first = start("--data", tmp_path / "data").writable()
+    first = start("--data", tmp_path / "data").await_writable()
     end = write_timed(first, 1, 2)
     first.kill()
     await_end([start("--data", tmp_path / "data")], *end)
@@ -172,7 +172,7 @@ def test_it_ends_after_a_restart_from_disk(start, tmp_path):
 @pytest.mark.parametrize("options", [(), ("--voters", "a")], ids=["without voters", "a voter"])
 def test_a_restart_after_a_stop_goes_on_with_the_time_that_was_left(start, tmp_path, options):
     options = *options, "--data", tmp_path / "data"
-    first = start(*options, name="a").writable()
+    first = start(*options, name="a").await_writable()
     post(first, "/set/1?for=1h")
     until(lambda: get(first)["left_ms"] < 3599000)
     assert first.stop() == 0
@@ -191,17 +191,17 @@ def test_with_voters_an_early_write_of_what_follows_is_not_called_the_end(voters
     generation = post(voters["a"], "/set/0").json["generation"]
 
     def origins():
-        entries = voters["d"].ask("GET /history", JSON).json["entries"]
+        entries = voters["d"].ask("GET /history", ACCEPT_JSON).json["entries"]
         return [entry["origin"] for entry in entries if entry["stamp"]["generation"] == generation]
 
     assert until(origins) == ["notifier"]
 
 
 def test_with_voters_a_condition_includes_the_timer_and_all_see_the_end(voters):
-    free = post(voters["d"], "/set/0").stamp
+    free = post(voters["d"], "/set/0").etag
     held = command(voters["d"], f"set 1 --for 1h --if {free} --etag")
     assert held == f"{int(free.split('.')[0]) + 1}.1.3600000.0"
     assert voters["b"].ask("POST /set/2", f'If-Match: "{held.removesuffix(".3600000.0")}"').status == 412
     for target in "/add/1", "/set/bit-3/on":
-        assert voters["d"].ask(f"POST {target}", JSON).problem == (409, "timer_running")
+        assert voters["d"].ask(f"POST {target}", ACCEPT_JSON).problem == Problem(409, "timer_running")
     await_end(voters, *write_timed(voters["b"], 1, 1, "", f'If-Match: "{held}"'))

@@ -3,24 +3,26 @@
 import re
 import secrets
 import shutil
+from dataclasses import astuple
+from unittest.mock import ANY
 
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON
-from unum_harness.commands import UNKNOWN, outcome, unum
-from unum_harness.tools.strace import FOR_EVER, slow_syncs, syncs_take
-from unum_harness.waiting import meanwhile, until
+from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.commands import ExitStatus, Outcome, outcome, unum
+from unum_harness.tools.strace import FOREVER, slow_syncs, syncs_take
+from unum_harness.waiting import repeating, until
 
 
 @pytest.fixture
 def cluster(loopback):
-    return loopback.voters().settle()
+    return loopback.voters().await_voters()
 
 
-def succeeds(ask, within=20):
+def succeeds(ask, timeout=20):
     """The first response with status 200."""
-    return until(lambda: (response := ask()).status == 200 and response, within)
+    return until(lambda: (response := ask()).status == 200 and response, timeout=timeout)
 
 
 def state_is(node, voter, state):
@@ -35,14 +37,14 @@ def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newe
     cluster.kill("c")
     shutil.copytree(disk, copy)
     newest = [succeeds(cluster["a"].add) for _ in range(5)][-1]
-    until(lambda: cluster["d"].stamp() == newest.stamp)
+    until(lambda: cluster["d"].etag() == newest.etag)
     cluster.kill("ab")
     shutil.copytree(copy, disk, dirs_exist_ok=True)
     for name in "bc":
         cluster.start(name)
     for name in "bcd":
         assert "older value" in cluster[name].await_problem("below_known").text
-        assert cluster[name].add().status == 503 and cluster[name].stamp() == newest.stamp
+        assert cluster[name].add().status == 503 and cluster[name].etag() == newest.etag
     until(lambda: "hold an older value than nodes have shown" in cluster["b"].log())
     cluster.start("a")
     assert succeeds(cluster["d"].add).json["value"] > newest.json["value"]
@@ -50,7 +52,7 @@ def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newe
 
 @pytest.mark.parametrize("block", [16384, 65536])
 def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(start, tmp_path, block):
-    voter = start("--voters", "a", name="a", disk=True).writable()
+    voter = start("--voters", "a", name="a", disk=True).await_writable()
     issued = [voter.add().json["value"] for _ in range(5)][-1]
     voter.kill()
     content, copies = (voter.directory / "data/value").read_bytes(), []
@@ -79,16 +81,16 @@ def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, t
 
     for name in "abc":
         start_clone(name)
-    cluster.settle().kill("b", wipe=True)
+    cluster.await_voters().kill("b", wipe=True)
     start_clone("b")
-    cluster.settle().kill("c")
+    cluster.await_voters().kill("c")
     issued = succeeds(cluster["a"].add).json["value"]
     # Only a and the first clone know that number. The next clone must not vote in that one's place.
     cluster.kill("a")
     cluster.kill("b", wipe=True)
     cluster.start("c")
     start_clone("b")
-    until(lambda: cluster["c"].unable_voters() == {"a": "away", "b": "no_seat"})
+    until(lambda: cluster["c"].inactive_voters() == {"a": "away", "b": "no_seat"})
     assert cluster["c"].add().status != 200
     cluster.start("a")
     assert succeeds(cluster["c"].add).json["value"] > issued
@@ -97,7 +99,7 @@ def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, t
 def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_takes_none(cluster):
     cluster.kill("a")
     before = succeeds(cluster["b"].add)
-    proposer = until(lambda: cluster["b"].consensus()["proposer"])
+    proposer = until(lambda: cluster["b"].proposer())
     name = "bc".replace(proposer, "")
     cluster.kill(name)
     empty = cluster.start("empty", name=name)
@@ -105,21 +107,24 @@ def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_ta
     assert unum(f"health --voter {name} {cluster['d'].url}").returncode == 1
     until(
         lambda: all(
-            node.unable_voters() == {"a": "away", name: "no_seat"} for node in (empty, cluster[proposer], cluster["d"])
+            node.inactive_voters() == {"a": "away", name: "no_seat"}
+            for node in (empty, cluster[proposer], cluster["d"])
         )
     )
-    assert outcome(unum(f"health --voter {name} {cluster['d'].url}"))[:2] == (1, f"not voting: {name} has no seat")
+    assert outcome(unum(f"health --voter {name} {cluster['d'].url}")) == Outcome(
+        1, f"not voting: {name} has no seat", stderr=ANY
+    )
 
     # It has been asking for the seat for seconds by the time that it says so. It serves the value all the same.
     alarms.await_raised(empty, "no_quorum")
     ready, value = empty.ask("GET /readyz"), empty.ask("GET /get")
-    assert (ready.status, value.stamp, value.fields["unum-state"]) == (
+    assert (ready.status, value.etag, value.headers["unum-state"]) == (
         503,
-        before.stamp,
+        before.etag,
         "ready",
     ) and "its seat" in ready.text
     assert empty.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == before.json["value"]
-    assert outcome(unum(f"get --etag {empty.url}"))[:2] == (0, before.stamp)
+    assert outcome(unum(f"get --etag {empty.url}")) == Outcome(0, before.etag, stderr=ANY)
 
     empty.kill()
     cluster.start(name)
@@ -141,27 +146,33 @@ def test_voters_with_slow_disks_are_replaced_each_as_soon_as_the_last_one_passes
                 else unum(f"health --voter {name} {cluster['d'].url}").returncode == 0
             )
         )
-    assert succeeds(cluster["a"].read).json["value"] == before
+    assert succeeds(cluster["a"].linearizable_read).json["value"] == before
     # The newest disk counts as a vote.
-    cluster.settle().kill("c")
-    assert cluster["a"].ask("POST /add/1?timeout=15s").stamp == "2.44"
+    cluster.await_voters().kill("c")
+    assert cluster["a"].ask("POST /add/1?timeout=15s").etag == "2.44"
 
 
 def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster, node):
     for asked in "bd":
-        assert outcome(unum(f"health --voter b {cluster[asked].url}"))[:2] == (0, "voting: b holds its seat")
+        assert outcome(unum(f"health --voter b {cluster[asked].url}")) == Outcome(
+            0, "voting: b holds its seat", stderr=ANY
+        )
     assert unum(f"health --voter b --http 127.0.0.1:{cluster['a'].port}").returncode == 0
-    assert outcome(unum(f"health --voter d {cluster['d'].url}"))[:2] == (
-        1,
-        "not voting: d is not among the voters, which are a, b, c",
+    assert outcome(unum(f"health --voter d {cluster['d'].url}")) == Outcome(
+        1, "not voting: d is not among the voters, which are a, b, c", stderr=ANY
     )
-    assert outcome(unum(f"health --voter b {node.url}"))[:2] == (1, "not voting: the cluster has no voters (VOTERS)")
+    assert outcome(unum(f"health --voter b {node.url}")) == Outcome(
+        1, "not voting: the cluster has no voters (VOTERS)", stderr=ANY
+    )
     cluster.kill("bc")
     until(
-        lambda: outcome(unum(f"health --voter b {cluster['d'].url}"))[:2] == (1, "not voting: b is down or unreachable")
+        lambda: (
+            outcome(unum(f"health --voter b {cluster['d'].url}"))
+            == Outcome(1, "not voting: b is down or unreachable", stderr=ANY)
+        )
     )
     # Its own disk says that it has the seat, but no majority can confirm that.
-    status, line, _ = outcome(unum(f"health --voter a {cluster['d'].url}"))
+    status, line, _ = astuple(outcome(unum(f"health --voter a {cluster['d'].url}")))
     assert status == 1 and "no quorum" in line
 
 
@@ -172,34 +183,34 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
 def test_with_syncs_of_most_of_a_second_clients_at_all_voters_keep_writing(cluster):
     responses = {name: [] for name in "abc"}
     clients = [lambda name=name: responses[name].append(cluster[name].add().status) for name in responses]
-    with syncs_take(0.7, [cluster[name] for name in "abc"]), meanwhile(*clients, pause=0.01):
-        until(lambda: all(statuses.count(200) >= 3 for statuses in responses.values()), within=60)
+    with syncs_take(0.7, [cluster[name] for name in "abc"]), repeating(*clients, interval=0.01):
+        until(lambda: all(statuses.count(200) >= 3 for statuses in responses.values()), timeout=60)
 
 
 @pytest.mark.slow
 def test_with_syncs_longer_than_any_default_a_client_that_waits_long_enough_writes(cluster):
     # The command line gives a node five seconds by itself.
     with syncs_take(6, [cluster[name] for name in "abc"]):
-        assert outcome(unum(f"add 1 --timeout 80s --etag {cluster['d'].url}"))[:2] == (0, "1.43")
+        assert outcome(unum(f"add 1 --timeout 80s --etag {cluster['d'].url}")) == Outcome(0, "1.43", stderr=ANY)
 
 
 @pytest.mark.slow
 def test_disks_that_pause_for_half_a_minute_show_everywhere_and_then_work_again(cluster):
     hung = [cluster["b"], cluster["c"]]
-    with syncs_take(FOR_EVER, hung):
+    with syncs_take(FOREVER, hung):
         assert cluster["a"].add().status != 200
         for node in cluster:
             until(
                 lambda: (
-                    node.unable_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung")
+                    node.inactive_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung")
                 )
             )
         assert "(the disk of b hangs, the disk of c hangs)" in cluster["d"].await_problem("no_majority").text
         for node in hung:
-            alarms.await_raised(node, "disk_failed", seen_by=cluster["d"], within=40)
+            alarms.await_raised(node, "disk_failed", seen_by=cluster["d"], timeout=40)
             assert not node.is_ready()
         assert "the disk of b hangs" in alarms.await_raised(cluster["a"], "no_quorum", seen_by=cluster["d"])
-    cluster.settle()
+    cluster.await_voters()
     for name in "bc":
         assert cluster[name].add().status == 200 and state_is(cluster[name], name, "voting")
         alarms.await_ended(cluster[name], "disk_failed")
@@ -211,7 +222,7 @@ def test_a_disk_that_reports_an_error_shows_at_every_node(cluster):
     (cluster["c"].variables["DATA_DIR"] / "value").unlink()
     succeeds(cluster["a"].add)
     for node in cluster:
-        until(lambda: node.unable_voters() == {"c": "disk_failed"})
+        until(lambda: node.inactive_voters() == {"c": "disk_failed"})
         assert "a, b can vote; the disk of c has failed" in unum(f"members {node.url}").stdout
     assert "removed or renamed" in alarms.await_raised(cluster["c"], "disk_failed", seen_by=cluster["d"])
 
@@ -225,43 +236,42 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
 
     def all_show(failing):
         return all(
-            bool(node.consensus().get("problem")) == (node.metrics()["unum_voters_active"] < 2) == failing
-            for node in nodes
+            node.reports_failing_writes() == (node.metrics()["unum_voters_active"] < 2) == failing for node in nodes
         )
 
     until(lambda: all_show(False))
     network.partition(*([voter] for voter in nodes[:3]))
-    until(lambda: all_show(True), within=10)
+    until(lambda: all_show(True), timeout=10)
     for node in nodes:
         response = node.add()
-        assert response.problem == (503, "no_majority") and "is cut off" in response.text
+        assert response.problem == Problem(503, "no_majority") and "is cut off" in response.text
     until(lambda: all("no_quorum" in alarms.raised(node) for node in nodes))
     network.heal()
     until(lambda: all_show(False) and nodes[4].write(5))
 
 
 def test_the_advice_after_an_unknown_outcome_is_a_condition_and_following_it_counts_once(cluster):
-    before = cluster["a"].read()
-    condition = f'If-Match: "{before.stamp}"'
+    before = cluster["a"].linearizable_read()
+    condition = f'If-Match: "{before.etag}"'
     for name in "bc":
         cluster[name].process.pause()
-    response = cluster["a"].ask("POST /add/1?timeout=100ms", JSON, condition)
-    status, _, complaint = outcome(unum(f"add 1 --if {before.stamp} --timeout 100ms {cluster['a'].url}"))
+    response = cluster["a"].ask("POST /add/1?timeout=100ms", ACCEPT_JSON, condition)
+    status, _, complaint = astuple(outcome(unum(f"add 1 --if {before.etag} --timeout 100ms {cluster['a'].url}")))
     for name in "bc":
         cluster[name].process.resume()
-    assert response.problem == (504, "unknown") and "only if it has a condition" in response.text
+    assert response.problem == Problem(504, "unknown") and "only if it has a condition" in response.text
     # The second write may have waited behind the first, and then it was never sent.
-    assert status != UNKNOWN or "only if it has a condition" in complaint
+    assert status != ExitStatus.UNKNOWN_OUTCOME or "only if it has a condition" in complaint
     assert not re.search(r"\bread\b", response.text + complaint, re.I)
     until(lambda: cluster["a"].add(1, condition).status in (200, 412))
-    assert cluster.settle()["a"].read().json["value"] == before.json["value"] + 1
+    assert cluster.await_voters()["a"].linearizable_read().json["value"] == before.json["value"] + 1
 
 
 def test_a_voter_on_a_copy_of_anothers_disk_is_told_to_empty_it(cluster, tmp_path):
     # A node refuses to start on a disk that holds another's seat, so copy one that is still waiting for it.
     twin = cluster.start("twin", name="c")
-    issued = succeeds(cluster["a"].add).stamp
-    until(lambda: twin.stamp() == issued and "Alarm no_seat" in twin.log())
+    issued = succeeds(cluster["a"].add).etag
+    until(lambda: twin.etag() == issued and "Alarm no_seat" in twin.log())
     shutil.copytree(tmp_path / "twin.data", tmp_path / "copy", ignore=shutil.ignore_patterns("*.new"))
     cluster.kill("c")
     succeeds(twin.add)

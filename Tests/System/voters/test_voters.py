@@ -9,15 +9,17 @@ import signal
 import socket
 import struct
 import time
+from dataclasses import astuple
+from unittest.mock import ANY
 
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON, request
-from unum_harness.commands import NOT_APPLIED, NOT_AS_ASKED, REFUSED, WRONG_DISK, outcome, run, unum
+from unum_harness.client import ACCEPT_JSON, Problem, request
+from unum_harness.commands import ExitStatus, Outcome, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
-from unum_harness.waiting import meanwhile, until
+from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash, crc32c
 
 LARGEST = 2**63 - 1
@@ -28,7 +30,7 @@ FAR = 10**9
 @pytest.fixture(scope="module")
 def shared(module_loopback):
     """A cluster that no test breaks. It holds whatever the test before wrote."""
-    return module_loopback.voters().settle()
+    return module_loopback.voters().await_voters()
 
 
 @pytest.fixture(params=["b", "d"], ids=["at a voter", "at a follower"])
@@ -38,7 +40,7 @@ def asked(request, shared):
 
 @pytest.fixture
 def cluster(loopback):
-    return loopback.voters().settle()
+    return loopback.voters().await_voters()
 
 
 # What clients are told.
@@ -54,64 +56,68 @@ def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_resu
         assert all(connection.ask("GET /get").status == 200 for connection in connections)
         assert asked.write(0)
         before = last_round()
-        asked.send_in_one_turn((connection, request("POST /add/1")) for connection in connections)
+        asked.send_while_paused((connection, request("POST /add/1")) for connection in connections)
         assert sorted(int(connection.response().text) for connection in connections) == list(range(1, 51))
         return last_round() - before
 
     # On a busy machine, a takeover or a stall may add rounds.
-    until(lambda: rounds_taken() == 1, what="fifty adds take one round")
+    until(lambda: rounds_taken() == 1, description="fifty adds take one round")
 
 
 def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked):
-    generation = int(asked.read().stamp.split(".")[0])
+    generation = int(asked.linearizable_read().etag.split(".")[0])
     for step, (line, value) in enumerate(
         [("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1
     ):
         expected = (200, str(value), f"{generation + step}.{value}")
         responses = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared)]
-        assert [(response.status, response.text.strip(), response.stamp) for response in responses] == [expected] * len(
+        assert [(response.status, response.text.strip(), response.etag) for response in responses] == [expected] * len(
             responses
         )
 
 
 def test_a_condition_holds_once_and_a_star_always(asked):
     for line in "POST /set/7", "POST /add/1":
-        condition = f'If-Match: "{asked.read().stamp}"'
-        first, second = (asked.ask(line, condition, JSON) for _ in range(2))
-        assert (first.status, second.problem) == (200, (412, "condition_failed"))
-        assert (second.stamp, second.json["value"], asked.read().stamp) == (
-            first.stamp,
+        condition = f'If-Match: "{asked.linearizable_read().etag}"'
+        first, second = (asked.ask(line, condition, ACCEPT_JSON) for _ in range(2))
+        assert (first.status, second.problem) == (200, Problem(412, "condition_failed"))
+        assert (second.etag, second.json["value"], asked.linearizable_read().etag) == (
+            first.etag,
             first.json["value"],
-            first.stamp,
+            first.etag,
         )
         assert asked.ask(line, "If-Match: *").status == 200
 
 
 @pytest.mark.parametrize("value, amount", [(LARGEST, 1), (-2, -LARGEST)])
 def test_a_sum_that_overflows_writes_nothing(asked, value, amount):
-    before, response = asked.ask(f"POST /set/{value}").stamp, asked.add(amount)
-    assert (response.problem, response.stamp, asked.read().stamp) == ((409, "overflow"), before, before)
+    before, response = asked.ask(f"POST /set/{value}").etag, asked.add(amount)
+    assert (response.problem, response.etag, asked.linearizable_read().etag) == (
+        Problem(409, "overflow"),
+        before,
+        before,
+    )
 
 
 def test_what_could_count_twice_or_go_around_the_voters_is_refused(asked):
-    before = asked.read().stamp
+    before = asked.linearizable_read().etag
     assert asked.ask("GET /add/1").status == 405
-    assert asked.add(1, "Idempotency-Key: abc").problem == (400, "idempotency_key")
-    assert asked.ask("POST /notify/9/999999999", JSON).problem == (409, "not_agreed")
-    assert asked.ask("GET /get?seen=999999999.9").stamp == asked.read().stamp == before
+    assert asked.add(1, "Idempotency-Key: abc").problem == Problem(400, "idempotency_key")
+    assert asked.ask("POST /notify/9/999999999", ACCEPT_JSON).problem == Problem(409, "not_agreed")
+    assert asked.ask("GET /get?seen=999999999.9").etag == asked.linearizable_read().etag == before
 
 
 @pytest.mark.parametrize(
     "line, field", [("POST /add/1", None), ("POST /set/1", 'If-Match: "1.42"'), ("GET /get?linearizable", None)]
 )
 def test_without_voters_these_requests_are_told_what_to_do(node, line, field):
-    before, response = node.stamp(), node.ask(line, field, JSON)
-    assert (response.problem, node.stamp()) == ((400, "no_voters"), before) and "--voters" in response.text
+    before, response = node.etag(), node.ask(line, field, ACCEPT_JSON)
+    assert (response.problem, node.etag()) == (Problem(400, "no_voters"), before) and "--voters" in response.text
 
 
 def test_a_write_can_wait_until_the_follower_has_it_too(shared):
-    response = shared["a"].ask("POST /add/0?wait=all&timeout=10s", JSON)
-    assert (response.status, response.json["copies"], shared["d"].stamp()) == (200, 4, response.stamp)
+    response = shared["a"].ask("POST /add/0?wait=all&timeout=10s", ACCEPT_JSON)
+    assert (response.status, response.json["copies"], shared["d"].etag()) == (200, 4, response.etag)
 
 
 def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
@@ -119,7 +125,7 @@ def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
         proposer, members = shared.proposer(), shared["a"].members()
         roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower", proposer: "proposer"}
         proposing = [node.name for node in shared if node.metrics()["unum_is_proposer"]]
-        named = {node.consensus()["proposer"] for node in shared}
+        named = {node.proposer() for node in shared}
         return {member["name"]: member["role"] for member in members} == roles and proposing == [*named] == [proposer]
 
     # On a busy machine the proposer may change between two questions.
@@ -131,21 +137,21 @@ def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
 
 
 def test_the_command_line_adds_compares_and_reads(asked):
-    assert outcome(unum(f"set 5 {asked.url}"))[:2] == (0, "5")
-    assert outcome(unum(f"add -2 {asked.url}"))[:2] == (0, "3")
+    assert outcome(unum(f"set 5 {asked.url}")) == Outcome(0, "5", stderr=ANY)
+    assert outcome(unum(f"add -2 {asked.url}")) == Outcome(0, "3", stderr=ANY)
     stamp = unum(f"get --linearizable --etag {asked.url}").stdout.strip()
-    assert outcome(unum(f"set {LARGEST} --if {stamp} {asked.url}"))[:2] == (0, str(LARGEST))
+    assert outcome(unum(f"set {LARGEST} --if {stamp} {asked.url}")) == Outcome(0, str(LARGEST), stderr=ANY)
     for refused in f"set 1 --if {stamp}", f"add -1 --if {stamp}", "add 1":
-        status, output, complaint = outcome(unum(f"{refused} {asked.url}"))
-        assert (status, output) == (REFUSED, "") and str(LARGEST) in complaint
-    assert outcome(unum(f"get --linearizable {asked.url}"))[:2] == (0, str(LARGEST))
+        status, output, complaint = astuple(outcome(unum(f"{refused} {asked.url}")))
+        assert (status, output) == (ExitStatus.CONFLICT, "") and str(LARGEST) in complaint
+    assert outcome(unum(f"get --linearizable {asked.url}")) == Outcome(0, str(LARGEST), stderr=ANY)
 
 
 def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_was_not(shared):
     node = shared["a"]
-    stamp = node.ask("POST /set/1").stamp
+    stamp = node.ask("POST /set/1").etag
     status = unum(f"set 2 --if {stamp} --wait 9 --timeout 1s {node.url}").returncode
-    assert (status, node.read().json["value"]) == (NOT_AS_ASKED, 2)
+    assert (status, node.linearizable_read().json["value"]) == (ExitStatus.NOT_AS_ASKED, 2)
 
 
 def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network, tmp_path):
@@ -171,7 +177,7 @@ def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the
     alarms.await_ended(twin, "no_seat")
     alarms.await_ended(cluster["a"], "duplicate_voter", seen_by=cluster["b"])
     # The first node ran beside its namesake, so it does not count as replaced.
-    members = cluster["a"].ask("GET /status", JSON).json["members"]
+    members = cluster["a"].ask("GET /status", ACCEPT_JSON).json["members"]
     assert sorted(member["status"] for member in members if member["name"] == "c") == ["alive", "dead"]
     assert twin.add().json["value"] == 46
 
@@ -189,77 +195,83 @@ def test_clients_of_the_other_voters_see_no_error_and_hardly_a_pause_when_the_pr
         begun = time.monotonic()
         responses.append((cluster[name].add(), time.monotonic() - begun))
 
-    with meanwhile(*(lambda name=name: write(name) for name in others), pause=0.005):
+    with repeating(*(lambda name=name: write(name) for name in others), interval=0.005):
         until(lambda: len(responses) > 20)
         cluster[proposer].process.send_signal(how)
-        until(lambda: all(cluster[name].unable_voters() == {proposer: "away"} for name in others))
+        until(lambda: all(cluster[name].inactive_voters() == {proposer: "away"} for name in others))
     assert collections.Counter(response.status for response, _ in responses).keys() == {200}
     assert sorted(response.json["value"] for response, _ in responses) == list(range(43, 43 + len(responses)))
     # Far more than it takes on a quiet machine, and less than the members need to notice a stopped process.
     assert max(seconds for _, seconds in responses) < 1
-    cluster.settle([*others, "d"])
+    cluster.await_voters([*others, "d"])
     if how == signal.SIGSTOP:
         # It still takes itself for the proposer.
         cluster[proposer].process.resume()
-        assert until(lambda: (response := cluster[proposer].read()).status == 200 and response).json[
+        assert until(lambda: (response := cluster[proposer].linearizable_read()).status == 200 and response).json[
             "value"
         ] == 42 + len(responses)
 
 
 @pytest.mark.slow
 def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster):
-    before = cluster["a"].add().stamp
-    until(lambda: cluster["d"].stamp() == before)
+    before = cluster["a"].add().etag
+    until(lambda: cluster["d"].etag() == before)
     cluster.kill("bc")
     for node in cluster["a"], cluster["d"]:
-        until(lambda: node.unable_voters() == {"b": "away", "c": "away"} and node.consensus()["problem"])
+        until(lambda: node.inactive_voters() == {"b": "away", "c": "away"} and node.reports_failing_writes())
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
-            begun, response = time.monotonic(), node.ask(line, JSON)
-            assert time.monotonic() - begun < 1 and response.problem == (503, "no_majority")
-            assert "retry-after" in response.fields and "(b is away, c is away)" in response.text
-        assert unum(f"add 1 {node.url}").returncode == unum(f"get --linearizable {node.url}").returncode == NOT_APPLIED
-        assert (node.stamp(), node.ask("GET /readyz").status, node.metrics()["unum_voters_active"]) == (before, 200, 1)
+            begun, response = time.monotonic(), node.ask(line, ACCEPT_JSON)
+            assert time.monotonic() - begun < 1 and response.problem == Problem(503, "no_majority")
+            assert "retry-after" in response.headers and "(b is away, c is away)" in response.text
+        assert (
+            unum(f"add 1 {node.url}").returncode
+            == unum(f"get --linearizable {node.url}").returncode
+            == ExitStatus.FAILURE
+        )
+        assert (node.etag(), node.ask("GET /readyz").status, node.metrics()["unum_voters_active"]) == (before, 200, 1)
     cluster.start("b")
-    assert cluster.settle("abd")["d"].read().stamp == before
+    assert cluster.await_voters("abd")["d"].linearizable_read().etag == before
 
 
 @pytest.mark.slow
 def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_turn(cluster):
     responses = []
-    with meanwhile(*[lambda: responses.append(cluster["d"].add().status)] * 4):
+    with repeating(*[lambda: responses.append(cluster["d"].add().status)] * 4):
         for name in "abc":
             cluster[name].stop()
             cluster.start(name)
-            cluster.settle()
-    assert (set(responses), cluster["d"].read().json["value"]) == ({200}, 42 + len(responses))
+            cluster.await_voters()
+    assert (set(responses), cluster["d"].linearizable_read().json["value"]) == ({200}, 42 + len(responses))
 
 
 def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):
     cluster.kill("bc")
-    status, _, complaint = outcome(unum(f"--name c --voters a,b,c {ANY_PORTS}", **cluster["b"].variables))
-    assert status == WRONG_DISK and "holds the votes of b, and this node is c" in complaint
+    status, _, complaint = astuple(outcome(unum(f"--name c --voters a,b,c {ANY_PORTS}", **cluster["b"].variables)))
+    assert status == ExitStatus.WRONG_DISK and "holds the votes of b, and this node is c" in complaint
 
 
 def test_after_a_lost_majority_of_disks_nothing_is_written_and_the_old_disk_refuses_another_list(cluster):
-    stamp = cluster["a"].add().stamp
+    stamp = cluster["a"].add().etag
     cluster.kill("bc", wipe=True)
     for name in "bc":
         cluster.start(name)
     cluster["a"].await_problem("disks_lost")
-    until(lambda: cluster["d"].unable_voters() == {"b": "no_seat", "c": "no_seat"})
+    until(lambda: cluster["d"].inactive_voters() == {"b": "no_seat", "c": "no_seat"})
     assert [cluster[name].add().status for name in "bc"] == [503, 503]
     assert unum(f"get --etag {cluster['a'].url}").stdout.strip() == stamp
 
     cluster.kill()
-    status, _, complaint = outcome(unum(f"--voters b,c,d --initial {stamp} {ANY_PORTS}", **cluster["a"].variables))
-    assert status == WRONG_DISK and "Runbooks.md" in complaint
+    status, _, complaint = astuple(
+        outcome(unum(f"--voters b,c,d --initial {stamp} {ANY_PORTS}", **cluster["a"].variables))
+    )
+    assert status == ExitStatus.WRONG_DISK and "Runbooks.md" in complaint
 
 
 # Nodes that are not members.
 
 
 def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_is_away(loopback):
-    cluster = loopback.voters(keys=run([PROGRAM, "keygen"])).settle()
+    cluster = loopback.voters(keys=run([PROGRAM, "keygen"])).await_voters()
     cluster.kill("c")
     outsiders = [
         cluster.start(place, name="c", keys=keys)
@@ -270,13 +282,13 @@ def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_i
         for name, count in cluster["a"].metrics().items()
         if name.startswith("unum_messages_dropped_total") and count
     ]
-    until(lambda: len(refused()) >= 2 and cluster["a"].unable_voters() == {"c": "away"})
+    until(lambda: len(refused()) >= 2 and cluster["a"].inactive_voters() == {"c": "away"})
     assert [node.add().status for node in outsiders] == [503, 503]
-    assert cluster.settle("abd")["d"].add().stamp == "1.43"
+    assert cluster.await_voters("abd")["d"].add().etag == "1.43"
     # The old disk still has the seat: it makes a majority with one other voter.
     cluster.kill("b")
     cluster.start("c")
-    assert cluster.settle("acd")["c"].add().stamp == "2.44"
+    assert cluster.await_voters("acd")["c"].add().etag == "2.44"
 
 
 def forged(cluster, address, incarnation, body):
@@ -289,7 +301,7 @@ def forged(cluster, address, incarnation, body):
 
 
 def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared):
-    before = shared["a"].add(0).stamp
+    before = shared["a"].add(0).etag
     ballot = struct.pack(">QB7x", FAR, 2)
     state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">QQ24x", holder, 1) for holder in (1, 2, 3))
     # Prepare, accept, vote and commit.
@@ -307,5 +319,5 @@ def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared
             # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
             outsider.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
             assert until(lambda: count("malformed") - malformed) == 1
-        assert node.read().stamp == node.stamp() == before and node.metrics()["unum_consensus_ballot"] < FAR
+        assert node.linearizable_read().etag == node.etag() == before and node.metrics()["unum_consensus_ballot"] < FAR
     assert shared["d"].add(0).status == 200

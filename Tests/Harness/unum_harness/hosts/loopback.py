@@ -2,37 +2,66 @@
 
 import secrets
 import socket
+from collections.abc import Iterable, Sequence
+from typing import Any
 
 from unum_harness.cluster import Cluster
+from unum_harness.commands import Argument
 from unum_harness.node import Node
+from unum_harness.processes import Process, Sandbox, Variables
 
-# The options with which the kernel picks both ports, for a node that is run as a command.
+# The options that let the kernel pick both ports, for tests that start a node with `unum` or `spawn`.
 ANY_PORTS = "--bind 127.0.0.1:0 --http 127.0.0.1:0"
 
 
 class Loopback:
     name = "loopback"
-    # Its nodes differ by their ports, so the host has no address that would name one.
-    address = None
+    # All nodes share 127.0.0.1, so the host's address would not identify a node.
+    address: str | None = None
 
-    def __init__(self, sandbox):
-        self.sandbox, self.spawn, self.socket = sandbox, sandbox.spawn, socket.socket
+    def __init__(self, sandbox: Sandbox) -> None:
+        self.sandbox = sandbox
 
-    def start(self, *options, name=None, bind="127.0.0.1:0", wrapper=(), wait=True, **settings):
-        """Starts a `Node`. By default they are named n1, n2 and so on."""
+    def socket(self) -> socket.socket:
+        return socket.socket()
+
+    def spawn(self, command: Sequence[Argument], variables: Variables | None = None, **options: Any) -> Process:
+        return self.sandbox.spawn(command, variables, **options)
+
+    def start(
+        self,
+        *options: Argument,
+        name: str | None = None,
+        bind: str = "127.0.0.1:0",
+        wrapper: Sequence[Argument] = (),
+        wait: bool = True,
+        **settings: Any,
+    ) -> Node:
+        """Starts a node. The settings are those of `Node`. The default names are n1, n2 and so on."""
         name = name or f"n{len(self.sandbox.nodes) + 1}"
-        return Node(
-            self, "serve", "--bind", bind, "--http", "127.0.0.1:0", *options, name=name, port=0, **settings
-        ).start(wrapper, wait)
+        node = Node(self, "serve", "--bind", bind, "--http", "127.0.0.1:0", *options, name=name, port=0, **settings)
+        return node.start(wrapper, wait)
 
-    def voters(self, names="abcd", **shared):
-        """A cluster in which a, b and c vote. A node that starts again has its old data and a new address, as a pod has."""
-        # A node asks for members where they were last, and by then the port may belong to another test.
-        unique = secrets.token_hex(8)
+    def voters(self, names: Iterable[str] = "abcd", **shared_settings: Any) -> Cluster:
+        """Starts a node for each letter of `names`. The voters are a, b and c.
 
-        def launch(cluster, name, /, *options, voters="a,b,c", **settings):
-            seeds = [word for node in cluster if node.is_running() for word in ("--join", node.address)]
-            own = {"name": name, "CLUSTER_NAME": unique, "DATA_DIR": self.sandbox.directory / f"{name}.data"}
-            return self.start("--voters", voters, *seeds, *options, **own | shared | settings)
+        A restarted node keeps its data but gets a new address, as a Kubernetes pod does.
+        """
+        # Nodes keep contacting a member's old port, which may belong to another test's cluster by then.
+        unique_cluster_name = secrets.token_hex(8)
+
+        def launch(cluster: Cluster, name: str, /, *options: Argument, voters: str = "a,b,c", **overrides: Any) -> Node:
+            join_options = []
+            for node in cluster:
+                if node.is_running():
+                    join_options += ["--join", node.address]
+            settings: dict[str, Any] = {
+                "name": name,
+                "CLUSTER_NAME": unique_cluster_name,
+                "DATA_DIR": self.sandbox.directory / f"{name}.data",
+                **shared_settings,
+                **overrides,
+            }
+            return self.start("--voters", voters, *join_options, *options, **settings)
 
         return Cluster(launch, names)

@@ -1,54 +1,64 @@
-"""Gives one process a wrong clock.
+"""Skews the wall clock of one process, with libfaketime.
 
-The kernel has a single wall clock for all processes; time namespaces only offset the clocks that count from boot. So
-libfaketime sits between the program and the C library, which the program loads dynamically like any other program, and
-returns a different time. Only the wall clock is wrong: intervals must stay right, as they do when a machine's time is set
-wrong.
+The kernel has a single wall clock for all processes; time namespaces only offset the clocks that count from boot.
+So libfaketime is preloaded, and intercepts the program's calls to the C library. The monotonic clock stays right, as
+it does on a machine whose time is set wrong.
 """
 
 import glob
-import pathlib
 import re
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
+from pathlib import Path
 
-# A wrong clock is off by an hour. The lines that a process logged in the last minutes show which clock it has.
+# Where Debian, Ubuntu and Fedora put the library.
+LIBRARY_PATTERNS = ["/usr/lib*/faketime/libfaketimeMT.so.1", "/usr/lib/*/faketime/libfaketimeMT.so.1"]
+# How old a log line may be, in seconds, and still show the current skew. A skewed clock is off by a whole hour.
 TOLERANCE = 600
-STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
+TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 
 
-def library():
-    """Where Debian, Ubuntu and Fedora put the library; None if it is not installed."""
-    return next(
-        iter(glob.glob("/usr/lib*/faketime/libfaketimeMT.so.1") + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")),
-        None,
-    )
+def library() -> str | None:
+    """The path of libfaketime; None if it is not installed."""
+    for pattern in LIBRARY_PATTERNS:
+        paths = glob.glob(pattern)
+        if paths:
+            return paths[0]
+    return None
 
 
-def copy_library(path):
-    """Writes the library to `path`, without two behaviours that no variable of version 0.9.10 turns off.
+def copy_library(path: Path) -> str:
+    """Writes a patched libfaketime to `path`, without two behaviours that version 0.9.10 cannot turn off."""
+    if path.exists():
+        return str(path)
+    original = library()
+    assert original, "libfaketime is not installed"
+    code = Path(original).read_bytes()
 
-    It takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since boot, so
-    with a clock that is an hour behind, each sleep would last an hour. We rename its `timerfd_settime`, so the C library's is used.
+    # libfaketime shifts every timer's deadline as if it were a wall-clock time. Swift's `Task.sleep` passes times since
+    # boot, so with a clock that is an hour behind, each sleep would last an hour. Renaming the symbol makes the program
+    # use the C library's function.
+    code = code.replace(b"timerfd_settime\0", b"timerfd_unused_\0")
 
-    It makes a semaphore for child processes, and adds its name to the environment. That moves the environment off the stack, where
-    Swift looks for the arguments next to it, so the program finds none. We give it a name that no semaphore may have.
-    """
-    if not path.exists():
-        code = pathlib.Path(library()).read_bytes()
-        path.write_bytes(
-            code.replace(b"timerfd_settime\0", b"timerfd_unused_\0").replace(b"/faketime_sem_", b"/faketime/sem_")
-        )
+    # libfaketime creates a semaphore, and adds its name to the environment, which moves the environment off the stack.
+    # Swift looks for the program's arguments next to the environment, and would find none. A second slash makes the
+    # name invalid, so no semaphore is created.
+    code = code.replace(b"/faketime_sem_", b"/faketime/sem_")
+
+    path.write_bytes(code)
     return str(path)
 
 
-def variables(**how):
-    """The environment of a process whose time is wrong."""
-    return {"FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_DISABLE_SHM": "1", **how}
+def variables(**settings: str) -> dict[str, str]:
+    """The environment variables of a process with a skewed clock: these settings, and those that it always needs."""
+    return {"FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_DISABLE_SHM": "1", **settings}
 
 
-def shows(log, seconds):
-    """Whether a log has lines from a clock that is now wrong by `seconds`."""
-    expected = time.time() + seconds
-    times = (datetime.fromisoformat(text).replace(tzinfo=timezone.utc).timestamp() for text in STAMP.findall(log))
-    return any(abs(it - expected) < TOLERANCE for it in times)
+def shows(log: str, seconds: float) -> bool:
+    """Whether the log has a recent line whose timestamp is skewed by `seconds`."""
+    expected_time = time.time() + seconds
+    for text in TIMESTAMP.findall(log):
+        logged_time = datetime.fromisoformat(text).replace(tzinfo=UTC).timestamp()
+        if abs(logged_time - expected_time) < TOLERANCE:
+            return True
+    return False

@@ -1,64 +1,112 @@
-"""The crowds of clients that cost a node the most memory, for checking the manifests' limits with and without TLS."""
+"""Loads a node with the clients that cost it the most memory, to check the manifests' limits with and without TLS."""
 
 import contextlib
 import re
 import socket
+from collections.abc import Callable
 
-from unum_harness.client import request
+from unum_harness.client import Connection, request
 from unum_harness.commands import run
+from unum_harness.node import Node
+from unum_harness.processes import Process
 from unum_harness.project import IS_SHIPPED
-from unum_harness.waiting import PATIENCE
 
 # The connections that a node accepts above its limit, so that probes get through.
-SPARE = 64
-# The mebibytes of the shipped program and its libraries that become resident. They stand in for the code of other builds: a debug
-# build has 37, but no manifest runs one.
-SHIPPED_CODE = 23
-# The route that takes the largest bodies.
-FLAG = "POST /ofrep/v1/evaluate/flags/on"
-# Fields that bring a request close to the limits of 100 fields and 16 KiB.
+SPARE_CONNECTIONS = 64
+# The resident code of the shipped program and its libraries. Other builds are charged the same, because no manifest
+# runs them. (A debug build has 37 MiB.)
+SHIPPED_CODE_MIB = 23
+# Connections are spread over this many source addresses, because a node limits the connections of each client.
+SOURCE_COUNT = 200
+# The route that accepts the largest bodies.
+EVALUATE_FLAG = "POST /ofrep/v1/evaluate/flags/on"
+LARGEST_BODY = " " * 65_536
+# Headers that bring a request close to the limits of 100 headers and 16 KiB.
 PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
-# What a client can make a node hold: the largest head, the largest body, and responses that it does not read with requests behind them.
-WORST = {
-    "heads": request("GET /get", *PADDING)[:-2],
-    "bodies": request(FLAG, *PADDING, body=" " * 65_536)[:-1],
+# The ways in which a client can make a node buffer the most.
+WORST_REQUESTS = {
+    # The largest head, without its final empty line.
+    "heads": request("GET /get", *PADDING).removesuffix(b"\r\n"),
+    # The largest body, without its last byte.
+    "bodies": request(EVALUATE_FLAG, *PADDING, body=LARGEST_BODY)[:-1],
+    # Large responses that the client does not read, with many requests queued behind them.
     "pipelines": request("GET /openapi.json") * 10 + request("GET /livez") * 1500,
 }
 
 
-def peak_with_all_connections_in_use(node, kind, connect):
-    """The most mebibytes of the node and its sockets, with the largest requests on watchers' connections, and this kind on others."""
+def peak_with_all_connections_in_use(node: Node, kind: str, connect: Callable[..., Connection]) -> float:
+    """Fills the node with watchers and with one `kind` of `WORST_REQUESTS`, and returns its peak memory in MiB."""
     metrics = node.metrics()
-    watchers, others = int(metrics["unum_http_watchers_limit"]), int(metrics["unum_http_connections_limit"]) + SPARE - 1
-    # A node may keep the fields of a request for as long as it responds to it, and one read behind it.
-    watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING) + request("GET /get", *PADDING)
-    streams = [connect(machine=2 + number % 200).write(watch) for number in range(watchers)]
-    assert all(stream.head().status == 200 for stream in streams)
-    crowd = [connect(machine=2 + number % 200, window=2048) for number in range(others)]
-    for connection in crowd:
+    watchers = _open_watchers(connect, count=int(metrics["unum_http_watchers_limit"]))
+    capacity = int(metrics["unum_http_connections_limit"]) + SPARE_CONNECTIONS
+    # One connection stays free for the requests below.
+    _send_worst_requests(connect, kind, count=capacity - 1)
+    _await_requests_read(node)
+
+    # Every watcher must still get a new value.
+    response = node.ask("POST /notify/5/5")
+    assert response.status == 200, response
+    for watcher in watchers:
+        assert any(event.get("id") == "5.5" for event in watcher.events())
+
+    _, port = watchers[0].socket.getpeername()
+    return _charged_mib(node.process, port)
+
+
+def _source(index: int) -> int:
+    """The last byte of a connection's source address. 127.0.0.1 stays free for the test's own requests."""
+    return 2 + index % SOURCE_COUNT
+
+
+def _open_watchers(connect: Callable[..., Connection], count: int) -> list[Connection]:
+    # While a node streams a response, it may hold the request's head, and one read of pipelined data.
+    largest_watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING)
+    pipelined = request("GET /get", *PADDING)
+    watchers = [connect(source=_source(index)).write(largest_watch + pipelined) for index in range(count)]
+    for watcher in watchers:
+        head = watcher.head()
+        assert head.status == 200, head
+    return watchers
+
+
+def _send_worst_requests(connect: Callable[..., Connection], kind: str, count: int) -> None:
+    connections = [connect(source=_source(index), receive_buffer=2048) for index in range(count)]
+    for connection in connections:
         with contextlib.suppress(OSError):
-            connection.write(WORST[kind])
+            connection.write(WORST_REQUESTS[kind])
     if kind == "pipelines":
-        for connection in crowd:
-            # The node closes most of them.
+        for connection in connections:
+            # The node closes most of these connections.
             with contextlib.suppress(OSError):
+                # Wait for the first response, and then half-close the TCP socket, bypassing any TLS layer.
                 connection.socket.recv(1)
                 socket.socket.shutdown(connection.socket, socket.SHUT_WR)
-    # The node reads its connections in turn, so it has read the others by the time that it responds to this. That takes the shipped
-    # program a second or two. A debug build needs nine on an idle machine, so there this request may miss its own deadline.
-    status = node.ask(FLAG, *PADDING, body=" " * 65_536, within=PATIENCE if IS_SHIPPED else 120).status
-    assert status in (200, 503) or status == 408 and not IS_SHIPPED, status
-    assert node.ask("POST /notify/5/5").status == 200
-    assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
-    return charged_mebibytes(node.process, port=streams[0].socket.getpeername()[1])
 
 
-def charged_mebibytes(process, port):
-    """What counts against a container's limit: the peak of the process's own memory, its code, and the buffers of the port's sockets."""
+def _await_requests_read(node: Node) -> None:
+    """Sends one more large request. A node reads connections in turn, so it has read the others when it responds."""
+    if IS_SHIPPED:
+        response = node.ask(EVALUATE_FLAG, *PADDING, body=LARGEST_BODY)
+        assert response.status in (200, 503), response
+    else:
+        # A debug build needs nine seconds instead of two, even on an idle machine, so the request may time out (408).
+        response = node.ask(EVALUATE_FLAG, *PADDING, body=LARGEST_BODY, timeout=120)
+        assert response.status in (200, 408, 503), response
+
+
+def _socket_buffers_mib(port: int) -> float:
     sockets = run(["ss", "--tcp", "--memory", f"sport = :{port}"])
-    kernel = sum(int(read) + int(written) for read, written in re.findall(r"\(r(\d+),.*,w(\d+),", sockets)) / 2**20
-    assert kernel > 0
-    mapped = process.mebibytes("RssFile")
-    own, code = process.mebibytes() - mapped, mapped if IS_SHIPPED else SHIPPED_CODE
-    print(f"{own:.0f} MiB of its own, {code:.0f} MiB of code, and {kernel:.0f} MiB in sockets")
-    return own + code + kernel
+    # `ss` prints "skmem:(r<received bytes>,…,w<queued bytes>,…)" for each socket.
+    buffers = re.findall(r"\(r(\d+),.*,w(\d+),", sockets)
+    return sum(int(received) + int(queued) for received, queued in buffers) / 2**20
+
+
+def _charged_mib(process: Process, port: int) -> float:
+    """What counts against a container's limit: the process's own peak memory, its code, and its socket buffers."""
+    socket_buffers = _socket_buffers_mib(port)
+    assert socket_buffers > 0
+    mapped_files = process.memory_mib("RssFile")
+    own = process.memory_mib("VmHWM") - mapped_files
+    code = mapped_files if IS_SHIPPED else SHIPPED_CODE_MIB
+    print(f"{own:.0f} MiB of its own, {code:.0f} MiB of code, and {socket_buffers:.0f} MiB in sockets")
+    return own + code + socket_buffers

@@ -1,10 +1,13 @@
 """nginx in a directory of its own."""
 
-from unum_harness.commands import tool
+from pathlib import Path
+
+from unum_harness.commands import require_tool
+from unum_harness.node import NodeHost
 from unum_harness.waiting import until
 
-# Debian's own file, as far as it matters here. The last lines keep nginx inside its directory.
-MAIN = """
+# The relevant parts of the nginx.conf in Debian. The temporary paths keep nginx inside its directory.
+CONFIG_TEMPLATE = """
 user root;
 daemon off;
 worker_processes 2;
@@ -24,8 +27,11 @@ http {
 """
 
 
-def start_nginx(host, directory, site):
-    """Serves these lines of a `server`, and returns once it listens. It has a namespace for processes, so that its workers end with it."""
-    (directory / "nginx.conf").write_text(MAIN % site)
-    host.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", directory, "-c", "nginx.conf"])
-    until((directory / "nginx.pid").exists, what="nginx listens")
+def start_nginx(host: NodeHost, directory: Path, site: str) -> None:
+    """Starts nginx with `site` as the body of its `server` block, and waits until it listens."""
+    (directory / "nginx.conf").write_text(CONFIG_TEMPLATE % site)
+    # In a PID namespace, the workers die with the master process.
+    unshare = ["unshare", "--pid", "--kill-child"]
+    host.spawn([*unshare, require_tool("nginx"), "-e", "stderr", "-p", directory, "-c", "nginx.conf"])
+    pid_file = directory / "nginx.pid"
+    until(pid_file.exists, description="nginx listens")
