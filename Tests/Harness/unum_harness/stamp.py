@@ -24,12 +24,16 @@ class Stamp:
     @staticmethod
     def parse(text: str) -> "Stamp":
         """Parses the text of an ETag or an event's ID: `7.42`, or with a timer `7.42.1000.0`."""
-        match [int(part) for part in text.split(".")]:
+        return Stamp.from_parts([int(part) for part in text.split(".")])
+
+    @staticmethod
+    def from_parts(parts: list[int]) -> "Stamp":
+        match parts:
             case [generation, value]:
                 return Stamp(generation, value)
             case [generation, value, milliseconds, then]:
                 return Stamp(generation, value, Timer(milliseconds, then))
-        raise ValueError(f"{text!r} is not a stamp")
+        raise ValueError(f"{parts} is not a stamp")
 
     def __str__(self) -> str:
         if self.timer is None:
@@ -37,9 +41,11 @@ class Stamp:
         return f"{self.generation}.{self.value}.{self.timer.milliseconds}.{self.timer.then}"
 
     def __lt__(self, other: "Stamp") -> bool:
-        return self._sort_key() < other._sort_key()
+        return self.parts < other.parts
 
-    def _sort_key(self) -> tuple[int, ...]:
+    @property
+    def parts(self) -> tuple[int, ...]:
+        """The two or four numbers, as `deploy/chaos` prints them."""
         if self.timer is None:
             return self.generation, self.value
         return self.generation, self.value, self.timer.milliseconds, self.timer.then

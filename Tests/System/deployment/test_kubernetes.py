@@ -21,7 +21,7 @@ import pytest
 import yaml
 
 from unum_harness.chaos import keys
-from unum_harness.chaos.judge import FIRST
+from unum_harness.chaos.nodes import INITIAL_STAMP
 from unum_harness.chaos.service_clients import CounterClients, ValueClients
 from unum_harness.client import Client, Connection
 from unum_harness.documents import blocks
@@ -108,7 +108,7 @@ def test_five_pods_are_deployed_and_a_forwarded_port_reaches_them(deployed):
         assert sizes(deployed) == (5, {5})
         output = deployed.start(PORT_FORWARD.line)
         port = until(lambda: re.search(r"Forwarding from 127.0.0.1:(\d+)", output()), timeout=KUBERNETES_TIMEOUT)[1]
-        assert clients.judge.written.can_be(Client(("127.0.0.1", int(port))).stamp())
+        assert clients.judge.written.is_possible(Client(("127.0.0.1", int(port))).stamp())
 
 
 def test_the_service_takes_every_write_during_a_restart(deployed):
@@ -130,7 +130,7 @@ def key_of_all(namespace):
     """The one key that is left in the file, which all members must use."""
     (key,) = (namespace.directory / "deploy/kubernetes/encrypted/keys").read_text().split()
     until(
-        lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum members || true")
+        lambda: f"5 active members use {keys.key_id(key)}" in namespace.run("kubectl exec unum-0 -- unum members || true")
     )
     return key
 
@@ -183,7 +183,7 @@ def test_a_cluster_that_starts_over_has_forgotten_its_value(deployed):
     with ValueClients(deployed) as clients:
         pass
     deployed.follow(START_OVER + DEPLOY)
-    assert until(lambda: clients.stamp(clients.service.address)) == FIRST
+    assert until(lambda: clients.stamp(clients.service.address)) == INITIAL_STAMP
 
 
 def start_caching_name_server(namespace):
@@ -287,7 +287,7 @@ def test_the_sidecar_follows_the_value_through_a_restart_of_the_nodes(deployed):
 
     with ValueClients(deployed) as clients:
         deployed.follow(deploy + RESTART)
-    _, value = clients.stamp(clients.service.address)
+    value = clients.stamp(clients.service.address).value
     until(lambda: limits() == [f"The limit is {value}"] * 2, timeout=60)
     deployed.follow([write])
     until(lambda: read.matches(deployed.run(read.line)), timeout=60)

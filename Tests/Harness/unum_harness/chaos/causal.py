@@ -1,92 +1,132 @@
-"""An HTTP client that passes its last ETag as `?seen=`. It must never read an older value, and must write on top of that stamp."""
+"""A client that passes its last ETag as `?seen=`. It must never read an older stamp, and must write a newer one."""
 
-import random
 import time
+from random import Random
 
 from unum_harness.chaos import queries
-from unum_harness.chaos.judge import FIRST
+from unum_harness.chaos.judge import Judge, Request
+from unum_harness.chaos.nodes import INITIAL_STAMP, node_name
+from unum_harness.chaos.report import Kind
+from unum_harness.stamp import Stamp
 
-# The client forgets its stamp after this many `behind` responses in a row. If the stamp is lost, it would check nothing any more.
+# The client forgets its stamp after this many `behind` responses in a row. The cluster may have lost that stamp, and
+# then the client would check nothing any more.
 MAXIMUM_BEHIND = 3
 # No run has this many writes.
-UNWRITTEN = (10**9, 7)
+UNWRITTEN_STAMP = Stamp(generation=10**9, value=7)
 
 
 class CausalClient:
-    def __init__(self, engine, truth, judge, report, seed):
-        self.engine, self.truth, self.judge, self.report = engine, truth, judge, report
-        self.rng = random.Random(f"{seed} causal client")
-        self.seen, self.behind = FIRST, 0
-        # How often a node has met its condition during the faults. The first stamp does not count, because it is always met.
-        self.met = 0
+    def __init__(self, cluster: queries.Endpoints, judge: Judge, seed: int) -> None:
+        self.cluster = cluster
+        self.judge = judge
+        self.report = judge.report
+        self.seen = INITIAL_STAMP
+        # The successful requests during the faults, except those with the initial stamp, which every node has reached.
+        self.served_count = 0
+        self._behind_count = 0
+        self._rng = Random(f"{seed} causal client")
 
-    def step(self, node, value):
-        """One request during the faults: a read, or a write of this value."""
-        has_condition = self.seen != FIRST
-        if self.ask(node, self.rng.choice([None, value])):
-            self.met += has_condition
-        elif self.behind >= MAXIMUM_BEHIND:
-            self.seen, self.behind = FIRST, 0
+    def read_or_write(self, node: int, value: int) -> None:
+        """Sends one random request during the faults."""
+        had_stamp = self.seen != INITIAL_STAMP
+        should_write = self._rng.choice([False, True])
+        stamp = self._write(node, value) if should_write else self._read(node)
+        if stamp and had_stamp:
+            self.served_count += 1
+        if self._behind_count >= MAXIMUM_BEHIND:
+            self._set_seen(INITIAL_STAMP)
 
-    def ask(self, node, value=None):
-        """Reads, or writes the value. Returns the response's stamp, if it has one."""
-        before, asked = self.truth.view()[node], time.monotonic()
-        required, writes = self.truth.required(node, asked), value is not None
-        if writes:
-            self.judge.written.attempt(value)
-        try:
-            result = queries.after(self.engine.client_address(node), self.seen, value)
-        except queries.Behind:
-            self.behind += 1
-            if writes:
-                self.judge.written.refuse(value)
-            if required and required >= self.seen and self.truth.view()[node].epoch == before.epoch:
-                self.report.violation(
-                    "refused", f"n{node + 1} must hold {required}, and says that it is behind {self.seen}"
-                )
-            return None
-        except queries.NoResponse as error:
-            result = error
-        if writes:
-            self.judge.wrote(node, before, required, value, result, asked, time.monotonic())
-        if isinstance(result, queries.NoResponse):
-            return None
-        if writes and result[0] <= self.seen[0]:
-            self.report.violation(
-                "behind", f"n{node + 1} confirmed a write as {result} to a client that had seen {self.seen}"
-            )
-        elif result < self.seen:
-            self.report.violation("backwards", f"n{node + 1} showed {result} to a client that had seen {self.seen}")
-        self.seen, self.behind = result, 0
-        return result
+    def check_write_order(self, stamp: Stamp, timeout: float) -> bool:
+        """Writes to each node in turn, and reads at the next. Returns whether all nodes responded in time.
 
-    def writes_in_order(self, stamp, within):
-        """Writes to each node in turn, and reads at the next. Returns whether all of them responded in time.
-
-        The cluster must be connected and hold `stamp`, and nobody else may write. So each write is the next generation.
+        The cluster must be healed and hold `stamp`, and nobody else may write. So each write gets the next generation.
         """
-        self.seen, deadline = stamp, time.monotonic() + within
-        for node in range(self.engine.count):
-            last = self.seen
-            while not (written := self.ask(node, self.rng.getrandbits(63))):
+        self.seen = stamp
+        deadline = time.monotonic() + timeout
+        for node in range(self.cluster.node_count):
+            previous = self.seen
+            while not self._write(node, self._random_value()):
                 if time.monotonic() > deadline:
                     return False
-            while not (read := self.ask((node + 1) % self.engine.count)):
+            written = self.seen
+
+            next_node = (node + 1) % self.cluster.node_count
+            while not self._read(next_node):
                 if time.monotonic() > deadline:
                     return False
-            if written[0] != last[0] + 1 or read != written:
+            if written.generation != previous.generation + 1 or self.seen != written:
                 self.report.violation(
-                    "lost", f"the only writer had {last}, wrote {written} to n{node + 1}, and then read {read}"
+                    Kind.LOST,
+                    f"the only writer had {previous.parts}, wrote {written.parts} to {node_name(node)}, "
+                    f"and then read {self.seen.parts}",
                 )
         return True
 
-    def pass_unwritten_stamp(self, node):
-        """A node must refuse a read and a write after a stamp that it never gets. Faults bring that about only by chance."""
-        for value in None, self.rng.getrandbits(63):
-            self.seen, self.behind = UNWRITTEN, 0
-            result = self.ask(node, value)
-            if not self.behind:
-                kind = "invented" if result and result >= UNWRITTEN else "refused"
-                self.report.violation(
-                    kind, f"n{node + 1} did not say that it is behind {UNWRITTEN}, which nobody wrote"
-                )
+    def check_unwritten_stamp(self, node: int) -> None:
+        """Checks that a node refuses requests with a stamp that it never gets. Faults cause that only by chance."""
+        self._set_seen(UNWRITTEN_STAMP)
+        result = self._read(node)
+        self._expect_behind(node, result)
+
+        self._set_seen(UNWRITTEN_STAMP)
+        result = self._write(node, self._random_value())
+        self._expect_behind(node, result)
+
+    def _expect_behind(self, node: int, result: Stamp | None) -> None:
+        if self._behind_count > 0:
+            return
+        has_adopted_stamp = result is not None and result >= UNWRITTEN_STAMP
+        kind = Kind.INVENTED if has_adopted_stamp else Kind.REFUSED
+        text = f"{node_name(node)} did not say that it is behind {UNWRITTEN_STAMP.parts}, which nobody wrote"
+        self.report.violation(kind, text)
+
+    def _read(self, node: int) -> Stamp | None:
+        request = self.judge.begin_request(node, time.monotonic())
+        try:
+            stamp = queries.ask_after(self.cluster.client_address(node), "GET /get", self.seen)
+        except queries.Behind:
+            self._handle_behind(request)
+            return None
+        except queries.QueryError:
+            return None
+        if stamp < self.seen:
+            text = f"{node_name(node)} showed {stamp.parts} to a client that had seen {self.seen.parts}"
+            self.report.violation(Kind.BACKWARDS, text)
+        self._set_seen(stamp)
+        return stamp
+
+    def _write(self, node: int, value: int) -> Stamp | None:
+        request = self.judge.begin_request(node, time.monotonic())
+        self.judge.written.record_attempt(value)
+        try:
+            stamp = queries.ask_after(self.cluster.client_address(node), f"POST /set/{value}", self.seen)
+        except queries.Behind:
+            self.judge.written.record_refusal(value)
+            self._handle_behind(request)
+            return None
+        except queries.QueryError as error:
+            self.judge.check_failed_write(request, error)
+            return None
+        self.judge.check_confirmed_write(request, value, stamp, time.monotonic())
+        if stamp.generation <= self.seen.generation:
+            text = f"{node_name(node)} confirmed a write as {stamp.parts} to a client that had seen {self.seen.parts}"
+            self.report.violation(Kind.BEHIND, text)
+        self._set_seen(stamp)
+        return stamp
+
+    def _handle_behind(self, request: Request) -> None:
+        self._behind_count += 1
+        if self.judge.truth.has_changed(request.node, request.state):
+            return
+        required = request.required
+        if required and required >= self.seen:
+            text = f"{request.node_name} must hold {required.parts}, and says that it is behind {self.seen.parts}"
+            self.report.violation(Kind.REFUSED, text)
+
+    def _set_seen(self, stamp: Stamp) -> None:
+        self.seen = stamp
+        self._behind_count = 0
+
+    def _random_value(self) -> int:
+        return self._rng.getrandbits(63)

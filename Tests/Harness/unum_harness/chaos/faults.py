@@ -1,154 +1,220 @@
-"""Applies the plan's faults to the nodes, and records their true state from then on.
+"""Performs the steps of a plan through the engine, and records their effects in the ground truth."""
 
-An action of the plan, for one node or for several at once, is in `PLAIN` or is a method. Only this file knows which nodes
-still reach each other during a fault.
-"""
-
-import functools
+import collections
+import contextlib
+import threading
 import time
+from collections.abc import Callable, Iterator, Sequence
 
-from unum_harness.chaos.truth import CHANGING, DOWN, PAUSED, TOGETHER, UP
+from unum_harness.chaos.engines.base import Engine
+from unum_harness.chaos.keys import Keys
+from unum_harness.chaos.nodes import node_name
+from unum_harness.chaos.observer import Observer
+from unum_harness.chaos.plan import Action, Step
+from unum_harness.chaos.report import Kind, Report
+from unum_harness.chaos.truth import MAIN_SIDE, Status, Truth
+from unum_harness.stamp import Stamp
 from unum_harness.tools import clock
 
-# The actions that ask a node to stop. Stopping takes a second or more, and the faults of other nodes do not wait for it.
-SLOW = {"stop", "restart", "skew", "sync"}
-# The actions that the engine does by itself, under the same name: the state that each leaves its nodes in, and their side of the
-# network, which may stay as it is (None) or be one of their own (APART).
-APART = object()
-PLAIN = {
-    "kill": (DOWN, None),
-    "start": (UP, TOGETHER),
-    "pause": (PAUSED, None),
-    "resume": (UP, None),
-    "disconnect": (UP, APART),
-    "connect": (UP, TOGETHER),
-    "split": (UP, APART),
-    "deafen": (UP, APART),
-    "mute": (UP, APART),
-    "heal": (UP, TOGETHER),
-}
+# These actions stop a node gracefully, which takes a second or more. The faults of other nodes do not wait for that.
+BACKGROUND_ACTIONS = {Action.STOP, Action.RESTART, Action.SKEW, Action.SYNC}
 
 
 class Faults:
-    def __init__(self, engine, truth, report, watch, keys, seed):
-        self.engine, self.truth, self.report, self.watch, self.seed = engine, truth, report, watch, seed
-        self.keys, self.rotations = keys, []
-        self.counts = {}
-        # For each node, the thread that runs a slow action on it.
-        self.slow = {}
+    """Has a method for each `Action`, with the same name."""
 
-    def do(self, step):
-        self.finish(step.nodes)
-        self.counts[step.action] = self.counts.get(step.action, 0) + 1
-        self.report.say(str(step))
-        act = functools.partial(self.apply, step.action) if step.action in PLAIN else getattr(self, step.action)
-        if step.action in SLOW:
-            self.slow[step.nodes[0]] = thread = self.report.thread(f"of {step}", act, step.nodes, *step.parameters)
-            thread.start()
+    def __init__(self, engine: Engine, truth: Truth, report: Report, keys: Keys, seed: int) -> None:
+        self.engine = engine
+        self.truth = truth
+        self.report = report
+        self.keys = keys
+        self.seed = seed
+        self._counts: collections.Counter[Action] = collections.Counter()
+        self._background_threads: dict[int, threading.Thread] = {}  # By node.
+        self._rotation_threads: list[threading.Thread] = []
+
+    def perform(self, step: Step) -> None:
+        self._await_background_actions(step.nodes)
+        self._counts[step.action] += 1
+        self.report.log(str(step))
+        if step.action in BACKGROUND_ACTIONS:
+            [node] = step.nodes
+            self._background_threads[node] = self.report.start_thread(f"the thread of {step}", self._dispatch, step)
         else:
-            act(step.nodes, *step.parameters)
+            self._dispatch(step)
 
-    def finish(self, nodes):
-        """Waits until all slow actions on these nodes have finished."""
-        for node in nodes:
-            if thread := self.slow.pop(node, None):
-                thread.join()
-
-    def finish_all(self):
-        self.finish(range(self.engine.count))
-        for thread in self.rotations:
+    def await_all_actions(self) -> None:
+        self._await_background_actions(self.truth.nodes)
+        for thread in self._rotation_threads:
             thread.join()
 
-    def _change(self, nodes, act, name, side=None, **what):
-        """While a fault begins or ends, nobody can say what is true of the nodes."""
+    def summary(self) -> str:
+        counts = ", ".join(f"{count} {action}" for action, count in sorted(self._counts.items()))
+        return f"Faults: {counts or 'none'}."
+
+    def _await_background_actions(self, nodes: Sequence[int]) -> None:
         for node in nodes:
-            self.truth.change(node, CHANGING, time.monotonic())
-        result = act()
+            if node in self._background_threads:
+                self._background_threads.pop(node).join()
+
+    def _dispatch(self, step: Step) -> None:
+        if step.action == Action.SHAPE:
+            self.shape(step.nodes[0], step.loss_percent, step.delay_ms)
+        elif step.action == Action.SKEW:
+            self.skew(step.nodes[0], step.skew_seconds)
+        else:
+            method: Callable[..., None] = getattr(self, step.action)
+            method(*step.nodes)
+
+    @contextlib.contextmanager
+    def _transition(
+        self,
+        nodes: Sequence[int],
+        status: Status,
+        *,
+        side: int | None = None,
+        is_mute: bool = False,
+        new_process: bool = False,
+    ) -> Iterator[None]:
+        """Marks the nodes as changing during the block, and records their new state after it."""
         for node in nodes:
-            if name == DOWN:
-                self.truth.ended(node)
-            self.truth.change(node, name, time.monotonic(), side, **what)
-        return result
+            self.truth.change(node, Status.CHANGING, time.monotonic())
+        yield
+        for node in nodes:
+            if status == Status.DOWN:
+                self.truth.record_exit(node)
+            self.truth.change(node, status, time.monotonic(), side=side, is_mute=is_mute, new_process=new_process)
 
-    def apply(self, action, nodes):
-        name, side = PLAIN[action]
-        self._change(
-            nodes,
-            lambda: getattr(self.engine, action)(*nodes),
-            name,
-            _side(nodes) if side is APART else side,
-            new_process=action == "start",
-            is_mute=action == "mute",
-        )
+    # Processes.
 
-    def stop(self, nodes):
-        """Returns the last stamp that a client was given."""
-        last = self._change(nodes, self._departure(*nodes), DOWN)
-        if (status := self.engine.ended(*nodes)) != 0:
-            self.report.violation("ended", f"n{nodes[0] + 1} was asked to stop and ended with status {status}")
-        return last
+    def start(self, node: int, side: int = MAIN_SIDE) -> None:
+        with self._transition([node], Status.UP, side=side, new_process=True):
+            self.engine.start(node)
 
-    def _departure(self, node):
-        """A node that is asked to stop has time to pass on what it holds. A client writes to it until it closes its port."""
-        handover = self.truth.stops(node, time.monotonic())
+    def kill(self, *nodes: int) -> None:
+        with self._transition(nodes, Status.DOWN):
+            self.engine.kill(*nodes)
 
-        def leave():
-            last = self.watch.write_during(lambda: self.engine.stop(node), node)
-            if handover:
-                self.truth.left(node, handover, time.monotonic())
-            return last
+    def stop(self, node: int) -> None:
+        with self._transition([node], Status.DOWN):
+            self.engine.stop(node)
+        self._check_clean_exit(node)
 
-        return leave
+    def _check_clean_exit(self, node: int) -> None:
+        status = self.engine.exit_status(node)
+        if status != 0:
+            self.report.violation(Kind.ENDED, f"{node_name(node)} was asked to stop and ended with status {status}")
 
-    def restart(self, nodes):
-        self.stop(nodes)
-        self.apply("start", nodes)
+    def restart(self, node: int) -> None:
+        self.stop(node)
+        self.start(node)
 
-    def replace(self, nodes):
-        """Kills a node that is cut off, and starts it within reach of the others."""
-        self.apply("kill", nodes)
-        self.engine.connect(*nodes)
-        self.apply("start", nodes)
+    def replace(self, node: int) -> None:
+        self.kill(node)
+        self.engine.connect(node)
+        self.start(node)
 
-    def blackout(self, nodes):
-        """All processes end at the same moment, as in a power cut. They start again before their network is back, so each is
-        alone and shows what its own disk has.
+    def blackout(self, *nodes: int) -> None:
+        self.kill(*nodes)
+        for node in nodes:
+            self.start(node)
 
-        `connect` brings the network back. Until then nobody writes, because a later write would hide a loss.
+    def pause(self, node: int) -> None:
+        with self._transition([node], Status.PAUSED):
+            self.engine.pause(node)
+
+    def resume(self, node: int) -> None:
+        with self._transition([node], Status.UP):
+            self.engine.resume(node)
+
+    # The network.
+
+    def disconnect(self, node: int) -> None:
+        with self._transition([node], Status.UP, side=own_side(node)):
+            self.engine.disconnect(node)
+
+    def connect(self, node: int) -> None:
+        with self._transition([node], Status.UP, side=MAIN_SIDE):
+            self.engine.connect(node)
+
+    def split(self, *nodes: int) -> None:
+        with self._transition(nodes, Status.UP, side=own_side(*nodes)):
+            self.engine.split(*nodes)
+
+    def deafen(self, node: int) -> None:
+        with self._transition([node], Status.UP, side=own_side(node)):
+            self.engine.deafen(node)
+
+    def mute(self, node: int) -> None:
+        with self._transition([node], Status.UP, side=own_side(node), is_mute=True):
+            self.engine.mute(node)
+
+    def heal(self, *nodes: int) -> None:
+        with self._transition(nodes, Status.UP, side=MAIN_SIDE):
+            self.engine.heal(*nodes)
+
+    def shape(self, node: int, loss_percent: int, delay_ms: int) -> None:
+        """The node stays reachable, so the ground truth does not change."""
+        self.engine.shape(node, loss_percent, delay_ms, self.seed)
+
+    def clear(self, node: int) -> None:
+        self.engine.clear(node)
+
+    # Clocks, disks and keys.
+
+    def skew(self, node: int, seconds: int) -> None:
+        self.engine.clock_skews[node] = seconds
+        self.restart(node)
+
+    def sync(self, node: int) -> None:
+        seconds = self.engine.clock_skews.pop(node)
+        self.stop(node)
+        if not clock.shows(self.engine.logs(node), seconds):
+            self.report.failure(f"the clock of {node_name(node)} was not wrong by {seconds} s")
+        self.start(node)
+
+    def wipe(self, node: int) -> None:
+        self.engine.wipe(node)
+
+    def rotate(self) -> None:
+        """Rotates the key in the background, while other faults go on."""
+        thread = self.report.start_thread("the thread that changes the key", self.keys.rotate)
+        self._rotation_threads.append(thread)
+
+
+class GossipFaults(Faults):
+    """The faults of a run without voters. Stops and blackouts control the writers, to expose lost writes."""
+
+    def __init__(self, engine: Engine, observer: Observer, keys: Keys, seed: int) -> None:
+        super().__init__(engine, observer.truth, observer.report, keys, seed)
+        self.observer = observer
+
+    def stop(self, node: int) -> None:
+        self.stop_while_writing(node)
+
+    def stop_while_writing(self, node: int) -> Stamp | None:
+        """Writes to the node until it closes its port. Returns its last write, which it must have handed over."""
+        recipients = self.truth.handover_recipients(node, time.monotonic())
+        with self._transition([node], Status.DOWN):
+            last_write = self.observer.write_while_stopping(node, self.engine.stop)
+            if recipients:
+                self.truth.record_handover(node, recipients, time.monotonic())
+        self._check_clean_exit(node)
+        return last_write
+
+    def blackout(self, *nodes: int) -> None:
+        """Kills all nodes, and starts them disconnected, so that each shows what its own disk has.
+
+        Pauses the writers, because a later write would hide a loss. The caller must reconnect the nodes and resume the
+        writers.
         """
-        self.apply("kill", nodes)
-        self.watch.pause_writers()
+        self.kill(*nodes)
+        self.observer.pause_writers()
         for node in nodes:
             self.engine.disconnect(node)
-            self._change((node,), lambda: self.engine.start(node), UP, _side((node,)), new_process=True)
-
-    def rotate(self, _nodes):
-        """Other faults go on meanwhile, and those of single nodes may last for longer than this."""
-        self.rotations.append(self.report.thread("that changes the key", self.keys.rotate))
-        self.rotations[-1].start()
-
-    def wipe(self, nodes):
-        self.engine.wipe(*nodes)
-
-    def shape(self, nodes, loss, delay):
-        """Loss and delay do not change who is reachable."""
-        self.engine.shape(*nodes, int(loss.rstrip("%")), int(delay.rstrip("ms")), self.seed)
-
-    def clear(self, nodes):
-        self.engine.clear(*nodes)
-
-    def skew(self, nodes, seconds):
-        self.engine.skews[nodes[0]] = int(seconds.rstrip("s"))
-        self.restart(nodes)
-
-    def sync(self, nodes):
-        seconds = self.engine.skews.pop(nodes[0])
-        self.stop(nodes)
-        if not clock.shows(self.engine.logs(*nodes), seconds):
-            self.report.failure(f"the clock of n{nodes[0] + 1} was not wrong by {seconds} s")
-        self.apply("start", nodes)
+            self.start(node, side=own_side(node))
 
 
-def _side(nodes):
-    """A number that only these nodes have while they are cut off."""
-    return 1 + min(nodes)
+def own_side(*nodes: int) -> int:
+    """A side of the network on which only these nodes are."""
+    return MAIN_SIDE + 1 + min(nodes)

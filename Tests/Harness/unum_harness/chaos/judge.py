@@ -1,309 +1,261 @@
-"""Takes what was observed of the nodes, and says which promises it breaks.
+"""Compares the nodes' responses with the ground truth, and reports the guarantees that they break.
 
-The judge sends no requests and knows no engine, so a test can hand it whatever a faulty node might return.
+The judge sends no requests and knows no engine, so a test can give it whatever a faulty node might return.
 
-A single wrong list of members proves nothing: nodes refute suspicions under loss, and machines stall. So a list may be wrong
-for a while after each change of either of the two nodes concerned, and now and then later. The same goes for reads without a
-response, and for /readyz. But a wrong value is a violation at once: no delay can explain a value that nobody wrote, or a stamp
-that goes down.
+Some wrong responses are tolerated for a while (see `tolerance.py`). A wrong value is a violation at once, because no
+delay can explain a value that nobody wrote, or a stamp that goes down.
 """
 
-import statistics
 import threading
+from collections.abc import Sequence
 from dataclasses import dataclass
 
-from unum_harness.chaos import queries
-from unum_harness.chaos.engines.base import UDP_PORT
-from unum_harness.chaos.truth import CHANGING, DOWN, NEVER, UP
-
-# The stamp that every cluster begins with.
-FIRST = (0, 42)
-ALIVE, GONE = {"alive"}, {"dead", "left", "replaced", None}
+from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.detection import DetectionJudge
+from unum_harness.chaos.nodes import INITIAL_STAMP, node_name
+from unum_harness.chaos.queries import Contradiction, Member, QueryError, Refused
+from unum_harness.chaos.report import Kind, Report
+from unum_harness.chaos.tolerance import Check, Tolerance
+from unum_harness.chaos.truth import LONG_AGO, State, Truth
+from unum_harness.stamp import Stamp
 
 
 @dataclass(frozen=True)
-class Observation:
-    """A node's responses, and what was true when it was asked."""
+class Request:
+    """The ground truth at the moment when a request was sent to a node."""
 
     node: int
-    states: list
-    required: tuple
-    # The stamp, or why /get gave none.
-    stamp: tuple | queries.NoResponse = FIRST
-    members: tuple = ()
-    live: int = 200
-    ready: int = 200
-    why: str = ""
-    # Why /members, /livez or /readyz got no response; then their fields mean nothing.
-    failure: Exception = None
+    sent_at: float
+    states: list[State]
+    # The node's lower bound.
+    required: Stamp | None
+
+    @property
+    def node_name(self) -> str:
+        return node_name(self.node)
+
+    @property
+    def state(self) -> State:
+        return self.states[self.node]
 
 
-class Streak:
-    """How long something was wrong without a break, while the states involved stayed the same."""
+@dataclass(frozen=True)
+class Health:
+    """A node's responses to /members, /livez and /readyz."""
 
-    def __init__(self):
-        self.epochs = None
-        self.wrong_since = None
-        self.was_right = False
-        self.told = False
+    members: Sequence[Member]
+    livez_status: int
+    readyz_status: int
+    readyz_text: str
 
-    def record(self, epochs, since, is_right, now):
-        """Records a check; returns how long it has been wrong, and whether it is right for the first time.
-
-        Something that was never right has been wrong since the last change, not just since the first check.
-        """
-        if epochs != self.epochs:
-            self.epochs, self.wrong_since, self.was_right, self.told = epochs, since, False, False
-        if is_right:
-            became_right, self.wrong_since = not self.was_right, None
-            self.was_right = True
-            return 0.0, became_right
-        if self.wrong_since is None:
-            self.wrong_since = now
-        return now - self.wrong_since, False
+    @property
+    def is_ready(self) -> bool:
+        return self.readyz_status == 200
 
 
-class Written:
-    """All values that clients tried to write. Each is random and sent once, so it can have only one generation.
+@dataclass
+class Observation:
+    """The results of polling a node once. A missing result has an error instead."""
 
-    Every write raises the generation by one, and nothing else does. So there are never more generations than attempts.
-    """
+    stamp: Stamp | None = None
+    stamp_error: QueryError | None = None
+    health: Health | None = None
+    health_error: QueryError | None = None
 
-    def __init__(self):
-        self.generations = {}
-        self.lock = threading.Lock()
 
-    def attempt(self, value):
-        with self.lock:
-            self.generations.setdefault(value, None)
+class WrittenValues:
+    """All values that clients tried to write. Each is random and sent once, so it can have only one generation."""
 
-    def refuse(self, value):
-        """A node said that it has not written this value, so no generation fits it."""
-        with self.lock:
-            self.generations[value] = -1
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._attempted: set[int] = set()
+        self._refused: set[int] = set()
+        self._generation_by_value: dict[int, int] = {}
 
-    def can_be(self, stamp):
-        """Whether an honest cluster can have this stamp. The first time that a value is seen settles its generation."""
+    def record_attempt(self, value: int) -> None:
+        with self._lock:
+            self._attempted.add(value)
+
+    def record_refusal(self, value: int) -> None:
+        """Records a node's promise that it has not written the value."""
+        with self._lock:
+            self._refused.add(value)
+
+    def is_possible(self, stamp: Stamp) -> bool:
+        """Whether a correct cluster can have this stamp. The first stamp with a value fixes that value's generation."""
+        if stamp == INITIAL_STAMP:
+            return True
         # No client sets a timer.
-        generation, value, *timer = stamp
-        with self.lock:
-            if stamp == FIRST or timer or value not in self.generations:
-                return stamp == FIRST
-            if self.generations[value] is None and 0 < generation <= len(self.generations):
-                self.generations[value] = generation
-            return self.generations[value] == generation
+        if stamp.timer:
+            return False
+        with self._lock:
+            if stamp.value not in self._attempted or stamp.value in self._refused:
+                return False
+            # Only a write raises the generation, and only by one.
+            if not 1 <= stamp.generation <= len(self._attempted):
+                return False
+            first_generation = self._generation_by_value.setdefault(stamp.value, stamp.generation)
+            return stamp.generation == first_generation
 
 
 class Judge:
-    """`violation(kind, text)` is called once for each fault. Each node's observations must come from one thread."""
+    """All observations of one node must come from the same thread."""
 
-    def __init__(self, truth, bounds, addresses, violation):
-        self.truth, self.bounds, self.violation = truth, bounds, violation
-        self.locate(addresses)
-        self.written = Written()
-        self.streaks = {}
-        # For each node and what it was asked, which may be another node: the responses since the first right one, and how many
-        # of them were wrong.
-        self.responses = {}
-        self.told = set()
-        # When each node's last process that became ready was first seen so.
-        self.ready_at = [float("-inf")] * len(addresses)
-        # When each node was last seen to reach nobody.
-        self.alone = [float("-inf")] * len(addresses)
-        # For each direction: how long others took to notice, and who noticed whom.
-        self.slowest = {"alive": None, "ended": None, "gone": None, "alone": None}
-        # For each process that ended, how long the others took to notice.
-        self.ends = {}
-        # The directions in which something lasted longer than its bound, so that a node could miss it.
-        self.outlasted = set()
-        self.observations = [0] * len(addresses)
+    def __init__(self, truth: Truth, bounds: Bounds, report: Report, member_addresses: Sequence[str] = ()) -> None:
+        self.truth = truth
+        self.bounds = bounds
+        self.report = report
+        # Each node's address, as the member lists show it.
+        self.member_addresses = member_addresses
+        self.written = WrittenValues()
+        self.detection = DetectionJudge(truth, bounds, report)
+        self.observation_counts = [0 for _ in truth.nodes]
+        self._tolerance = Tolerance(bounds, report)
+        # For each node, the last time that a new process of it became ready.
+        self._became_ready_at = [LONG_AGO for _ in truth.nodes]
 
-    def locate(self, addresses):
-        """Notes the address of each node."""
-        self.by_address = {f"{address}:{UDP_PORT}": node for node, address in enumerate(addresses)}
+    def begin_request(self, node: int, now: float) -> Request:
+        return Request(node, now, self.truth.states(), self.truth.required(node, now))
 
     # Writes.
 
-    def wrote(self, node, before, required, value, result, asked, now):
-        """The result of a write is a stamp or an error. `before` is the node's state when it was asked."""
-        is_settled = self.truth.view()[node].epoch == before.epoch
-        if isinstance(result, queries.NoResponse):
-            if self._may_wait(node, asked):
-                return
-            # A process that starts or wakes up may need a moment until it responds. But once it does, it takes writes.
-            if is_settled and (isinstance(result, queries.Refused) or asked - before.since >= self.bounds.response):
-                self.violation("refused", f"n{node + 1} is {before} and took no write: {result}")
+    def check_confirmed_write(self, request: Request, value: int, stamp: Stamp, now: float) -> None:
+        if stamp.value != value or not self.written.is_possible(stamp):
+            self.report.violation(Kind.INVENTED, f"{request.node_name} was given {value} and confirmed {stamp.parts}")
             return
-        if result[1] != value or not self.written.can_be(result):
-            return self.violation("invented", f"n{node + 1} was given {value} and confirmed {result}")
-        self.truth.acknowledge(node, before.epoch, result, now)
-        # A greater value in the same generation would take the place of the write that the node held.
-        if is_settled and required and result[0] <= required[0]:
-            self.violation(
-                "behind", f"n{node + 1} confirmed a write as {result}, though it held {required} or a greater one"
+        self.truth.record_write(request.node, request.state.epoch, stamp, now)
+        if request.required is None or self.truth.has_changed(request.node, request.state):
+            return
+        # A greater stamp is not enough: in the same generation, it would take the place of the previous write.
+        if stamp.generation <= request.required.generation:
+            self.report.violation(
+                Kind.BEHIND,
+                f"{request.node_name} confirmed a write as {stamp.parts}, "
+                f"though it held {request.required.parts} or a greater one",
             )
+
+    def check_failed_write(self, request: Request, error: QueryError) -> None:
+        if self.truth.has_changed(request.node, request.state):
+            return
+        if self._may_await_quorum(request.node, request.sent_at):
+            return
+        # A process that starts or resumes may need a moment to respond. But once it responds, it must take writes.
+        must_respond = request.sent_at - request.state.since >= self.bounds.response
+        if must_respond or isinstance(error, Refused):
+            self.report.violation(Kind.REFUSED, f"{request.node_name} is {request.state} and took no write: {error}")
+
+    def _may_await_quorum(self, node: int, time: float) -> bool:
+        """Whether a new process may still refuse requests at this time, because it has lacked a majority.
+
+        With a value on its disk, a process waits for a minute at most, but no fault lasts that long.
+        """
+        state = self.truth.state(node)
+        was_ready = state.started_at <= self._became_ready_at[node] <= time
+        always_had_quorum = state.quorum_since <= state.started_at
+        had_time_to_join = state.quorum_since <= time - self.bounds.ready
+        return not (was_ready or always_had_quorum or had_time_to_join)
 
     # Events.
 
-    def sent(self, node, watcher, seen, stamp):
-        """A node sent `stamp` to a watcher whose last stamp, from this node or another, was `seen`."""
-        text = f"n{node + 1} sent {stamp} to watcher {watcher}"
-        if not self.written.can_be(stamp):
-            self._tell_once("invented", node, f"watcher {watcher}", f"{text}, which nobody wrote")
-        if stamp < seen:
-            self._tell_once("backwards", node, f"watcher {watcher}", f"{text}, which had {seen}")
+    def check_event(self, node: int, watcher: int, previous: Stamp, stamp: Stamp) -> None:
+        """Checks a stamp that a node sent to a watcher. The previous stamp may have come from another node."""
+        text = f"{node_name(node)} sent {stamp.parts} to watcher {watcher}"
+        key = (node, "watcher", watcher)
+        if not self.written.is_possible(stamp):
+            self._tolerance.report_once(Kind.INVENTED, f"{text}, which nobody wrote", key)
+        if stamp < previous:
+            self._tolerance.report_once(Kind.BACKWARDS, f"{text}, which had {previous.parts}", key)
 
     # Reads.
 
-    def observe(self, observation, now):
-        node, state = observation.node, observation.states[observation.node]
-        current = self.truth.view()
-        if current[node].epoch != state.epoch:
+    def observe(self, request: Request, observation: Observation, now: float) -> None:
+        if self.truth.has_changed(request.node, request.state):
             return
-        check = lambda what, kind, since, is_right, text, bound: self._check(
-            (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound
-        )
-        if isinstance(observation.stamp, queries.Contradiction):
-            self.observations[node] += 1
-            return self._tell_once(
-                "invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}"
-            )
-        has_stamp = isinstance(observation.stamp, tuple)
-        # A node that waits and holds no value has nothing to return for /get.
-        is_excused = observation.required is None and self._may_wait(node, now)
-        failure = observation.failure or (None if has_stamp or is_excused else observation.stamp)
-        responds, text = failure is None, f"does not answer: {failure}"
-        has_responded, _ = check("response", "silent", state.since, responds, text, self.bounds.response)
-        if has_responded:
-            self._count(node, "response", "silent", responds, f"n{node + 1} {text}")
-        if failure:
+        if isinstance(observation.stamp_error, Contradiction):
+            self.observation_counts[request.node] += 1
+            text = f"{request.node_name} contradicts itself: {observation.stamp_error}"
+            self._tolerance.report_once(Kind.INVENTED, text, key=(request.node, "contradiction"))
             return
-        self.observations[node] += 1
-        if has_stamp:
-            self._check_value(check, observation, state, now)
-        check("livez", "unready", now, observation.live == 200, f"is {state}, and /livez answers {observation.live}", 0)
-        self._check_ready(check, observation, current[node], now)
-        self._check_members(observation, current, now)
+        error = self._unexcused_error(request, observation, now)
+        self._check_responsiveness(request, error, now)
+        if error:
+            return
 
-    def _check_value(self, check, observation, state, now):
-        is_written = self.written.can_be(observation.stamp)
-        if is_written:
-            self.truth.saw(observation.node, state.epoch, observation.stamp, now)
-        is_enough = observation.required is None or observation.stamp >= observation.required
-        check(
-            "value",
-            "lost",
-            now,
-            is_enough,
-            f"holds {observation.stamp} but must hold {observation.required} or a greater one",
-            0,
-        )
-        check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
+        self.observation_counts[request.node] += 1
+        if observation.stamp:
+            self._check_stamp(request, observation.stamp, now)
+        if observation.health:
+            self._check_liveness(request, observation.health)
+            self._check_readiness(request, observation.health, now)
+            self._check_members(request, observation.health.members, now)
 
-    def _check_ready(self, check, observation, state, now):
-        """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""
-        node, is_ready = observation.node, observation.ready == 200
-        text = f"is {state}, and /readyz answers {observation.ready}: {observation.why}"
-        if self.ready_at[node] >= state.started_at:
-            check("readyz", "unready", now, is_ready, text, self.bounds.ready)
-            self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
-        elif is_ready:
-            self.ready_at[node] = now
-        elif (waited := now - state.quorum_since) >= self.bounds.ready:
-            self._tell_once("unready", node, ("start", state.started_at), f"n{node + 1} {text} ({waited:.1f} s)")
+    def _unexcused_error(self, request: Request, observation: Observation, now: float) -> QueryError | None:
+        if observation.health_error:
+            return observation.health_error
+        # A node that waits for a majority and has no value yet cannot serve /get.
+        if request.required is None and self._may_await_quorum(request.node, now):
+            return None
+        return observation.stamp_error
 
-    def _may_wait(self, node, asked):
-        """Whether a process may refuse a request because it has not been ready yet, and has lacked a majority.
+    def _check_responsiveness(self, request: Request, error: QueryError | None, now: float) -> None:
+        text = f"{request.node_name} does not answer: {error}"
+        check = Check(key=(request.node, "response"), is_right=error is None, time=now, text=text)
+        streak = self._tolerance.streak(check.key, request.state.epoch, request.state.since)
+        had_responded = streak.has_been_right
+        self._tolerance.limit_duration(Kind.SILENT, check, streak, self.bounds.response)
+        if had_responded:
+            self._tolerance.limit_error_rate(Kind.SILENT, check)
 
-        Once a majority is within its reach, it needs a moment to meet it. With a value on its disk it waits for a minute at
-        most, but no fault lasts that long.
-        """
-        state = self.truth.view()[node]
-        was_ready = state.started_at <= self.ready_at[node] <= asked
-        return not was_ready and state.quorum_since > max(state.started_at, asked - self.bounds.ready)
+    def _check_stamp(self, request: Request, stamp: Stamp, now: float) -> None:
+        key = (request.node, "stamp", request.state.epoch)
+        if request.required and stamp < request.required:
+            text = f"{request.node_name} holds {stamp.parts} but must hold {request.required.parts} or a greater one"
+            self._tolerance.report_once(Kind.LOST, text, key)
+        if self.written.is_possible(stamp):
+            self.truth.record_read(request.node, request.state.epoch, stamp, now)
+        else:
+            text = f"{request.node_name} holds {stamp.parts}, which nobody wrote"
+            self._tolerance.report_once(Kind.INVENTED, text, key)
 
-    def _check_members(self, observation, current, now):
-        node, statuses = observation.node, {}
-        for member in observation.members:
-            address, status, stamp = member["address"], member["status"], (member["generation"], member["value"])
-            subject = self.by_address.get(address)
-            if subject is None or subject in statuses:
-                why = "does not exist" if subject is None else "it lists already"
-                self._tell_once("phantom", node, address, f"n{node + 1} lists {address} as {status}, which {why}")
+    def _check_liveness(self, request: Request, health: Health) -> None:
+        if health.livez_status != 200:
+            text = f"{request.node_name} is {request.state}, and /livez answers {health.livez_status}"
+            self._tolerance.report_once(Kind.UNREADY, text, key=(request.node, "livez", request.state.epoch))
+
+    def _check_readiness(self, request: Request, health: Health, now: float) -> None:
+        """A process must become ready soon after it reaches a majority. Later it may be unready briefly and rarely."""
+        node = request.node
+        state = request.state
+        text = f"{request.node_name} is {state}, and /readyz answers {health.readyz_status}: {health.readyz_text}"
+        was_ready = self._became_ready_at[node] >= state.started_at
+        if was_ready:
+            check = Check(key=(node, "readyz"), is_right=health.is_ready, time=now, text=text)
+            streak = self._tolerance.streak(check.key, state.epoch, since=now)
+            self._tolerance.limit_duration(Kind.UNREADY, check, streak, self.bounds.ready)
+            self._tolerance.limit_error_rate(Kind.UNREADY, check)
+        elif health.is_ready:
+            self._became_ready_at[node] = now
+        else:
+            # The current state, because a peer's fault may have ended the quorum since the request.
+            seconds_with_quorum = now - self.truth.state(node).quorum_since
+            if seconds_with_quorum >= self.bounds.ready:
+                key = (node, "start", state.started_at)
+                self._tolerance.report_once(Kind.UNREADY, f"{text} ({seconds_with_quorum:.1f} s)", key)
+
+    def _check_members(self, request: Request, members: Sequence[Member], now: float) -> None:
+        listed_statuses: dict[int, str] = {}
+        for member in members:
+            key = (request.node, "member", member.address)
+            listing = f"{request.node_name} lists {member.address} as {member.status}"
+            if member.address not in self.member_addresses:
+                self._tolerance.report_once(Kind.PHANTOM, f"{listing}, which does not exist", key)
                 continue
-            statuses[subject] = status
-            if None not in stamp and not self.written.can_be(stamp):
-                text = f"n{node + 1} says that n{subject + 1} holds {stamp}, which nobody wrote"
-                self._tell_once("invented", node, address, text)
-        observer = observation.states[node]
-        if not any(observer.reaches(state) for other, state in enumerate(observation.states) if other != node):
-            self.alone[node] = now
-        for subject, state in enumerate(observation.states):
-            # If the subject changed while we asked, either response is right. The same goes for a mute node: it hears that
-            # others are alive, but none of them acknowledges its pings.
-            is_open = (
-                current[subject].epoch != state.epoch
-                or state.name == CHANGING
-                or (observer.is_mute and state.name == UP)
-            )
-            if subject != node and not is_open:
-                self._check_pair(node, subject, observer, state, statuses.get(subject), now)
-
-    def _check_pair(self, node, subject, observer, state, status, now):
-        is_reachable = observer.reaches(state)
-        is_right = status in (ALIVE if is_reachable else GONE)
-        # A healthy node is alone, too, if all others are cut off, and its local health takes a while to recover.
-        is_alone = not is_reachable and (observer.is_cut_off or now - self.alone[node] < self.bounds.members)
-        bound = self.bounds.members_alone(len(self.observations)) if is_alone else self.bounds.members
-        since = max(state.since, observer.since, self.truth.introduced_at(node, subject) if is_reachable else 0.0)
-        if since == NEVER:
-            return
-        text = f"n{node + 1} is {observer} and lists n{subject + 1}, which is {state}, as {status or 'unknown'}"
-        was_right, became_right = self._check(
-            (node, subject), "unaware", (observer.epoch, state.epoch, since), since, is_right, now, text, bound
-        )
-        # The kernel says when a process ends; a node that is paused or cut off says nothing.
-        loss = "alone" if is_alone else "ended" if state.name == DOWN else "gone"
-        direction = "alive" if is_reachable else loss
-        if now - since >= bound:
-            self.outlasted.add(direction)
-        if became_right:
-            this = now - since, f"by n{node + 1} of n{subject + 1}"
-            self.slowest[direction] = max(self.slowest[direction] or this, this)
-            if direction == "ended":
-                self.ends.setdefault((subject, state.epoch), []).append(now - since)
-        if was_right:
-            self._count(node, subject, "mistaken", is_right, text)
-
-    def judge_ends(self):
-        """Once the run is over: whether ended processes were noticed as soon as they should be."""
-        times = [time for end in self.ends.values() for time in end]
-        if len(self.ends) >= self.bounds.ends and (median := statistics.median(times)) > self.bounds.members_ended:
-            self.violation(
-                "unnoticed", f"half of the nodes noticed the end of a process only after {median:.1f} s or more"
-            )
-
-    def _count(self, node, what, kind, is_right, text):
-        """Counts a response that came after the first right one."""
-        responses, wrong = self.responses.get((node, what), (0, 0))
-        self.responses[node, what] = responses, wrong = responses + 1, wrong + (not is_right)
-        if not is_right and responses >= self.bounds.responses and wrong > responses * self.bounds.mistaken:
-            self._tell_once(kind, node, what, f"{text}, and was wrong in {wrong} of {responses} answers")
-
-    # What all checks share.
-
-    def _check(self, key, kind, epochs, since, is_right, now, text, bound):
-        """Returns whether it was right before in these epochs, and whether it is so for the first time."""
-        streak = self.streaks.setdefault(key, Streak())
-        was_right = streak.epochs == epochs and streak.was_right
-        wrong_for, became_right = streak.record(epochs, since, is_right, now)
-        if not is_right and wrong_for >= bound and not streak.told:
-            streak.told = True
-            self.violation(kind, f"{text} ({wrong_for:.1f} s)" if bound else text)
-        return was_right, became_right
-
-    def _tell_once(self, kind, node, what, text):
-        """Reports a fault only once, however often the node repeats it."""
-        if (kind, node, what) not in self.told:
-            self.told.add((kind, node, what))
-            self.violation(kind, text)
+            peer = self.member_addresses.index(member.address)
+            if peer in listed_statuses:
+                self._tolerance.report_once(Kind.PHANTOM, f"{listing}, which it lists already", key)
+                continue
+            listed_statuses[peer] = member.status
+            if member.stamp and not self.written.is_possible(member.stamp):
+                text = f"{request.node_name} says that {node_name(peer)} holds {member.stamp.parts}, which nobody wrote"
+                self._tolerance.report_once(Kind.INVENTED, text, key)
+        self.detection.observe(request.node, request.states, listed_statuses, now)

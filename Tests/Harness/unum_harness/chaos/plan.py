@@ -1,132 +1,235 @@
-"""What goes wrong, and when: a pure function of the seed.
+"""Plans which faults a run injects, and when. All times are in seconds.
 
-The plan is made before the run and does not depend on anything in it, so a seed gives the same faults at the same times
-on every machine. How the nodes react differs from run to run; which faults they meet does not.
+The plan is a pure function of the random seed, so a seed gives the same faults at the same times on every machine.
+Tests rely on particular seeds: adding or reordering a random draw changes the faults that they meet.
 """
 
+import enum
 import heapq
-import operator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
+from random import Random
 
 from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.nodes import node_name
 
-# The weight of each kind of fault. Clusters exist because of kills and cuts; the others are rarer.
-FAULTS = {
-    "kill": 4,  # SIGKILL; started again when the fault ends
-    "stop": 2,  # SIGTERM; it leaves, and is started again when the fault ends
-    "restart": 2,  # SIGTERM, and started again at once
-    "pause": 3,  # frozen: it handles no packet, and then all of them at once
-    "disconnect": 3,  # off the gossip network; clients still reach it
-    "forget": 1,  # disconnected and then killed: what was written only there is gone
-    "shape": 3,  # datagrams are lost both ways, and arrive late and reordered
-    "split": 3,  # several nodes still reach each other, but nobody else
-    "deafen": 1,  # packets leave the node, but none arrives
-    "mute": 1,  # packets arrive at the node, but none leaves it
-    "skew": 2,  # restarted with its clock an hour off, and with the right one when the fault ends
-}
 
-# Some faults are over before the others can declare the node dead. The longer ones outlast the bound within which all must
-# have noticed, or that would never be checked.
-SHORT = (0.3, 1.5)
-LONG = (9.0, 13.0)
-# A node that is cut off may take longer to notice, especially in a large cluster. So each run begins with one of these cuts,
-# which outlasts that bound by BEYOND seconds. The cut leaves less room for other faults, so it happens only if the bound is
-# at most the share ALONE of the run.
-CUTS = ["disconnect", "forget", "split", "deafen"]
-BEYOND, ALONE = (1.0, 3.0), 0.6
-# How long a node is left alone after a fault: now and then long enough for all to see it alive for the whole bound.
-REST = (1.0, 12.0)
-# If nodes have disks, the rough interval in seconds at which all of them are killed at once.
-BLACKOUT = 15
-# If nodes encrypt their datagrams, the rough interval in seconds at which the cluster gets a new key.
-ROTATION = 20
-# A wrong time zone or a suspended virtual machine puts a clock off by an hour. Nodes promise to tolerate a day.
-SKEW = 3600
+class Action(enum.StrEnum):
+    KILL = "kill"  # Send SIGKILL.
+    STOP = "stop"  # Send SIGTERM, so that the node leaves.
+    START = "start"
+    RESTART = "restart"  # Stop, and start again at once.
+    PAUSE = "pause"  # Freeze the process. Its packets queue up.
+    RESUME = "resume"
+    DISCONNECT = "disconnect"  # Take the node off the gossip network. Clients still reach it.
+    CONNECT = "connect"
+    REPLACE = "replace"  # Kill a disconnected node, connect it, and start it.
+    SHAPE = "shape"  # Drop, delay and reorder some packets.
+    CLEAR = "clear"
+    SPLIT = "split"  # Let the nodes reach only each other.
+    DEAFEN = "deafen"  # Drop all incoming packets.
+    MUTE = "mute"  # Drop all outgoing packets.
+    HEAL = "heal"
+    SKEW = "skew"  # Restart with a wrong clock.
+    SYNC = "sync"  # Restart with the right clock.
+    WIPE = "wipe"  # Empty the disk of a node that is down.
+    BLACKOUT = "blackout"  # Kill all nodes at once, and start them again.
+    ROTATE = "rotate"  # Change the cluster's key.
+    RECOVER = "recover"  # Wait until every node takes writes.
+
+
+class Fault(enum.Enum):
+    """A fault is an action that begins it, and usually another that ends it."""
+
+    KILL = (Action.KILL, Action.START)
+    STOP = (Action.STOP, Action.START)
+    RESTART = (Action.RESTART, None)
+    PAUSE = (Action.PAUSE, Action.RESUME)
+    DISCONNECT = (Action.DISCONNECT, Action.CONNECT)
+    # Loses the writes that the node took while it was disconnected, unless it has a disk.
+    FORGET = (Action.DISCONNECT, Action.REPLACE)
+    SHAPE = (Action.SHAPE, Action.CLEAR)
+    SPLIT = (Action.SPLIT, Action.HEAL)
+    DEAFEN = (Action.DEAFEN, Action.HEAL)
+    MUTE = (Action.MUTE, Action.HEAL)
+    SKEW = (Action.SKEW, Action.SYNC)
+    WIPE = (Action.WIPE, None)
+    BLACKOUT = (Action.BLACKOUT, None)
+
+    def __init__(self, begin_action: Action, end_action: Action | None) -> None:
+        self.begin_action = begin_action
+        self.end_action = end_action
 
 
 @dataclass(frozen=True, order=True)
 class Step:
-    """One thing to do to one node, or to several at once."""
+    """One action, on one node or on several at once."""
 
     time: float
-    nodes: tuple
-    action: str
-    parameters: tuple = field(default=())
+    nodes: tuple[int, ...]
+    action: Action
+    # Only for `SHAPE`.
+    loss_percent: int = 0
+    delay_ms: int = 0
+    # Only for `SKEW`.
+    skew_seconds: int = 0
 
-    def __str__(self):
-        return " ".join(
-            filter(None, [self.action, ",".join(f"n{node + 1}" for node in self.nodes), *map(str, self.parameters)])
-        )
-
-
-def make(rng, nodes, seconds, bounds=Bounds()):
-    """All steps of a run, in order. At any time at least one node has no fault."""
-    steps, busy_until, now = [], [0.0] * nodes, 1.0
-    alone = bounds.members_alone(nodes)
-    if alone <= seconds * ALONE:
-        # The bound on what a node says about another counts from the last change of either, so a second node gets no fault for as
-        # long.
-        hit, spared = rng.sample(range(nodes), 2)
-        end = now + alone + rng.uniform(*BEYOND)
-        steps += steps_of(rng, rng.choice(CUTS), (hit,), now, end)
-        busy_until[hit] = busy_until[spared] = end
-    # About half of the nodes are in trouble at any time.
-    gap = (sum(LONG) + sum(SHORT)) / 4 / nodes * 2
-    while now < seconds - 1:
-        idle = [node for node in range(nodes) if busy_until[node] <= now]
-        in_trouble = nodes - len(idle)
-        if idle and in_trouble < nodes - 1:
-            kind = rng.choices(list(FAULTS), weights=list(FAULTS.values()))[0]
-            end = min(now + rng.uniform(*(SHORT if rng.random() < 0.4 else LONG)), seconds)
-            most = min(nodes - 1 - in_trouble, len(idle))
-            # A group needs two. Where only one is left, it is cut off alone.
-            size = rng.randint(2, most) if kind == "split" and most > 1 else 1
-            hit = tuple(sorted(rng.sample(idle, size)))
-            steps += steps_of(rng, kind, hit, now, end)
-            for node in hit:
-                busy_until[node] = (now if kind == "restart" else end) + rng.uniform(*REST)
-        now += rng.expovariate(1 / gap)
-    return sorted(steps)
+    def __str__(self) -> str:
+        words = [str(self.action)]
+        if self.nodes:
+            words.append(",".join(map(node_name, self.nodes)))
+        if self.action == Action.SHAPE:
+            words.append(f"{self.loss_percent}% {self.delay_ms}ms")
+        if self.action == Action.SKEW:
+            words.append(f"{self.skew_seconds:+d}s")
+        return " ".join(words)
 
 
-def make_with_blackouts(rng, nodes, seconds, bounds=Bounds()):
-    """The same in several parts. Between two of them, when all other faults are over, all nodes are killed at once."""
-    parts = max(2, round(seconds / BLACKOUT))
-    length, steps = seconds / parts, []
-    for begin in (part * length for part in range(parts)):
-        if begin:
-            steps.append(Step(begin, tuple(range(nodes)), "blackout"))
-        steps += [replace(step, time=begin + step.time) for step in make(rng, nodes, length, bounds)]
+@dataclass(frozen=True)
+class Uniform:
+    """A uniform distribution."""
+
+    low: float
+    high: float
+
+    @property
+    def mean(self) -> float:
+        return (self.low + self.high) / 2
+
+    def draw(self, rng: Random) -> float:
+        return rng.uniform(self.low, self.high)
+
+
+# Clusters exist to survive crashes and partitions, so those are the most frequent faults.
+FAULT_WEIGHTS = {
+    Fault.KILL: 4,
+    Fault.STOP: 2,
+    Fault.RESTART: 2,
+    Fault.PAUSE: 3,
+    Fault.DISCONNECT: 3,
+    Fault.FORGET: 1,
+    Fault.SHAPE: 3,
+    Fault.SPLIT: 3,
+    Fault.DEAFEN: 1,
+    Fault.MUTE: 1,
+    Fault.SKEW: 2,
+}
+# No fault begins this close to the start or the end of a run.
+MARGIN = 1.0
+# A short fault ends before the peers can declare the node dead.
+SHORT_FAULT = Uniform(0.3, 1.5)
+SHORT_FAULT_SHARE = 0.4
+# A long fault outlasts the bound within which all peers must notice it. Otherwise that bound would never be checked.
+LONG_FAULT = Uniform(9.0, 13.0)
+# A node's time between two faults. It is sometimes long enough to check the bound for noticing the node's return.
+REST = Uniform(1.0, 12.0)
+# Roughly this share of the nodes has a fault at any time.
+FAULTY_SHARE = 0.5
+
+# An isolated node has a longer bound, especially in a large cluster. To check that bound, a run begins with one of
+# these faults, which outlasts the bound by the overtime.
+ISOLATING_FAULTS = [Fault.DISCONNECT, Fault.FORGET, Fault.SPLIT, Fault.DEAFEN]
+ISOLATION_OVERTIME = Uniform(1.0, 3.0)
+# The isolation leaves less room for other faults, so it is skipped if its bound exceeds this share of the run.
+MAXIMUM_ISOLATION_SHARE = 0.6
+
+BLACKOUT_INTERVAL = 15
+ROTATION_INTERVAL = 20
+LOSS_PERCENTAGES = [10, 20, 30]
+DELAYS_MS = [0, 5, 20, 50]
+# A wrong time zone or a suspended virtual machine puts a clock off by an hour. Nodes promise to tolerate a day.
+SKEWS = [-3600, 3600]
+
+
+def make(rng: Random, node_count: int, seconds: float) -> list[Step]:
+    """All steps of a run, in order. At any time, at least one node has no fault."""
+    planner = _Planner(rng, node_count, seconds)
+    now = MARGIN
+    planner.add_long_isolation(now)
+
+    typical_duration = (LONG_FAULT.mean + SHORT_FAULT.mean) / 2
+    mean_gap = typical_duration / (node_count * FAULTY_SHARE)
+    while now < seconds - MARGIN:
+        planner.add_random_fault(now)
+        now += rng.expovariate(1 / mean_gap)
+    return sorted(planner.steps)
+
+
+class _Planner:
+    def __init__(self, rng: Random, node_count: int, seconds: float) -> None:
+        self.rng = rng
+        self.nodes = range(node_count)
+        self.seconds = seconds
+        self.steps: list[Step] = []
+        # For each node, the earliest time of its next fault.
+        self.busy_until = [0.0] * node_count
+
+    def add_long_isolation(self, now: float) -> None:
+        bound = Bounds().members_when_isolated(len(self.nodes))
+        if bound > self.seconds * MAXIMUM_ISOLATION_SHARE:
+            return
+        isolated, peer = self.rng.sample(self.nodes, 2)
+        end = now + bound + ISOLATION_OVERTIME.draw(self.rng)
+        fault = self.rng.choice(ISOLATING_FAULTS)
+        self.steps += steps_of(self.rng, fault, (isolated,), now, end)
+        self.busy_until[isolated] = end
+        # The bound for a pair of nodes starts anew when either changes, so one peer gets no fault meanwhile.
+        self.busy_until[peer] = end
+
+    def add_random_fault(self, now: float) -> None:
+        idle_nodes = [node for node in self.nodes if self.busy_until[node] <= now]
+        if len(idle_nodes) <= 1:
+            return
+        [fault] = self.rng.choices(list(FAULT_WEIGHTS), weights=list(FAULT_WEIGHTS.values()))
+        duration = SHORT_FAULT if self.rng.random() < SHORT_FAULT_SHARE else LONG_FAULT
+        end = min(now + duration.draw(self.rng), self.seconds)
+        targets = self._choose_targets(fault, idle_nodes)
+        self.steps += steps_of(self.rng, fault, targets, now, end)
+
+        rest_begins = end if fault.end_action else now
+        for node in targets:
+            self.busy_until[node] = rest_begins + REST.draw(self.rng)
+
+    def _choose_targets(self, fault: Fault, idle_nodes: list[int]) -> tuple[int, ...]:
+        """Chooses one node, or for a split several if possible. One idle node is always spared."""
+        maximum_count = len(idle_nodes) - 1
+        count = 1
+        if fault == Fault.SPLIT and maximum_count >= 2:
+            count = self.rng.randint(2, maximum_count)
+        return tuple(sorted(self.rng.sample(idle_nodes, count)))
+
+
+def make_with_blackouts(rng: Random, node_count: int, seconds: float) -> list[Step]:
+    """Several short plans in a row. Between two of them, when all other faults have ended, comes a blackout."""
+    part_count = max(2, round(seconds / BLACKOUT_INTERVAL))
+    part_seconds = seconds / part_count
+    steps = []
+    for part in range(part_count):
+        offset = part * part_seconds
+        if part > 0:
+            steps.append(Step(offset, tuple(range(node_count)), Action.BLACKOUT))
+        for step in make(rng, node_count, part_seconds):
+            steps.append(replace(step, time=offset + step.time))
     return steps
 
 
-def with_rotations(rng, steps, seconds):
-    """The same steps, and changes of the cluster's key among them: at any moment, whatever else goes wrong then."""
-    parts = max(1, round(seconds / ROTATION))
-    rotations = [Step((part + rng.random()) * seconds / parts, (), "rotate") for part in range(parts)]
-    # Steps at the same time keep their order: a fault may end right before a blackout.
-    return list(heapq.merge(steps, rotations, key=operator.attrgetter("time")))
+def with_rotations(seed: int, steps: list[Step], seconds: float) -> list[Step]:
+    """Adds key rotations at random times, regardless of the faults at those times."""
+    # Rotations have their own generator, so that a seed gives the same faults with and without them.
+    rng = Random(f"{seed} rotations")
+    part_count = max(1, round(seconds / ROTATION_INTERVAL))
+    times = [(part + rng.random()) * seconds / part_count for part in range(part_count)]
+    rotations = [Step(time, nodes=(), action=Action.ROTATE) for time in times]
+    # Simultaneous steps must keep their order, because a fault may end right before a blackout.
+    return list(heapq.merge(steps, rotations, key=lambda step: step.time))
 
 
-def steps_of(rng, kind, hit, now, end):
-    """How a fault of these nodes begins and ends."""
-    begin = lambda action, *parameters: Step(now, hit, action, parameters)
-    over = lambda action: Step(end, hit, action)
-    match kind:
-        case "restart":
-            return [begin("restart")]
-        case "kill" | "stop":
-            return [begin(kind), over("start")]
-        case "pause":
-            return [begin("pause"), over("resume")]
-        case "disconnect":
-            return [begin("disconnect"), over("connect")]
-        case "forget":
-            return [begin("disconnect"), over("replace")]
-        case "split" | "deafen" | "mute":
-            return [begin(kind), over("heal")]
-        case "skew":
-            return [begin("skew", f"{rng.choice([-SKEW, SKEW]):+d}s"), over("sync")]
-        case _:
-            loss, delay = rng.choice([10, 20, 30]), rng.choice([0, 5, 20, 50])
-            return [begin("shape", f"{loss}%", f"{delay}ms"), over("clear")]
+def steps_of(rng: Random, fault: Fault, nodes: tuple[int, ...], begin: float, end: float) -> list[Step]:
+    """The steps that begin and end a fault of these nodes."""
+    first = Step(begin, nodes, fault.begin_action)
+    if fault == Fault.SHAPE:
+        first = replace(first, loss_percent=rng.choice(LOSS_PERCENTAGES), delay_ms=rng.choice(DELAYS_MS))
+    if fault == Fault.SKEW:
+        first = replace(first, skew_seconds=rng.choice(SKEWS))
+    if fault.end_action is None:
+        return [first]
+    return [first, Step(end, nodes, fault.end_action)]

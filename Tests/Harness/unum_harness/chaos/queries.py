@@ -1,7 +1,4 @@
-"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `NoResponse`.
-
-An address is (IP address, port), or for HTTPS (IP address, port, `SSLContext`).
-"""
+"""HTTP queries to a node that may be faulty. Each returns a well-formed result, or raises a `QueryError`."""
 
 import contextlib
 import math
@@ -9,187 +6,258 @@ import re
 import select
 import socket
 import ssl
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, Protocol, cast
 
-from unum_harness.client import Client
+from unum_harness.client import Client, Json, Problem, Response
+from unum_harness.stamp import Stamp
 
-# A node that is alive responds within milliseconds. On a busy machine one response in ten thousand takes a second.
+# A live node responds within milliseconds. On a busy machine, one response in ten thousand takes a second.
 TIMEOUT = 2.0
-# Just after its start a node holds a write until it knows the cluster's value, for some 3 s.
+# Just after its start, a node delays a write until it knows the cluster's value, for about 3 s.
 WRITE_TIMEOUT = 5.0
-# How often a watcher that hears nothing checks whether it should keep watching.
-POLL_INTERVAL = 0.05
-# A node replays some ten thousand events a second.
+# A node replays about ten thousand events a second.
 TRACE_TIMEOUT = 30.0
-# The most bytes of a response and of a trace: far more than honest ones have, and little enough to hold in memory.
-MAXIMUM_RESPONSE_SIZE, MAXIMUM_TRACE_SIZE = 1 << 20, 1 << 28
+# How often a watcher that receives nothing checks whether it should keep watching.
+POLL_INTERVAL = 0.05
+MIB = 1024 * 1024
+# Far more than a correct node sends, and little enough to hold in memory.
+MAXIMUM_RESPONSE_SIZE = 1 * MIB
+MAXIMUM_TRACE_SIZE = 256 * MIB
+# "generation.value", or with a timer "generation.value.milliseconds.then".
+ETAG = re.compile(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"')
+EVENT_ID = re.compile(r"\d+\.-?\d+")
 
 
-class NoResponse(Exception):
-    """There was no response."""
+@dataclass(frozen=True)
+class Address:
+    host: str
+    port: int
+    tls: ssl.SSLContext | None = None
 
 
-class Refused(NoResponse):
-    """There was a response, but not to what was asked: another status, or something that makes no sense."""
+class Endpoints(Protocol):
+    """What clients need to know of a cluster."""
+
+    node_count: int
+
+    def client_address(self, node: int) -> Address: ...
+
+
+@dataclass(frozen=True)
+class Member:
+    """An entry of a node's member list."""
+
+    address: str
+    status: str
+    stamp: Stamp | None = None
+
+    @property
+    def ip(self) -> str:
+        ip, _, _port = self.address.rpartition(":")
+        return ip
+
+
+class QueryError(Exception):
+    """A query had no usable result."""
+
+
+class NoResponse(QueryError):
+    """The connection failed, timed out, or ended early."""
+
+
+class Refused(QueryError):
+    """The response has an error status, or is malformed."""
 
 
 class Behind(Refused):
     """The node has not reached the stamp that the client has seen, and has done nothing."""
 
 
-class Contradiction(NoResponse):
-    """The response says two things at once, so one of them is invented."""
+class Contradiction(QueryError):
+    """The body and the ETag of the response have different values."""
 
 
-class _BoundedSocket(socket.socket):
-    """A socket that fails after `left` bytes, or once `stays()` is false."""
-
-    left, stays = math.inf, None
-
-    def is_readable(self):
-        return select.select([self], [], [], POLL_INTERVAL)[0]
-
-    def recv_into(self, buffer):
-        while self.stays:
-            if not self.stays():
-                raise ConnectionAbortedError("the client has moved on")
-            if self.is_readable():
-                break
-        count = super().recv_into(buffer)
-        self.left -= count
-        if self.left < 0:
-            raise ValueError("the answer is too long")
-        return count
-
-
-class _BoundedTLSSocket(_BoundedSocket, ssl.SSLSocket):
-    def is_readable(self):
-        return self.pending() or super().is_readable()
-
-
-def _client(host, port, tls=None, maximum_size=math.inf, stays=None):
-    def make_socket():
-        made = _BoundedSocket()
-        if tls:
-            tls.sslsocket_class = _BoundedTLSSocket
-            made = tls.wrap_socket(made, server_hostname=host)
-        made.left, made.stays = maximum_size, stays
-        return made
-
-    return Client((host, port), make_socket)
-
-
-@contextlib.contextmanager
-def _distrusting(what):
-    """Blames the node for any error while its response is read or parsed."""
-    try:
-        yield
-    except OSError as error:
-        raise NoResponse(f"{what}: {error!r}") from error
-    except Exception as error:
-        raise Refused(f"{what}: {error!r:.200}") from error
-
-
-def ask(address, line, *fields, within=TIMEOUT, maximum_size=MAXIMUM_RESPONSE_SIZE):
+def ask(
+    address: Address, line: str, *headers: str, timeout: float = TIMEOUT, maximum_size: int = MAXIMUM_RESPONSE_SIZE
+) -> Response:
     """The response to a request such as "GET /livez"."""
-    with _distrusting(line):
-        return _client(*address, maximum_size=maximum_size).ask(
-            line, "Connection: close", *fields, within=within, host=address[0]
-        )
+    with _as_query_error(line):
+        client = _client(address, maximum_size=maximum_size)
+        return client.ask(line, "Connection: close", *headers, timeout=timeout, host=address.host)
 
 
-def tag(response):
-    """The stamp in a response's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
-    return (
-        re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', response.fields.get("etag", ""))
-        and response.numbers
-    )
-
-
-def summary(response):
-    return f"{response.status}, {response.fields.get('etag')}, {response.text[:80]!r}"
-
-
-def _read(address, line, parse, **limits):
-    """What `parse` makes of a 200."""
-    response = ask(address, line, **limits)
-    said = f"{line} answered {summary(response)}"
-    if response.status != 200:
-        raise Refused(said)
-    with _distrusting(said):
-        return parse(response)
-
-
-def _typed(record, **types):
-    """These entries of a JSON object, which must have these types."""
-    if wrong := [key for key, kind in types.items() if not isinstance(record[key], kind)]:
-        raise TypeError(f"{wrong[0]} has the wrong type")
-    return {key: record[key] for key in types}
-
-
-def stamp(address):
+def stamp(address: Address) -> Stamp:
     """The stamp that a node holds."""
-    held, text = _read(address, "GET /get", lambda response: (tuple(tag(response)), response.text))
-    if text.strip() != str(held[1]):
-        raise Contradiction(f"/get answered {'.'.join(map(str, held))} in its ETag, and {text[:80]!r}")
+    line = "GET /get"
+    response = ask(address, line)
+    with _parsing_success(line, response):
+        held = parse_etag(response)
+    if response.text.strip() != str(held.value):
+        raise Contradiction(f"/get answered {held} in its ETag, and {response.text[:80]!r}")
     return held
 
 
-def members(address):
-    """The members that a node knows, as a list of dictionaries that have an address, a status and a stamp."""
-    return _read(
-        address,
-        "GET /members?format=json",
-        lambda response: [
-            _typed(member, address=str, status=str, generation=int | None, value=int | None)
-            for member in response.json["members"]
-        ],
-    )
-
-
-def watch(address, seen, stays):
-    """The stamps that a node sends to a watcher that has seen `seen`, until the stream ends or the watcher moves on."""
-    client = _client(*address, stays=stays)
+def try_stamp(address: Address) -> Stamp | None:
     try:
-        with _distrusting("GET /watch"):
-            events = client.watch("", f"Last-Event-ID: {seen[0]}.{seen[1]}", within=TIMEOUT)
+        return stamp(address)
+    except QueryError:
+        return None
+
+
+def members(address: Address) -> list[Member]:
+    line = "GET /members?format=json"
+    response = ask(address, line)
+    with _parsing_success(line, response):
+        return [_parse_member(record) for record in response.json["members"]]
+
+
+def watch(address: Address, seen: Stamp, should_continue: Callable[[], bool]) -> Iterator[Stamp]:
+    """The stamps that a node sends after `seen`, until the stream ends or `should_continue` returns false."""
+    client = _client(address, should_continue=should_continue)
+    try:
+        with _as_query_error("GET /watch"):
+            events = client.watch("", f"Last-Event-ID: {seen}", timeout=TIMEOUT)
             with contextlib.suppress(ConnectionError):
                 for event in events:
-                    if identity := re.fullmatch(r"(\d+)\.(-?\d+)", event.get("id", "")):
-                        yield int(identity[1]), int(identity[2])
+                    if EVENT_ID.fullmatch(event.get("id", "")):
+                        yield Stamp.parse(event["id"])
     finally:
         client.disconnect()
 
 
-def write(address, value):
-    """Writes a value and returns the stamp that it was given."""
-    parse = lambda response: (int(response.json["generation"]), int(response.json["value"]))
-    return _read(address, f"POST /set/{value}?format=json", parse, within=WRITE_TIMEOUT)
+def write(address: Address, value: int) -> Stamp:
+    """Writes a value, and returns the stamp that the node confirms."""
+    line = f"POST /set/{value}?format=json"
+    response = ask(address, line, timeout=WRITE_TIMEOUT)
+    with _parsing_success(line, response):
+        return Stamp(int(response.json["generation"]), int(response.json["value"]))
 
 
-def after(address, seen, value=None):
-    """The ETag of a read, or of a write of the value, by a client that has seen this stamp."""
-    line = f"{'GET /get' if value is None else f'POST /set/{value}'}?format=json&seen={seen[0]}.{seen[1]}"
-    response = ask(address, line, within=WRITE_TIMEOUT)
-    said = f"{line} answered {summary(response)}"
-    with _distrusting(said):
+def ask_after(address: Address, route: str, seen: Stamp) -> Stamp:
+    """Sends a request such as "GET /get" with `?seen=`, and returns the stamp of the response."""
+    line = f"{route}?format=json&seen={seen}"
+    response = ask(address, line, timeout=WRITE_TIMEOUT)
+    description = f"{line} answered {summary(response)}"
+    with _as_query_error(description):
         if response.status == 200:
-            return tuple(tag(response))
-        is_behind = response.problem == (503, "behind")
-    raise (Behind if is_behind else Refused)(said)
+            return parse_etag(response)
+        problem = response.problem
+    if problem == Problem(503, "behind"):
+        raise Behind(description)
+    raise Refused(description)
 
 
-def serial(address):
+def certificate_serial(address: Address) -> int:
     """The serial number of the certificate that a node serves."""
-    with _distrusting("the handshake"), contextlib.closing(_client(*address).connect(within=TIMEOUT)) as connection:
-        return int(connection.socket.getpeercert()["serialNumber"], 16)
+    with _as_query_error("the handshake"):
+        connection = _client(address).connect(timeout=TIMEOUT)
+        with contextlib.closing(connection):
+            certificate: Any = cast(ssl.SSLSocket, connection.socket).getpeercert()
+        return int(certificate["serialNumber"], base=16)
 
 
-def trace(address):
-    """What a node did in the last ten minutes, or as long as it remembers."""
-    return _read(
-        address,
-        "GET /trace?last=600s",
-        lambda response: response.text,
-        within=TRACE_TIMEOUT,
-        maximum_size=MAXIMUM_TRACE_SIZE,
-    )
+def trace(address: Address) -> str:
+    """What a node did in the last ten minutes, as far as it remembers."""
+    line = "GET /trace?last=600s"
+    response = ask(address, line, timeout=TRACE_TIMEOUT, maximum_size=MAXIMUM_TRACE_SIZE)
+    with _parsing_success(line, response):
+        return response.text
+
+
+# Parsing.
+
+
+def summary(response: Response) -> str:
+    return f"{response.status}, {response.headers.get('etag')}, {response.text[:80]!r}"
+
+
+def has_valid_etag(response: Response) -> bool:
+    return ETAG.fullmatch(response.headers.get("etag", "")) is not None
+
+
+def parse_etag(response: Response) -> Stamp:
+    if not has_valid_etag(response):
+        raise ValueError("the ETag is not a stamp")
+    return response.stamp
+
+
+def _parse_member(record: Json) -> Member:
+    types: dict[str, Any] = {"address": str, "status": str, "generation": int | None, "value": int | None}
+    for key, expected_type in types.items():
+        if not isinstance(record[key], expected_type):
+            raise TypeError(f"{key} has the wrong type")
+    if record["generation"] is None or record["value"] is None:
+        return Member(record["address"], record["status"])
+    return Member(record["address"], record["status"], Stamp(record["generation"], record["value"]))
+
+
+@contextlib.contextmanager
+def _parsing_success(line: str, response: Response) -> Iterator[None]:
+    """Raises `Refused` if the status is not 200, or if the block fails to parse the response."""
+    description = f"{line} answered {summary(response)}"
+    if response.status != 200:
+        raise Refused(description)
+    with _as_query_error(description):
+        yield
+
+
+@contextlib.contextmanager
+def _as_query_error(description: str) -> Iterator[None]:
+    """Blames the node for any error while its response is read or parsed."""
+    try:
+        yield
+    except OSError as error:
+        raise NoResponse(f"{description}: {error!r}") from error
+    except Exception as error:
+        raise Refused(f"{description}: {repr(error)[:200]}") from error
+
+
+# Connections.
+
+
+class _BoundedSocket(socket.socket):
+    """A socket whose reads fail after `bytes_left` bytes, or once `should_continue` returns false."""
+
+    bytes_left = math.inf
+    should_continue: Callable[[], bool] | None = None
+
+    def is_readable(self) -> bool:
+        readable, _, _ = select.select([self], [], [], POLL_INTERVAL)
+        return bool(readable)
+
+    def recv_into(self, *arguments: Any, **options: Any) -> int:
+        if self.should_continue:
+            self._await_input(self.should_continue)
+        count = super().recv_into(*arguments, **options)
+        self.bytes_left -= count
+        if self.bytes_left < 0:
+            raise ValueError("the answer is too long")
+        return count
+
+    def _await_input(self, should_continue: Callable[[], bool]) -> None:
+        while should_continue():
+            if self.is_readable():
+                return
+        raise ConnectionAbortedError("the client has moved on")
+
+
+class _BoundedTLSSocket(_BoundedSocket, ssl.SSLSocket):
+    def is_readable(self) -> bool:
+        return self.pending() > 0 or super().is_readable()
+
+
+def _client(
+    address: Address, maximum_size: float = math.inf, should_continue: Callable[[], bool] | None = None
+) -> Client:
+    def make_socket() -> socket.socket:
+        bounded = _BoundedSocket()
+        if address.tls:
+            address.tls.sslsocket_class = _BoundedTLSSocket
+            bounded = cast(_BoundedTLSSocket, address.tls.wrap_socket(bounded, server_hostname=address.host))
+        bounded.bytes_left = maximum_size
+        bounded.should_continue = should_continue
+        return bounded
+
+    return Client((address.host, address.port), make_socket)

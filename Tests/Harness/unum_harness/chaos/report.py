@@ -1,125 +1,110 @@
-"""What a run says: its events, the promises that were broken, what went wrong with the run itself, and the verdict.
+"""The output of a run: its events, violations and failures, and the verdict.
 
-A broken promise has a kind, a single word, so that a test with a planted bug can ask for the exact violation that the bug
-must cause (`--expect`). Any other violation would show that something is wrong, but not that the check for this bug works: a
-program that exits at once breaks promises too.
+A *violation* is a guarantee that the nodes have broken. It has a kind, so that a test with a planted bug can demand
+the violation that this bug must cause (`--expect`). Just any violation would not show that the check for this bug
+works: a program that exits at once breaks guarantees too.
 
-The run itself can fail: a watcher thread dies, or the tool that delays packets does. Then the absence of violations proves
-nothing, and the run must not say OK.
+A *failure* is a problem of the run itself, such as the death of a client thread. After a failure, the absence of
+violations proves nothing.
 """
 
+import enum
 import threading
 import time
 import traceback
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TextIO
 
-# The exit statuses.
-HELD, BROKEN, RUN_FAILED = 0, 1, 2
-# Every kind of violation, and what it means.
-KINDS = {
-    "invented": "a node holds, lists or confirms a value that nobody wrote",
-    "lost": "a node holds less than it must",
-    "repeated": "two clients of the voters got the same number",
-    "behind": "a node confirmed a write in a generation that is not above what it held, or what the client had seen",
-    "backwards": "a node sent a watcher, or a client that passed its ETag, an older value than it had",
-    "refused": "a node refused a write, or did not answer it",
-    "silent": "a node does not answer reads",
-    "unready": "/readyz or /livez say no, for longer than they may",
-    "unaware": "a node lists another as what it is not, for longer than it may",
-    "unnoticed": "the nodes took too long to notice that processes had ended",
-    "mistaken": "a node lists another as what it is not, never for long but too often",
-    "phantom": "a node lists a member that does not exist",
-    "late": "after healing, something took longer than it may",
-    "stale": "`unum watch` did not end with its cluster's value",
-    "unreported": "the status was healthy although an expected watch had been wrong for over a minute",
-    "ended": "a process ended by itself, did not stop in order, or reported a crash",
-    "alarm": "a node had an alarm although all faults had ended",
-    "growing": "in a soak, a process uses more and more memory, descriptors or wake-ups",
-}
-# The changes that nodes must notice, by the judge's names for them.
-CHANGES = {
-    "alive": "a node's return",
-    "ended": "an ended process",
-    "gone": "an unreachable node",
-    "alone": "the loss of all peers",
-}
+
+class Kind(enum.StrEnum):
+    """The kinds of violation."""
+
+    INVENTED = "invented"  # A node holds, lists or confirms a value that nobody wrote.
+    LOST = "lost"  # A node holds an older stamp than it must.
+    REPEATED = "repeated"  # The voters gave two writes the same generation.
+    BEHIND = "behind"  # A write's generation is not above what the node held, or what the client had seen.
+    BACKWARDS = "backwards"  # A watcher, or a client that passed its ETag, got an older stamp than it had.
+    REFUSED = "refused"  # A node refused a write, or did not respond to it.
+    SILENT = "silent"  # A node does not respond to reads.
+    UNREADY = "unready"  # /readyz or /livez fails for too long.
+    UNAWARE = "unaware"  # A node lists a member with the wrong status for too long.
+    UNNOTICED = "unnoticed"  # The nodes took too long to notice that processes had exited.
+    MISTAKEN = "mistaken"  # A node lists a member with the wrong status only briefly, but too often.
+    PHANTOM = "phantom"  # A node lists a member that does not exist.
+    LATE = "late"  # After healing, something took too long.
+    STALE = "stale"  # `unum watch` did not end with its cluster's value.
+    UNREPORTED = "unreported"  # The status was healthy although an expected watch had been wrong for over a minute.
+    ENDED = "ended"  # A process exited by itself, did not stop cleanly, or reported a crash.
+    ALARM = "alarm"  # A node had an alarm although all faults had ended.
+    GROWING = "growing"  # In a soak, a process uses more and more memory, descriptors or wake-ups.
+
+
+@dataclass(frozen=True)
+class Violation:
+    kind: Kind
+    text: str
+
+
+class RunStatus(enum.IntEnum):
+    """The exit status of a run."""
+
+    PASSED = 0
+    FAILED = 1
+    INCONCLUSIVE = 2
+
+
+@dataclass(frozen=True)
+class Verdict:
+    status: RunStatus
+    line: str
 
 
 class Report:
-    def __init__(self, file):
-        self.file = file
-        # What begins each printed line, where several runs share the output.
-        self.prefix = ""
-        self.lock = threading.Lock()
-        self.begun = time.monotonic()
-        self.violations, self.failures = [], []
+    """Collects violations and failures, and logs events to the standard output and to a file."""
 
-    def say(self, text):
-        with self.lock:
-            line = f"{time.monotonic() - self.begun:7.2f} s  {text}"
+    def __init__(self, file: TextIO) -> None:
+        self.file = file
+        # Begins each printed line, to tell apart runs that share the output.
+        self.prefix = ""
+        self.started_at = time.monotonic()
+        self.violations: list[Violation] = []
+        self.failures: list[str] = []
+        self._lock = threading.Lock()
+
+    @property
+    def kinds(self) -> set[Kind]:
+        return {violation.kind for violation in self.violations}
+
+    def elapsed(self) -> float:
+        return time.monotonic() - self.started_at
+
+    def log(self, text: str) -> None:
+        with self._lock:
+            line = f"{self.elapsed():7.2f} s  {text}"
             print(f"{self.prefix}{line}\n", end="", flush=True)
             print(line, file=self.file, flush=True)
 
-    def violation(self, kind, text):
-        """A promise was broken."""
-        assert kind in KINDS, kind
-        self.violations.append((kind, text))
-        self.say(f"VIOLATION {kind}: {text}")
+    def violation(self, kind: Kind, text: str) -> None:
+        self.violations.append(Violation(kind, text))
+        self.log(f"VIOLATION {kind}: {text}")
 
-    def failure(self, text):
-        """The run itself went wrong, so it proves nothing. Reported once, however often it is noticed."""
+    def failure(self, text: str) -> None:
+        """Records each distinct failure once."""
         if text not in self.failures:
             self.failures.append(text)
-            self.say(f"FAILURE {text}")
+            self.log(f"FAILURE {text}")
 
-    @property
-    def kinds(self):
-        return {kind for kind, _ in self.violations}
+    def start_thread(self, description: str, work: Callable[..., object], *arguments: object) -> threading.Thread:
+        """Starts a thread whose death fails the run. Otherwise a dead thread would look like one that finds nothing."""
 
-    def thread(self, name, work, *arguments):
-        """A thread whose death is a failure of the run: unnoticed, it would look like a thread that finds nothing."""
-
-        def guarded():
+        def guarded() -> None:
             try:
                 work(*arguments)
             except BaseException as error:
-                self.failure(f"the thread {name} died: {error!r} at {traceback.extract_tb(error.__traceback__)[-1]}")
+                location = traceback.extract_tb(error.__traceback__)[-1]
+                self.failure(f"{description} died: {error!r} at {location}")
 
-        return threading.Thread(target=guarded, name=name, daemon=True)
-
-
-def verdict(run, expected=None, figures=None):
-    """The exit status and the last line. If a kind of violation is expected, success means finding exactly that kind."""
-    violations, failures = run.report.violations, run.report.failures
-    see_logs = f"See the logs of seed {run.seed} in {run.directory}"
-    # A broken promise stays broken, even if the run failed later. But a failed run proves neither that the promises held nor
-    # that a check works.
-    if failures and (expected or not violations):
-        return RUN_FAILED, f"NOTHING PROVED: {failures[0]}. {see_logs}"
-    if expected:
-        found = [text for kind, text in violations if kind == expected]
-        if found:
-            return HELD, f"FOUND: {found[0]}."
-        return BROKEN, f"NOT FOUND: no violation of the kind '{expected}'. {see_logs}"
-    if violations:
-        _, text = violations[0]
-        return BROKEN, f"FAILED: {text}. {see_logs}"
-    return HELD, f"OK: {(figures or _figures)(run)}."
-
-
-def _figures(run):
-    lost = f"{len(run.lost)} lost with the nodes that held them" if run.lost else "none lost"
-    return f"{len(run.truth.acknowledged)} writes, {lost}; all nodes agreed {run.value_after:.1f} s after healing"
-
-
-def fault_counts(run):
-    counts = ", ".join(f"{number} {action}" for action, number in sorted(run.faults.counts.items()))
-    return f"Faults: {counts or 'none'}."
-
-
-def detection_times(judge):
-    """A line for each kind of change. A deadline is checked only if some change lasted long enough to break it."""
-    for direction, change in CHANGES.items():
-        if slowest := judge.slowest[direction]:
-            yield f"Slowest to notice {change}: {slowest[0]:.1f} s ({slowest[1]})."
-        if direction not in judge.outlasted:
-            yield f"Not checked: the deadline to notice {change}. No case lasted that long."
+        thread = threading.Thread(target=guarded, name=description, daemon=True)
+        thread.start()
+        return thread

@@ -1,373 +1,263 @@
-"""One run: start the nodes, follow the plan while clients write and everything is watched, heal, judge, restart all."""
+"""What all kinds of run share: starting the cluster, waiting within bounds, checking processes, and the verdict."""
 
-import operator
-import random
+import abc
 import re
 import shutil
 import subprocess
 import time
 import traceback
+from collections.abc import Callable, Iterable
 
-from unum_harness.chaos import plan, queries
-from unum_harness.chaos.causal import CausalClient
+from unum_harness.chaos import queries
+from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.engines.base import Engine
 from unum_harness.chaos.faults import Faults
-from unum_harness.chaos.judge import FIRST, Judge
 from unum_harness.chaos.keys import Keys
-from unum_harness.chaos.report import Report
-from unum_harness.chaos.truth import CHANGING, DOWN, UP, Truth
-from unum_harness.chaos.watch import Watch
+from unum_harness.chaos.nodes import node_name
+from unum_harness.chaos.plan import Step
+from unum_harness.chaos.report import Kind, Report, RunStatus, Verdict
+from unum_harness.chaos.truth import Status, Truth
 from unum_harness.commands import CommandError
+from unum_harness.stamp import Stamp
 
 # Words that a process prints only when it crashes.
 CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
     r"|Sanitizer:"
 )
-# The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
-ENDS = {"shape": "clear", "split": "heal", "deafen": "heal", "mute": "heal", "skew": "sync"}
+# Seconds between two tries of an awaited condition.
+POLL_INTERVAL = 0.02
+# Seconds between two checks that the processes still run, while nothing else happens.
+PROCESS_CHECK_INTERVAL = 1.0
 
 
-class Run:
-    def __init__(self, engine, seed, seconds, bounds, directory, steps=None, pace=1.0):
-        """`steps` replaces the plan of the seed, and `pace` says how much more often than usual the nodes are asked."""
-        self.engine, self.seed, self.seconds, self.bounds, self.directory = engine, seed, seconds, bounds, directory
-        self.report = Report((directory / "events.log").open("w"))
-        self.truth = Truth(engine.count, bounds.spread, bounds.last_write, engine.keeps)
-        addresses = [engine.gossip_address(node) for node in range(engine.count)]
-        self.judge = Judge(self.truth, bounds, addresses, self.report.violation)
-        self.watch = Watch(engine, self.truth, self.judge, self.report, seed, pace)
-        self.causal = CausalClient(engine, self.truth, self.judge, self.report, seed)
-        self.watch.add_writer(self.causal.step)
-        make = plan.make_with_blackouts if engine.keeps else plan.make
-        self.steps = make(random.Random(f"{seed} faults"), engine.count, seconds, bounds) if steps is None else steps
+class Run(abc.ABC):
+    def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds, pace: float = 1.0) -> None:
+        """`pace` says how many times more often than usual the nodes are queried."""
+        self.engine = engine
+        self.seed = seed
+        self.seconds = seconds
+        self.bounds = bounds
         self.pace = pace
-        if engine.encrypts and steps is None:
-            # Rotations have their own random numbers, so that all other faults of a seed stay the same.
-            self.steps = plan.with_rotations(random.Random(f"{seed} rotations"), self.steps, seconds)
+        self.directory = engine.directory
+        self.nodes = range(engine.node_count)
+        self.report = Report((self.directory / "events.log").open("w"))
+        self.truth = Truth(engine.node_count, bounds.spread, bounds.handover, engine.has_disks)
         self.keys = Keys(engine, self.truth, self.report, bounds.response, pace)
-        self.faults = Faults(engine, self.truth, self.report, self.watch, self.keys, seed)
-        # Figures for the verdict.
-        self.final, self.lost, self.value_after = None, [], 0.0
+        self.faults = Faults(engine, self.truth, self.report, self.keys, seed)
+        # The stamp on which all nodes agreed after the faults.
+        self.final_stamp: Stamp | None = None
 
-    # The course of a run.
+    @abc.abstractmethod
+    def run_scenario(self) -> None:
+        """Runs clients and injects faults, once the nodes have been started."""
 
-    def attempt(self):
-        """Does the run. If the engine or this script fails, that is noted as a failure, because the nodes are not to
-        blame."""
+    @abc.abstractmethod
+    def check_coverage(self) -> None:
+        """Reports a failure if the run has observed too little to prove anything."""
+
+    @abc.abstractmethod
+    def summary(self) -> str:
+        """The figures for the verdict of a run that has passed."""
+
+    def execute(self) -> None:
+        """An error of the engine or of this script is reported as a failure, because the nodes are not to blame."""
         try:
-            self._start()
-            self.go()
+            self._start_cluster()
+            self.run_scenario()
             self._check_logs()
-            self._check_coverage()
+            self.check_coverage()
         except (CommandError, OSError, subprocess.TimeoutExpired) as error:
-            self.report.failure(" ".join(str(error).split()))
+            single_line = " ".join(str(error).split())
+            self.report.failure(single_line)
         except Exception as error:
             traceback.print_exc()
             self.report.failure(f"an error in the script itself: {error!r}")
 
-    def _start(self):
-        voters = f"{self.engine.voters} vote, " if self.engine.voters else ""
-        self.report.say(
-            f"seed {self.seed}: {self.engine.count} nodes, {voters}{self.seconds} s of faults, events in {self.directory}"
-        )
-        if self.engine.encrypts:
-            self.keys.hand_out()
+    def verdict(self, expected: Kind | None = None) -> Verdict:
+        """If a kind of violation is expected, the run passes only by finding that kind."""
+        violations = self.report.violations
+        see_logs = f"See the logs of seed {self.seed} in {self.directory}"
+        # A violation counts even if the run itself has failed.
+        if violations and expected is None:
+            return Verdict(RunStatus.FAILED, f"FAILED: {violations[0].text}. {see_logs}")
+        if self.report.failures:
+            return Verdict(RunStatus.INCONCLUSIVE, f"NOTHING PROVED: {self.report.failures[0]}. {see_logs}")
+        if expected is None:
+            return Verdict(RunStatus.PASSED, f"OK: {self.summary()}.")
+        for violation in violations:
+            if violation.kind == expected:
+                return Verdict(RunStatus.PASSED, f"FOUND: {violation.text}.")
+        return Verdict(RunStatus.FAILED, f"NOT FOUND: no violation of the kind '{expected}'. {see_logs}")
+
+    def close(self, keep_files: bool) -> None:
+        self.report.file.close()
+        if not keep_files:
+            shutil.rmtree(self.directory, ignore_errors=True)
+
+    # Starting and healing.
+
+    def _start_cluster(self) -> None:
+        cluster = f"{self.engine.node_count} nodes"
+        if self.engine.voter_count:
+            cluster += f", {self.engine.voter_count} vote"
+        self.report.log(f"seed {self.seed}: {cluster}, {self.seconds} s of faults, events in {self.directory}")
+        if self.engine.is_encrypted:
+            self.keys.install_first_key()
         self.engine.up()
-        # The engine may have had to take another subnet than the first.
-        self.judge.locate([self.engine.gossip_address(node) for node in range(self.engine.count)])
-        for node in range(self.engine.count):
-            self.truth.change(node, UP, time.monotonic(), new_process=True)
+        for node in self.nodes:
+            self.truth.change(node, Status.UP, time.monotonic(), new_process=True)
 
-    def go(self):
-        self.watch.start_reading()
-        try:
-            self._await("all nodes know each other", self._is_fully_joined, self.bounds.start)
-            self._start_watches()
-            self.watch.start_writing()
-            self._inject_faults()
-            self._heal()
-            self.watch.stop_writing()
-            self._judge()
-            if self.final:
-                self._await_watches()
-                self._check_conditions()
-            if self.report.kinds:
-                # A restarted node no longer knows what it did before.
-                self._keep_traces()
-            self._restart_all()
-        finally:
-            self.watch.stop()
-        if not self.report.kinds:
-            self._await_watches()
-            if not self.engine.keeps:
-                self._start_over()
-        self._check_watches()
+    def _supported_steps(self, steps: list[Step]) -> list[Step]:
+        for fault, reason in self.engine.unsupported_faults().items():
+            self.report.log(f"skipping the fault {fault.begin_action}: {reason}")
+            steps = [step for step in steps if step.action not in (fault.begin_action, fault.end_action)]
+        return steps
 
-    def _possible_steps(self):
-        missing = self.engine.cannot()
-        for action, why in missing.items():
-            self.report.say(f"skipping the fault {action}: {why}")
-        left_out = {*missing, *(ENDS.get(action) for action in missing)}
-        return [step for step in self.steps if step.action not in left_out]
+    def _heal(self) -> None:
+        """Starts the nodes that have exited by themselves. The plan has already ended all its own faults."""
+        for node, state in enumerate(self.truth.states()):
+            if state.status == Status.DOWN:
+                self.faults.start(node)
+        self.report.log("healed")
 
-    def _inject_faults(self):
-        steps, started = self._possible_steps(), time.monotonic()
-        for step in steps:
-            self._pass_time(started + step.time)
-            self.faults.do(step)
-            if step.action == "blackout":
-                self._recover()
-        self._pass_time(started + self.seconds)
-        self.faults.finish_all()
+    # Waiting.
 
-    def _recover(self):
-        """After a blackout, each node alone must hold what it ever acknowledged; then all must hold the greatest of those
-        stamps."""
-        nodes = range(self.engine.count)
-        required = [self.truth.required(node, time.monotonic()) or FIRST for node in nodes]
-        self._await(
-            "each node, still alone, holds what it acknowledged",
-            lambda: all(map(operator.ge, self._stamps(nodes), required)),
-            self.bounds.response,
-            kind="lost",
-        )
-        for node in nodes:
-            self.faults.apply("connect", (node,))
-        greatest = max(self.truth.acknowledged, default=FIRST)
-        self._await(
-            f"all nodes hold {greatest}, the greatest acknowledged write, or a greater one",
-            lambda: min(self._stamps(nodes)) >= greatest,
-            self.bounds.spread,
-            kind="lost",
-        )
-        self.watch.resume_writers()
+    def _await(
+        self,
+        description: str,
+        condition: Callable[[], object],
+        bound: float,
+        *,
+        since: float | None = None,
+        kind: Kind = Kind.LATE,
+    ) -> float:
+        """Waits for the condition, and returns the elapsed seconds. Exceeding the bound is a violation of `kind`."""
+        if since is None:
+            since = time.monotonic()
+        while True:
+            is_met = condition()
+            elapsed = time.monotonic() - since
+            if elapsed > bound:
+                self.report.violation(kind, f"not within {bound:g} s: {description}")
+                return elapsed
+            if is_met:
+                self.report.log(f"{description}: after {elapsed:.2f} s")
+                return elapsed
+            self._check_processes()
+            time.sleep(POLL_INTERVAL / self.pace)
 
-    def _pass_time(self, until):
-        """Waits, and meanwhile checks that the processes are still running."""
+    def _sleep_until(self, deadline: float) -> None:
         while True:
             self._check_processes()
-            left = until - time.monotonic()
-            if left <= 0:
+            remaining = deadline - time.monotonic()
+            if remaining <= 0:
                 return
-            time.sleep(min(left, 1.0))
+            time.sleep(min(remaining, PROCESS_CHECK_INTERVAL))
 
-    def _check_processes(self):
-        for text in self.engine.failures():
-            self.report.failure(text)
-        for node, state in enumerate(self.truth.view()):
-            if state.name in (DOWN, CHANGING) or (status := self.engine.ended(node)) is None:
-                continue
-            # Somebody may have asked it to stop while we checked.
-            if self.truth.view()[node].epoch != state.epoch:
-                continue
-            self.truth.change(node, DOWN, time.monotonic())
-            self.truth.ended(node)
-            self.report.violation("ended", f"n{node + 1} ended by itself with status {status}")
+    def _await_agreement(self) -> float:
+        """Sets `final_stamp` if the nodes come to agree, and returns the elapsed seconds. Writes must have stopped."""
 
-    # Healing and judging.
+        def nodes_agree() -> bool:
+            self.final_stamp = self._common_stamp()
+            return self.final_stamp is not None
 
-    def _heal(self):
-        """The plan ends all its faults, so a node that is still down has ended by itself."""
-        for node, state in enumerate(self.truth.view()):
-            if state.name == DOWN:
-                self.faults.apply("start", (node,))
-        self.report.say("healed")
+        return self._await("all nodes hold the same value", nodes_agree, self.bounds.spread)
 
-    def _judge(self):
-        self.judge.judge_ends()
-        now = time.monotonic()
-        self.value_after = self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
-        self._await("all nodes know each other", self._is_fully_joined, self.bounds.members, since=now)
-        if self.final:
-            # Without disks a watcher may have a greater stamp, which was lost with the processes that held it.
-            self._await(
-                "all watchers have the last value", lambda: min(self.watch.seen) >= self.final, self.bounds.spread
-            )
-            self._await(
-                "all nodes know that all hold it", self._is_known, self.bounds.copies(self.engine.count), since=now
-            )
-        floor = self.truth.floor(time.monotonic())
-        if self.final and floor and self.final < floor:
-            self.report.violation("lost", f"all hold {self.final}, but {floor} was acknowledged and must be there")
-        self.lost = [it for it in self.truth.acknowledged if self.final and it > self.final]
-        if self.lost:
-            self.report.say(
-                f"{len(self.lost)} acknowledged writes ended with the processes that held them, up to {max(self.lost)}"
-            )
+    # Queries.
 
-    def _check_conditions(self):
-        """Comes after the judgement of the last value, because these writes would hide a loss."""
-        bound, nodes = self.bounds.spread, range(self.engine.count)
-        if not self.causal.writes_in_order(self.final, bound):
-            return self.report.violation(
-                "late", f"not within {bound:g} s: each node serves a client that passes its ETag"
-            )
-        last = self.causal.seen
-        self.causal.pass_unwritten_stamp(0)
-        self._await(
-            f"all nodes hold {last}, the last write of a client that passes its ETag",
-            lambda: set(self._stamps(nodes)) == {last},
-            bound,
-            kind="lost",
-        )
+    def _stamps(self, nodes: Iterable[int]) -> list[Stamp | None]:
+        """The stamp of each node; None for a node that does not respond."""
+        return [queries.try_stamp(self.engine.client_address(node)) for node in nodes]
 
-    def _restart_all(self):
-        """Restarts one node after the other, as an upgrade does, while a client writes to it.
+    def _common_stamp(self) -> Stamp | None:
+        """The stamp that all nodes hold; None if they disagree, or if one does not respond."""
+        stamps = set(self._stamps(self.nodes))
+        return stamps.pop() if len(stamps) == 1 else None
 
-        Every node must take writes, a stopping node must pass the value on, and a returning node must get it back.
-        """
-        rng = random.Random(f"{self.seed} restarts")
-        nodes = range(self.engine.count)
-        for node in rng.sample(nodes, len(nodes)):
-            if stamp := self.faults.stop((node,)):
-                others = [other for other in nodes if other != node]
-                self._await(
-                    f"n{node + 1} stopped, and the others hold its last write, {stamp}",
-                    lambda: min(self._stamps(others)) >= stamp,
-                    self.bounds.last_write,
-                    kind="lost",
-                )
-            self.faults.apply("start", (node,))
-            if stamp:
-                self._await(
-                    f"n{node + 1} is back and holds {stamp}",
-                    lambda: min(self._stamps((node,))) >= stamp,
-                    self.bounds.ready,
-                    kind="lost",
-                )
+    def _is_fully_joined(self) -> bool:
+        """Whether every node is ready and lists every node as alive."""
+        try:
+            return all(self._has_joined(node) for node in self.nodes)
+        except queries.QueryError:
+            return False
 
-    def _start_over(self):
-        """A cluster without disks loses its value, so the watches must go back. After other faults, later writes spare them that."""
-        nodes = range(self.engine.count)
-        self.faults.apply("kill", nodes)
-        for node in nodes:
-            self.faults.apply("start", (node,))
-        self._await(
-            f"all nodes were killed, and start over with {FIRST}",
-            lambda: set(self._stamps(nodes)) == {FIRST},
-            self.bounds.start,
-        )
-        self._await_watches()
+    def _has_joined(self, node: int) -> bool:
+        address = self.engine.client_address(node)
+        alive = {member.address for member in queries.members(address) if member.status == "alive"}
+        if not alive.issuperset(self.engine.member_addresses()):
+            return False
+        return queries.ask(address, "GET /readyz").status == 200
 
-    def _start_watches(self):
-        """One `unum watch` can choose among all nodes, and one depends on a single node, as a sidecar does."""
-        self.engine.start_watch("watch-all", range(self.engine.count))
-        self.engine.start_watch("watch-n1", (0,))
+    # The processes of `unum watch`.
+
+    def _start_watches(self) -> None:
+        """One watch can choose among all nodes. The other depends on a single node, as a sidecar does."""
+        self.engine.start_watch("watch-all", self.nodes)
+        self.engine.start_watch("watch-n1", nodes=[0])
         self._await("each `unum watch` has a value", lambda: None not in self._watched_values(), self.bounds.start)
 
-    def _watched_values(self):
-        """The last value that each watch printed; None if it has printed none."""
-        for name in self.engine.watches:
-            values = re.findall(r"^(-?\d+)\n", self.engine.watch_output(name), re.M)
-            yield int(values[-1]) if values else None
+    def _watched_values(self) -> set[int | None]:
+        return {self._last_printed_value(name) for name in self.engine.watches}
 
-    def _await_watches(self):
-        is_so = lambda: (
-            len({*self._watched_values(), *(stamp[1] for stamp in self._stamps(range(self.engine.count)))}) == 1
-        )
-        self._await("each `unum watch` has the value of all nodes", is_so, self.bounds.follow, kind="stale")
+    def _last_printed_value(self, watch: str) -> int | None:
+        values = re.findall(r"^(-?\d+)\n", self.engine.watch_output(watch), re.MULTILINE)
+        return int(values[-1]) if values else None
 
-    def _check_watches(self):
-        for name in self.engine.watches:
-            if (status := self.engine.watch_ended(name)) is not None:
-                self.report.violation("ended", f"{name} ended by itself with status {status}")
+    def _await_watches(self) -> None:
+        description = "each `unum watch` has the value of all nodes"
+        self._await(description, self._watches_are_current, self.bounds.watch, kind=Kind.STALE)
 
-    def _await(self, what, condition, bound, since=None, kind="late"):
-        """The time until the condition held. If that is longer than the bound, it is a violation, even though the condition
-        held."""
-        since = since or time.monotonic()
-        while True:
-            is_so = condition()
-            taken = time.monotonic() - since
-            if taken > bound:
-                self.report.violation(kind, f"not within {bound:g} s: {what}")
-                return taken
-            if is_so:
-                self.report.say(f"{what}: after {taken:.2f} s")
-                return taken
-            self._check_processes()
-            time.sleep(0.02 / self.pace)
-
-    def _stamps(self, nodes):
-        """What these nodes hold; something less than any stamp for one that does not respond."""
-        for node in nodes:
-            try:
-                yield queries.stamp(self.engine.client_address(node))
-            except queries.NoResponse:
-                yield (-1, 0)
-
-    def _is_agreed(self):
-        """Whether all nodes respond and hold the same stamp, which is the final one then: nobody writes any more."""
-        stamps = set(self._stamps(range(self.engine.count)))
-        if len(stamps) == 1 and min(stamps) >= (0, 0):
-            self.final = stamps.pop()
-        return self.final is not None
-
-    def _is_fully_joined(self):
-        """Whether every node is ready and lists every node as alive."""
-        wanted = set(self.judge.by_address)
-        try:
-            for node in range(self.engine.count):
-                address = self.engine.client_address(node)
-                alive = {it["address"] for it in queries.members(address) if it["status"] == "alive"}
-                if not wanted <= alive or queries.ask(address, "GET /readyz").status != 200:
-                    return False
-        except queries.NoResponse:
+    def _watches_are_current(self) -> bool:
+        watched_values = self._watched_values()
+        stamps = self._stamps(self.nodes)
+        if None in stamps:
             return False
-        return True
+        node_values = {stamp.value for stamp in stamps if stamp}
+        return len(node_values) == 1 and watched_values == node_values
 
-    def _is_known(self):
-        """Whether every node's list shows that every node holds the final stamp."""
-        wanted = {(address, self.final) for address in self.judge.by_address}
-        try:
-            return all(
-                wanted <= {(it["address"], (it["generation"], it["value"])) for it in queries.members(address)}
-                for address in map(self.engine.client_address, range(self.engine.count))
-            )
-        except queries.NoResponse:
-            return False
+    def _check_watches_still_run(self) -> None:
+        for name in self.engine.watches:
+            status = self.engine.watch_exit_status(name)
+            if status is not None:
+                self.report.violation(Kind.ENDED, f"{name} ended by itself with status {status}")
 
-    def _check_logs(self):
-        for node in range(self.engine.count):
+    # Crashes and evidence.
+
+    def _check_processes(self) -> None:
+        for failure in self.engine.failures():
+            self.report.failure(failure)
+        for node, state in enumerate(self.truth.states()):
+            if state.status in (Status.DOWN, Status.CHANGING):
+                continue
+            exit_status = self.engine.exit_status(node)
+            # Another thread may have stopped the node meanwhile.
+            if exit_status is None or self.truth.has_changed(node, state):
+                continue
+            self.truth.change(node, Status.DOWN, time.monotonic())
+            self.truth.record_exit(node)
+            self.report.violation(Kind.ENDED, f"{node_name(node)} ended by itself with status {exit_status}")
+
+    def _check_logs(self) -> None:
+        for node in self.nodes:
             for line in self.engine.logs(node).splitlines():
                 if CRASH.search(line):
-                    self.report.violation("ended", f"n{node + 1} wrote: {line.strip()[:200]}")
+                    self.report.violation(Kind.ENDED, f"{node_name(node)} wrote: {line.strip()[:200]}")
 
-    def _check_coverage(self):
-        """A run that hardly asked anything would find nothing."""
-        for what, seen, least in (
-            (
-                "observations of nodes",
-                sum(self.judge.observations),
-                self.bounds.observations_each * self.engine.count * self.seconds,
-            ),
-            ("acknowledged writes", sum(self.watch.confirmed), self.bounds.writes * self.seconds),
-            ("observations of the node that was seen least", min(self.judge.observations), 1),
-            ("events of the watcher that got fewest", min(self.watch.events), self.bounds.watched_each * self.seconds),
-            ("hops of the watcher that hopped least", min(self.watch.hops), self.bounds.watched_each * self.seconds),
-            ("answers to the client that passes its ETag", self.causal.met, self.bounds.conditions * self.seconds),
-        ):
-            if seen < least:
-                self.report.failure(f"only {seen} {what}, fewer than the {least:g} that a run needs")
-
-    def keep_evidence(self):
-        """Leaves each node's log and trace, and each watch's output, in the directory."""
-        for node in range(len(self.engine.nodes)):
+    def save_evidence(self) -> None:
+        """Saves each node's log and trace, and each watch's output, in the run's directory."""
+        for node in self.engine.created_nodes():
             self.engine.path(node, "log").write_text(self.engine.logs(node))
         for name in self.engine.watches:
             (self.directory / f"{name}.log").write_text(self.engine.watch_output(name))
-        self._keep_traces()
+        self._save_traces()
 
-    def _keep_traces(self):
-        """What each node did lately, by its own replay."""
-        for node in range(len(self.engine.nodes)):
+    def _save_traces(self) -> None:
+        for node in self.engine.created_nodes():
+            path = self.engine.path(node, "trace")
+            if path.exists():
+                continue
             try:
-                if not (path := self.engine.path(node, "trace")).exists():
-                    path.write_text(queries.trace(self.engine.client_address(node)))
-            except queries.NoResponse as error:
-                self.report.say(f"no trace of n{node + 1}: {error}")
-
-    def close(self, keep):
-        self.report.file.close()
-        if not keep:
-            shutil.rmtree(self.directory, ignore_errors=True)
+                path.write_text(queries.trace(self.engine.client_address(node)))
+            except queries.QueryError as error:
+                self.report.log(f"no trace of {node_name(node)}: {error}")

@@ -1,201 +1,249 @@
 """The clients and judges of `deploy/chaos`, for a cluster behind the Kubernetes service `unum`.
 
-A client of a service cannot tell which pod responds. So the judges see the service as one node, `n1`, that is always up: it must
-take every write, and show it once the value has had the time to spread. At the end, each pod is asked directly.
+A client of a service cannot tell which pod responds. So the judges see the service as a single node that is always up.
+It must take every write, and show it once the value has had time to spread. At the end, each pod is asked directly.
 """
 
+import abc
 import contextlib
-import math
 import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Self, TypeVar
 
-from unum_harness.chaos import ledger, queries, voters
+from unum_harness.chaos import counter_clients, ledger, queries
 from unum_harness.chaos.bounds import Bounds
-from unum_harness.chaos.judge import Judge
-from unum_harness.chaos.report import Report
+from unum_harness.chaos.judge import Judge, Observation, Request
+from unum_harness.chaos.nodes import HTTP_PORT
+from unum_harness.chaos.observer import Observer
+from unum_harness.chaos.queries import Address, Member, QueryError
+from unum_harness.chaos.report import Kind, Report
 from unum_harness.chaos.run import CRASH
-from unum_harness.chaos.truth import UP, Truth
-from unum_harness.chaos.watch import Watch
-from unum_harness.hosts.kubernetes import NODES, PATIENCE
+from unum_harness.chaos.truth import LONG_AGO, NEVER, Status, Truth
+from unum_harness.hosts.kubernetes import KUBERNETES_TIMEOUT, NODE_SELECTOR, Namespace
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
+T = TypeVar("T")
+
 BOUNDS = Bounds()
-# Half of the requests of `deploy/chaos`, which are some six writes a second: Kubernetes needs the processors too.
+# The index of the node that stands for the whole service.
+SERVICE_NODE = 0
+# Half as many requests as `deploy/chaos` sends, because Kubernetes needs the processors too.
 PACE = 0.5
-# So many writes must be acknowledged before a procedure and after it, or a judge that saw nothing would pass.
+# This many writes must be acknowledged before and after a procedure. Otherwise a judge that saw nothing would pass.
 MINIMUM_WRITES = 10
-# A line for each change of a pod: its name, how often its container was restarted, and the exit status if it has ended.
-CHANGES = r"{.metadata.name} {.status.containerStatuses[*].restartCount} {.status.containerStatuses[*].state.terminated.exitCode}{'\n'}"
+# The JSONPath of a line with a pod's name, its number of restarts, and its exit status if it has exited.
+POD_STATUS = (
+    "{.metadata.name} "
+    "{.status.containerStatuses[*].restartCount} "
+    "{.status.containerStatuses[*].state.terminated.exitCode}"
+    r"{'\n'}"
+)
 
 
+@dataclass
 class Service:
-    """What the clients need of an engine."""
+    """The service, as a cluster of one node."""
 
-    count = 1
+    address: Address
+    node_count: int = 1
 
-    def __init__(self, address):
-        self.address = address
-
-    def client_address(self, _node):
+    def client_address(self, node: int) -> Address:
         return self.address
 
 
 class ServiceTruth(Truth):
-    def required(self, node, now):
-        """The next request may reach another pod, which has had only so much time to hear of a write."""
+    def required(self, node: int, now: float) -> Stamp | None:
+        """The next request may reach another pod, so a write is required only once it has had time to spread."""
         return super().required(node, now - self.spread_bound)
 
 
 class ServiceJudge(Judge):
-    """During an outage, requests may fail. A response must be right at any time."""
+    """Lets requests fail during an outage. A successful response must be right at any time."""
 
-    outage_ends = -math.inf
+    outage_ends_at = LONG_AGO
 
-    def wrote(self, node, before, required, value, result, asked, now):
-        if not isinstance(result, queries.NoResponse) or asked > self.outage_ends:
-            super().wrote(node, before, required, value, result, asked, now)
+    def check_failed_write(self, request: Request, error: QueryError) -> None:
+        if request.sent_at > self.outage_ends_at:
+            super().check_failed_write(request, error)
 
-    def observe(self, observation, now):
-        if (not observation.failure and observation.ready == 200) or now > self.outage_ends:
-            super().observe(observation, now)
+    def observe(self, request: Request, observation: Observation, now: float) -> None:
+        is_ready = observation.health is not None and observation.health.is_ready
+        if is_ready or now > self.outage_ends_at:
+            super().observe(request, observation, now)
 
-    def _check_members(self, *_):
-        """Kubernetes decides when pods come and go, so their lists are judged only after a procedure."""
+    def _check_members(self, request: Request, members: Sequence[Member], now: float) -> None:
+        """Does nothing. Kubernetes decides when pods come and go, so their lists are checked only after a procedure."""
 
 
-class Clients(contextlib.AbstractContextManager):
-    """They work for as long as the context lasts, and its end fails if any promise was broken."""
+class ServiceClients(abc.ABC):
+    """A context manager that runs clients. On exit, it fails if any guarantee was broken."""
 
-    def __init__(self, namespace):
-        self.namespace, self.service = namespace, Service((namespace.address("unum"), 80))
+    def __init__(self, namespace: Namespace) -> None:
+        self.namespace = namespace
+        self.service = Service(Address(namespace.address("unum"), port=80))
         self.report = Report((namespace.directory / "events.log").open("a"))
 
-    def __enter__(self):
-        self.changes = self.namespace.start(f'kubectl get pods {NODES} --watch -o jsonpath="{CHANGES}"')
-        until(lambda: self.stamp(self.service.address), PATIENCE)
+    @abc.abstractmethod
+    def _start(self) -> None: ...
+
+    @abc.abstractmethod
+    def _stop(self) -> None: ...
+
+    @abc.abstractmethod
+    def _acknowledged_count(self) -> int: ...
+
+    @abc.abstractmethod
+    def _check_final_state(self) -> None: ...
+
+    def __enter__(self) -> Self:
+        watch_pods = f'kubectl get pods {NODE_SELECTOR} --watch -o jsonpath="{POD_STATUS}"'
+        self._read_pod_statuses = self.namespace.start(watch_pods)
+        until(lambda: self.stamp(self.service.address), KUBERNETES_TIMEOUT)
         self.namespace.as_client(self._start)
-        with contextlib.ExitStack() as failure:
-            failure.callback(self._stop)
+        try:
             self.await_writes()
-            failure.pop_all()
+        except BaseException:
+            self._stop()
+            raise
         return self
 
-    def __exit__(self, error, *_):
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
         __tracebackhide__ = True
-        with self.report.file:
-            try:
-                if not error:
-                    self.await_writes()
-                    self.await_members()
-                    self._judge()
-                    self._check_processes()
-            finally:
-                self._stop()
-        assert error or not (found := self.report.violations + self.report.failures), (
-            f"{len(found)} violations: {found[:10]}"
-        )
+        try:
+            if error_type:
+                return
+            self.await_writes()
+            self.await_members()
+            self._check_final_state()
+            self._check_processes()
+        finally:
+            self._stop()
+            self.report.file.close()
+        problems = [*self.report.violations, *self.report.failures]
+        assert not problems, f"{len(problems)} violations: {problems[:10]}"
 
-    def stamp(self, address):
-        """None without a response."""
-        with contextlib.suppress(queries.NoResponse):
-            return self.namespace.as_client(queries.stamp, address)
+    def stamp(self, address: Address) -> Stamp | None:
+        return self.namespace.as_client(queries.try_stamp, address)
 
-    def await_writes(self):
-        enough = self.acknowledged() + MINIMUM_WRITES
-        until(lambda: self.acknowledged() >= enough, 60)
+    def await_writes(self) -> None:
+        target = self._acknowledged_count() + MINIMUM_WRITES
+        until(lambda: self._acknowledged_count() >= target, timeout=60)
 
-    def _await(self, what, condition, bound):
+    def await_members(self) -> None:
+        """Waits until each pod lists all pods as alive, and no others."""
+        pod_ips = set(self.namespace.pods().values())
+
+        def all_lists_are_right() -> bool:
+            return all(self._alive_ips(pod_ip) == pod_ips for pod_ip in pod_ips)
+
+        self._await("all pods know each other", all_lists_are_right, BOUNDS.start)
+
+    def _alive_ips(self, pod_ip: str) -> set[str]:
+        try:
+            members = self.namespace.as_client(queries.members, Address(pod_ip, HTTP_PORT))
+        except QueryError:
+            return set()
+        return {member.ip for member in members if member.status == "alive"}
+
+    def _await(self, description: str, condition: Callable[[], T | None], bound: float) -> T | None:
         try:
             return until(condition, bound)
         except AssertionError:
-            self.report.violation("late", f"not within {bound:g} s: {what}")
+            self.report.violation(Kind.LATE, f"not within {bound:g} s: {description}")
+            return None
 
-    def await_members(self):
-        """Waits until each pod lists exactly the pods as alive."""
-        addresses = set(self.namespace.pods().values())
+    def _await_agreement(self) -> Stamp | None:
+        """Returns the stamp on which all pods come to agree. Writes must have stopped."""
+        pod_ips = self.namespace.pods().values()
 
-        def alive(address):
-            with contextlib.suppress(queries.NoResponse):
-                members = self.namespace.as_client(queries.members, (address, 8080))
-                return {member["address"].rpartition(":")[0] for member in members if member["status"] == "alive"}
+        def common_stamp() -> Stamp | None:
+            stamps = {self.stamp(Address(pod_ip, HTTP_PORT)) for pod_ip in pod_ips}
+            return stamps.pop() if len(stamps) == 1 else None
 
-        self._await("all pods know each other", lambda: all(alive(one) == addresses for one in addresses), BOUNDS.start)
+        return self._await("all pods hold the same value", common_stamp, BOUNDS.spread)
 
-    def _final_stamp(self):
-        """The stamp that all pods come to hold once nobody writes any more."""
-        addresses = self.namespace.pods().values()
-
-        def agreed():
-            stamps = {self.stamp((address, 8080)) for address in addresses}
-            return len(stamps) == 1 and stamps.pop()
-
-        return self._await("all pods hold the same value", agreed, BOUNDS.spread)
-
-    def _check_processes(self):
-        changes = self.changes().splitlines()
-        if not changes:
+    def _check_processes(self) -> None:
+        lines = self._read_pod_statuses().splitlines()
+        if not lines:
             self.report.failure("no pod was watched")
-        for change in sorted({change for change in changes if set(change.split()[1:]) - {"0"}}):
-            self.report.violation("ended", f"a pod, its restarts and its exit status: {change}")
-        if crash := CRASH.search(self.namespace.run(f"kubectl logs {NODES} --tail -1")):
-            self.report.violation("ended", f"a pod wrote: {crash[0]}")
+        for line in sorted(set(lines)):
+            restarts_and_exit_status = line.split()[1:]
+            if any(number != "0" for number in restarts_and_exit_status):
+                self.report.violation(Kind.ENDED, f"a pod, its restarts and its exit status: {line}")
+        logs = self.namespace.run(f"kubectl logs {NODE_SELECTOR} --tail -1")
+        crash = CRASH.search(logs)
+        if crash:
+            self.report.violation(Kind.ENDED, f"a pod wrote: {crash.group()}")
 
 
-class ValueClients(Clients):
-    """They write, read and watch."""
-
-    def _start(self):
-        self.truth = ServiceTruth(1, BOUNDS.spread, BOUNDS.last_write, keeps=True)
-        self.truth.change(0, UP, time.monotonic(), new_process=True)
-        self.judge = ServiceJudge(self.truth, BOUNDS, ["the service"], self.report.violation)
-        self.watch = Watch(self.service, self.truth, self.judge, self.report, self.namespace.name, PACE)
-        self.watch.start_reading()
-        self.watch.start_writing()
-
-    def _stop(self):
-        self.watch.stop()
-
-    def acknowledged(self):
-        return len(self.truth.acknowledged)
+class ValueClients(ServiceClients):
+    """Clients that write, read and watch."""
 
     @contextlib.contextmanager
-    def outage(self):
-        """Requests may fail from here on, until the service takes writes again after the context."""
-        self.judge.outage_ends = math.inf
+    def outage(self) -> Iterator[None]:
+        """Lets requests fail during the block, and afterwards until the service takes writes again."""
+        self.judge.outage_ends_at = NEVER
         yield
         self.await_writes()
-        self.judge.outage_ends = time.monotonic()
+        self.judge.outage_ends_at = time.monotonic()
 
-    def _judge(self):
-        self.watch.stop_writing()
-        if final := self._final_stamp():
-            if final < (greatest := max(self.truth.acknowledged)):
-                self.report.violation("lost", f"all hold {final}, but {greatest} was acknowledged")
-            self._await("all watchers have the last value", lambda: min(self.watch.seen) >= final, BOUNDS.spread)
-        self.report.say(
-            f"{self.acknowledged()} writes, {sum(self.judge.observations)} reads, {sum(self.watch.events)} events"
+    def _start(self) -> None:
+        self.truth = ServiceTruth(self.service.node_count, BOUNDS.spread, BOUNDS.handover, has_disks=True)
+        self.truth.change(SERVICE_NODE, Status.UP, time.monotonic(), new_process=True)
+        self.judge: ServiceJudge = ServiceJudge(self.truth, BOUNDS, self.report)
+        self.observer = Observer(self.service, self.judge, seed=self.namespace.name, pace=PACE)
+        self.observer.start_reading()
+        self.observer.start_writing()
+
+    def _stop(self) -> None:
+        self.observer.stop()
+
+    def _acknowledged_count(self) -> int:
+        return len(self.truth.acknowledged)
+
+    def _check_final_state(self) -> None:
+        self.observer.stop_writing()
+        final = self._await_agreement()
+        if final:
+            greatest = max(self.truth.acknowledged)
+            if final < greatest:
+                self.report.violation(Kind.LOST, f"all hold {final.parts}, but {greatest.parts} was acknowledged")
+            self._await(
+                "all watchers have the last value", lambda: self.observer.watchers_have_reached(final), BOUNDS.spread
+            )
+        reads = sum(self.judge.observation_counts)
+        events = sum(watcher.event_count for watcher in self.observer.watchers)
+        self.report.log(f"{self._acknowledged_count()} writes, {reads} reads, {events} events")
+
+
+class CounterClients(ServiceClients):
+    """Clients that add, compare and set, and read. The cluster must have voters, and the initial value 0."""
+
+    def _start(self) -> None:
+        self.clients = counter_clients.CounterClients(
+            self.service, self.report, seed=self.namespace.name, initial_stamp=Stamp(generation=0, value=0)
         )
-
-
-class CounterClients(Clients):
-    """They add, compare and set, and read, in a cluster with voters that starts at 0."""
-
-    def _start(self):
-        self.clients = voters.Clients(self.service, self.report, self.namespace.name, first=(0, 0))
         self.clients.start()
 
-    def _stop(self):
+    def _stop(self) -> None:
         self.clients.stop()
 
-    def acknowledged(self):
-        return len(ledger.writes(self.clients.entries, ledger.DONE))
+    def _acknowledged_count(self) -> int:
+        return len(ledger.writes(self.clients.entries, ledger.Outcome.DONE))
 
-    def _judge(self):
+    def _check_final_state(self) -> None:
         self.clients.stop()
-        self._final_stamp()
-        read = lambda: self.namespace.as_client(self.clients.ask, 0, ledger.READ).number
-        if counter := self._await("a linearizable read is answered", read, BOUNDS.response):
-            for kind, text in ledger.violations(self.clients.entries, counter):
-                self.report.violation(kind, text)
-        self.report.say(
-            f"the counter is {counter}, after {self.acknowledged()} writes in {len(self.clients.entries)} requests"
-        )
+        self._await_agreement()
+        final = self._await("a linearizable read is answered", self._linearizable_read, BOUNDS.response)
+        if final is None:
+            return
+        entries = self.clients.entries
+        for violation in ledger.violations(entries, final.generation):
+            self.report.violation(violation.kind, violation.text)
+        writes = self._acknowledged_count()
+        self.report.log(f"the counter is {final.generation}, after {writes} writes in {len(entries)} requests")
+
+    def _linearizable_read(self) -> Stamp | None:
+        return self.namespace.as_client(self.clients.linearizable_read, SERVICE_NODE)

@@ -1,229 +1,302 @@
-"""The true state of the nodes, as far as the script that breaks them can know it, and which stamps they must hold.
+"""The ground truth of a run: the state in which the faults have left each node, and which stamp it must hold.
 
-Each process has a lower bound: a stamp that it must hold, or a greater one, until it ends. A stamp raises that bound if:
+Each process has a *lower bound*: until it exits, it must hold that stamp or a greater one. A stamp raises the bound if:
 
 * the node acknowledged the stamp as a write, or was seen to hold it;
-* it has been up, together with another node that must hold the stamp, for the time in which a value must spread;
-* a node within its reach that had to hold the stamp was asked to stop, and so had the time to pass it on.
+* a peer must hold the stamp, and the two have been connected for the time in which a value must spread;
+* a connected peer had to hold the stamp and was stopped gracefully, so that it could hand the stamp over.
 
-Two nodes that come within reach may not know each other's address, so they are together only once a seed could introduce them.
+Two nodes that reach each other may not know each other's address. They count as connected only once they are
+*introduced*, which means that a seed has been within their reach.
 
-A database that keeps one integer in memory cannot promise more. If a node acknowledged a write while it was alone, or was
-killed before it could pass the write on, the write may be gone with that process. The script does not excuse such a write
-silently: the verdict counts it. When a node is killed, its lower bound is reset, but not those of others. So a value that had
-time to spread cannot be lost unnoticed, unless all nodes that held it were killed.
+A database in memory cannot promise more. If a node is killed before it can pass on a write, the write may be lost; the
+verdict counts such writes. Killing a node resets only its own lower bound. So a value that had time to spread must
+survive, unless all nodes that held it are killed.
 
-Where nodes keep the value on disk, no acknowledged write may be lost. A node acknowledges a write only after it is on its disk,
-so all its later processes must hold that stamp as well, from the moment they start.
+With disks, no acknowledged write may be lost. A node acknowledges a write only once it is on its disk, so all later
+processes of the node must hold that stamp from their start.
 """
 
 import bisect
+import enum
+import math
 import threading
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
-from unum_harness.chaos.engines.base import SEEDS
+from unum_harness.chaos.nodes import SEED_COUNT
+from unum_harness.stamp import Stamp
 
-UP, DOWN, PAUSED, CHANGING = "up", "down", "paused", "changing"
-# The side of a node that no cut keeps from the others. Nodes that are cut off together share another number.
-TOGETHER = 0
-NEVER = float("inf")
+# The side of the network on which nodes are by default. Nodes that are cut off together share another number.
+MAIN_SIDE = 0
+# Times that are later and earlier than any other.
+NEVER = math.inf
+LONG_AGO = -math.inf
+
+
+class Status(enum.StrEnum):
+    UP = "up"
+    DOWN = "down"
+    PAUSED = "paused"
+    # A fault is just beginning or ending, so the true status is unknown.
+    CHANGING = "changing"
 
 
 @dataclass(frozen=True)
 class State:
-    name: str = CHANGING
-    side: int = TOGETHER
+    status: Status = Status.CHANGING
+    side: int = MAIN_SIDE
+    # When the state last changed.
     since: float = 0.0
-    # Counts changes of state, so that a response from before a change is not judged by the state after it.
+    # Counts the changes, so that a response from before a change is not judged by the state after it.
     epoch: int = 0
-    # When the process started.
+    # When the current process started.
     started_at: float = 0.0
-    # Since when this process has had a seed, a majority and the current keys without a break; NEVER while it lacks one.
+    # Since when the process has continuously had a seed, a majority and the current keys; NEVER while it lacks one.
     quorum_since: float = NEVER
-    # Nobody hears the node, but it hears the others.
+    # Whether the node is cut off in one direction only, and still receives packets.
     is_mute: bool = False
 
     @property
-    def is_cut_off(self):
-        return self.side != TOGETHER
+    def is_up(self) -> bool:
+        return self.status == Status.UP
 
-    def reaches(self, other):
-        return self.name == other.name == UP and self.side == other.side
+    @property
+    def is_cut_off(self) -> bool:
+        return self.side != MAIN_SIDE
 
-    def __str__(self):
-        return f"{self.name} but cut off" if self.is_cut_off and self.name == UP else self.name
+    def reaches(self, other: "State") -> bool:
+        return self.is_up and other.is_up and self.side == other.side
+
+    def __str__(self) -> str:
+        if self.is_up and self.is_cut_off:
+            return "up but cut off"
+        return str(self.status)
 
 
-@dataclass
 class LowerBound:
-    """The least stamp that one process may hold, and since when."""
+    """The least stamp that one process may hold, as a function of time."""
 
-    times: list = field(default_factory=list)
-    stamps: list = field(default_factory=list)
+    def __init__(self) -> None:
+        self._times: list[float] = []
+        self._stamps: list[Stamp] = []
 
-    def add(self, time, stamp):
-        if self.stamps and stamp <= self.stamps[-1]:
-            return
-        # Two threads may report in reverse order; then the older report counts from the newer one's time.
-        self.times.append(max(time, self.times[-1]) if self.times else time)
-        self.stamps.append(stamp)
+    def raise_to(self, stamp: Stamp, time: float) -> None:
+        if self._stamps:
+            if stamp <= self._stamps[-1]:
+                return
+            # Two threads may report out of order, but the times must stay sorted.
+            time = max(time, self._times[-1])
+        self._times.append(time)
+        self._stamps.append(stamp)
 
-    def at(self, time):
-        """The bound at that time; None if there was none."""
-        index = bisect.bisect_right(self.times, time)
-        return self.stamps[index - 1] if index else None
+    def at(self, time: float) -> Stamp | None:
+        index = bisect.bisect_right(self._times, time)
+        return self._stamps[index - 1] if index > 0 else None
 
 
-@dataclass
+@dataclass(frozen=True)
+class Recipients:
+    """The peers to which a stopping node may hand over its stamp."""
+
+    # The epoch of each peer within its reach.
+    epochs: dict[int, int]
+    # The peers among them that have been introduced to the node.
+    introduced: set[int]
+
+
+@dataclass(frozen=True)
 class Handover:
-    """What a node had to hold when it was asked to stop, and which nodes must hold it some time later.
+    """The last stamp of a stopped node, which its peers must hold from the time `due`."""
 
-    The node hands its value to up to three others. We do not know which, so all nodes that were within its reach must stay as
-    they were until then. If one of them fails, it may have been the only recipient, so no bound is raised.
-    """
-
-    recipients: dict
-    # Those of them that the node knows, or is about to.
-    introduced: set
-    stamp: tuple = None
-    due: float = NEVER
+    recipients: Recipients
+    stamp: Stamp
+    due: float
 
 
 class Truth:
-    """The nodes' states and lower bounds. One lock guards all of it, and nobody waits for anything else under it."""
+    """The nodes' states and lower bounds. It is thread-safe, and never blocks while it holds its lock."""
 
-    def __init__(self, count, spread_bound, handover_bound, keeps=False):
-        """`keeps` says that nodes have disks."""
-        self.states = [State() for _ in range(count)]
-        self.lower_bounds = [LowerBound() for _ in range(count)]
-        self.handovers = []
-        # The greatest stamp that each node ever acknowledged, which its disk must have; None without disks.
-        self.keeps, self.disks = keeps, [None] * count
-        self.spread_bound, self.handover_bound = spread_bound, handover_bound
-        self.lock = threading.Lock()
-        self.acknowledged = []
-        # The nodes that were paused during a step of a key's change, and have not loaded their new keys since.
-        self.with_old_keys = frozenset()
-        # For each pair of nodes within reach of each other, when a seed first was with them.
-        self.introductions = {}
+    def __init__(self, node_count: int, spread_bound: float, handover_bound: float, has_disks: bool = False) -> None:
+        self.nodes = range(node_count)
+        self.spread_bound = spread_bound
+        self.handover_bound = handover_bound
+        self.has_disks = has_disks
+        self.acknowledged: list[Stamp] = []
+        # The nodes that were paused during a step of a key rotation, and have not loaded the new keys since.
+        self.nodes_with_old_keys: set[int] = set()
+        self._lock = threading.Lock()
+        self._states = [State() for _ in self.nodes]
+        self._lower_bounds = [LowerBound() for _ in self.nodes]
+        self._handovers: list[Handover] = []
+        # The greatest stamp that each node with a disk has acknowledged.
+        self._stored: dict[int, Stamp] = {}
+        # When each pair of nodes was introduced.
+        self._introductions: dict[tuple[int, int], float] = {}
 
-    def change(self, node, name, now, side=None, new_process=False, is_mute=False):
-        """A node's state changed, or begins to change. A new process must hold only what its disk has."""
-        with self.lock:
+    # States.
+
+    def states(self) -> list[State]:
+        """A snapshot of all nodes."""
+        with self._lock:
+            return list(self._states)
+
+    def state(self, node: int) -> State:
+        return self.states()[node]
+
+    def has_changed(self, node: int, earlier: State) -> bool:
+        return self.state(node).epoch != earlier.epoch
+
+    def introduced_at(self, node: int, peer: int) -> float:
+        """When the two were introduced since they last came within reach; NEVER if they were not."""
+        return self._introductions.get((node, peer), NEVER)
+
+    def change(
+        self,
+        node: int,
+        status: Status,
+        now: float,
+        *,
+        side: int | None = None,
+        is_mute: bool = False,
+        new_process: bool = False,
+    ) -> None:
+        """Records a node's new state. Without a `side`, its connectivity stays the same."""
+        with self._lock:
             self._propagate(now)
-            it = self.states[node]
+            previous = self._states[node]
+            state = replace(previous, status=status, since=now, epoch=previous.epoch + 1)
+            if side is not None:
+                state = replace(state, side=side, is_mute=is_mute)
             if new_process:
-                it = replace(it, started_at=now, quorum_since=NEVER)
+                state = replace(state, started_at=now, quorum_since=NEVER)
                 self._reset_lower_bound(node)
-                self.introductions = {pair: time for pair, time in self.introductions.items() if node not in pair}
-            self.states[node] = replace(
-                it,
-                name=name,
-                side=it.side if side is None else side,
-                since=now,
-                epoch=it.epoch + 1,
-                is_mute=it.is_mute if side is None else is_mute,
-            )
-            self._update_reach(now)
+                self._introductions = {pair: time for pair, time in self._introductions.items() if node not in pair}
+            self._states[node] = state
+            self._update_connectivity(now)
 
-    def set_old_keys(self, nodes, now):
-        with self.lock:
-            self.with_old_keys = frozenset(nodes)
-            self._update_reach(now)
+    def set_nodes_with_old_keys(self, nodes: Iterable[int], now: float) -> None:
+        with self._lock:
+            self.nodes_with_old_keys = set(nodes)
+            self._update_connectivity(now)
 
-    def _update_reach(self, now):
-        """A change of one node also changes whom the others can meet."""
-        for node, it in enumerate(self.states):
-            reached = [it.reaches(other) for other in self.states]
-            has_seed = any(reached[:SEEDS])
-            has_quorum = has_seed and 2 * sum(reached) > len(reached) and node not in self.with_old_keys
-            self.states[node] = replace(it, quorum_since=min(it.quorum_since, now) if has_quorum else NEVER)
-            for other, state in enumerate(self.states):
-                are_apart = not reached[other] and CHANGING not in (it.name, state.name)
-                if reached[other] and has_seed:
-                    self.introductions.setdefault((node, other), now)
-                # A seed needs some time to introduce them.
-                elif are_apart or self.introduced_at(node, other) > now - self.spread_bound:
-                    self.introductions.pop((node, other), None)
+    def _reachable_from(self, node: int) -> set[int]:
+        """Includes the node itself, if it is up."""
+        return {peer for peer in self.nodes if self._states[node].reaches(self._states[peer])}
 
-    def introduced_at(self, node, other):
-        """When a seed could introduce these nodes, since they last came within reach; NEVER if none could."""
-        return self.introductions.get((node, other), NEVER)
+    def _update_connectivity(self, now: float) -> None:
+        for node, state in enumerate(self._states):
+            reachable = self._reachable_from(node)
+            has_seed = any(peer < SEED_COUNT for peer in reachable)
+            has_majority = len(reachable) > len(self.nodes) / 2
+            has_quorum = has_seed and has_majority and node not in self.nodes_with_old_keys
+            quorum_since = min(state.quorum_since, now) if has_quorum else NEVER
+            self._states[node] = replace(state, quorum_since=quorum_since)
 
-    def ended(self, node):
-        """The process has ended, so its lower bound falls to what its disk has."""
-        with self.lock:
+            for peer in self.nodes:
+                if has_seed and peer in reachable:
+                    self._introductions.setdefault((node, peer), now)
+                elif not self._stay_introduced(node, peer, now):
+                    self._introductions.pop((node, peer), None)
+
+    def _stay_introduced(self, node: int, peer: int, now: float) -> bool:
+        """Whether two nodes still know each other without a seed."""
+        seed_had_enough_time = self.introduced_at(node, peer) <= now - self.spread_bound
+        if not seed_had_enough_time:
+            return False
+        state = self._states[node]
+        peer_state = self._states[peer]
+        is_changing = Status.CHANGING in (state.status, peer_state.status)
+        return is_changing or state.reaches(peer_state)
+
+    # Lower bounds.
+
+    def required(self, node: int, now: float) -> Stamp | None:
+        """The node's lower bound, if it has one."""
+        with self._lock:
+            self._propagate(now)
+            return self._lower_bounds[node].at(now)
+
+    def greatest_required(self, now: float) -> Stamp | None:
+        """The greatest lower bound of any node."""
+        with self._lock:
+            self._propagate(now)
+            return self._greatest_bound(self.nodes, now)
+
+    def record_write(self, node: int, epoch: int, stamp: Stamp, now: float) -> None:
+        """Records that the node has acknowledged a write that was sent to it in this epoch."""
+        with self._lock:
+            self.acknowledged.append(stamp)
+            if self.has_disks:
+                if node not in self._stored or stamp > self._stored[node]:
+                    self._stored[node] = stamp
+            # After a change, the acknowledgement may come from the previous process. Then only a disk has the write.
+            if self.has_disks or self._states[node].epoch == epoch:
+                self._lower_bounds[node].raise_to(stamp, now)
+
+    def record_read(self, node: int, epoch: int, stamp: Stamp, now: float) -> None:
+        """Records that the node was seen to hold the stamp in this epoch."""
+        with self._lock:
+            if self._states[node].epoch == epoch:
+                self._lower_bounds[node].raise_to(stamp, now)
+
+    def record_exit(self, node: int) -> None:
+        """Resets the node's lower bound to what its disk has."""
+        with self._lock:
             self._reset_lower_bound(node)
 
-    def _reset_lower_bound(self, node):
-        self.lower_bounds[node] = LowerBound()
-        if stamp := self.disks[node]:
-            self.lower_bounds[node].add(0.0, stamp)
-
-    def stops(self, node, now):
-        """A node will be asked to stop: returns who must hold its value once `left` says that it is gone."""
-        with self.lock:
+    def handover_recipients(self, node: int, now: float) -> Recipients | None:
+        """The peers of a node that is about to stop; None if it may not know any of them yet."""
+        with self._lock:
             self._propagate(now)
-            leaving, then = self.states[node], now - self.spread_bound
-            recipients = {
-                other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)
-            }
-            # Somebody must have been there for long enough to be known to the node.
-            known = [
-                other for other in recipients if max(self.states[other].since, self.introduced_at(node, other)) <= then
-            ]
-            introduced = {other for other in recipients if self.introduced_at(node, other) != NEVER}
-            return Handover(recipients, introduced) if known and leaving.since <= then else None
+            peers = self._reachable_from(node) - {node}
+            if not any(self._connected_since(node, peer) <= now - self.spread_bound for peer in peers):
+                return None
+            return Recipients(
+                epochs={peer: self._states[peer].epoch for peer in peers},
+                introduced={peer for peer in peers if self.introduced_at(node, peer) != NEVER},
+            )
 
-    def left(self, node, handover, now):
-        """The process is gone. The others must hold its last stamp, which includes the writes that it took while it left."""
-        with self.lock:
-            handover.stamp, handover.due = self.lower_bounds[node].at(now), now + self.handover_bound
-            if handover.stamp:
-                self.handovers.append(handover)
+    def record_handover(self, node: int, recipients: Recipients, now: float) -> None:
+        """Records that the node has stopped. The recipients must soon hold even the writes that it took last."""
+        with self._lock:
+            stamp = self._lower_bounds[node].at(now)
+            if stamp:
+                self._handovers.append(Handover(recipients, stamp, due=now + self.handover_bound))
 
-    def view(self):
-        """The states of all nodes at one moment."""
-        with self.lock:
-            return list(self.states)
+    def _connected_since(self, node: int, peer: int) -> float:
+        return max(self._states[node].since, self._states[peer].since, self.introduced_at(node, peer))
 
-    def acknowledge(self, node, epoch, stamp, now):
-        with self.lock:
-            self.acknowledged.append(stamp)
-            if self.keeps:
-                self.disks[node] = max(self.disks[node] or stamp, stamp)
-            # An acknowledgement that arrives around a change may come from the previous process. Then only a disk has it.
-            if self.keeps or self.states[node].epoch == epoch:
-                self.lower_bounds[node].add(now, stamp)
+    def _reset_lower_bound(self, node: int) -> None:
+        self._lower_bounds[node] = LowerBound()
+        if node in self._stored:
+            self._lower_bounds[node].raise_to(self._stored[node], LONG_AGO)
 
-    def saw(self, node, epoch, stamp, now):
-        """The node was seen to hold this stamp."""
-        with self.lock:
-            if self.states[node].epoch == epoch:
-                self.lower_bounds[node].add(now, stamp)
+    def _greatest_bound(self, nodes: Iterable[int], time: float) -> Stamp | None:
+        bounds = [self._lower_bounds[node].at(time) for node in nodes]
+        return max((bound for bound in bounds if bound), default=None)
 
-    def required(self, node, now):
-        """What the node must hold now; None if nothing."""
-        with self.lock:
-            self._propagate(now)
-            return self.lower_bounds[node].at(now)
+    def _propagate(self, now: float) -> None:
+        """Raises each node's lower bound to the stamps that must have spread to it by now."""
+        spread_start = now - self.spread_bound
+        stable_nodes = [node for node, state in enumerate(self._states) if state.is_up and state.since <= spread_start]
 
-    def floor(self, now):
-        """The greatest stamp that any process must hold."""
-        with self.lock:
-            self._propagate(now)
-            return max((d for lower_bound in self.lower_bounds if (d := lower_bound.at(now)) is not None), default=None)
+        due_handovers = [handover for handover in self._handovers if handover.due <= now]
+        for handover in due_handovers:
+            self._handovers.remove(handover)
+            self._apply_handover(handover, stable_nodes)
 
-    def _propagate(self, now):
-        """Nodes that reached each other for the whole spread time must hold what any of them had to hold at its start."""
-        then = now - self.spread_bound
-        settled = [node for node, it in enumerate(self.states) if it.name == UP and it.since <= then]
-        for handover in [it for it in self.handovers if it.due <= now]:
-            self.handovers.remove(handover)
-            if all(self.states[recipient].epoch == epoch for recipient, epoch in handover.recipients.items()):
-                for recipient in handover.introduced & set(settled):
-                    self.lower_bounds[recipient].add(handover.due, handover.stamp)
-        for node in settled:
-            group = [other for other in settled if self.introduced_at(node, other) <= then]
-            if required := [d for other in group if (d := self.lower_bounds[other].at(then)) is not None]:
-                self.lower_bounds[node].add(now, max(required))
+        for node in stable_nodes:
+            peers = [peer for peer in stable_nodes if self.introduced_at(node, peer) <= spread_start]
+            stamp = self._greatest_bound(peers, spread_start)
+            if stamp:
+                self._lower_bounds[node].raise_to(stamp, now)
+
+    def _apply_handover(self, handover: Handover, stable_nodes: list[int]) -> None:
+        # A node hands its stamp to at most three peers, and we do not know which. If any peer has had a fault since,
+        # it may have been the only one with the stamp.
+        for peer, epoch in handover.recipients.epochs.items():
+            if self._states[peer].epoch != epoch:
+                return
+        for peer in handover.recipients.introduced.intersection(stable_nodes):
+            self._lower_bounds[peer].raise_to(handover.stamp, handover.due)

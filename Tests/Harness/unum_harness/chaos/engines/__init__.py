@@ -1,1 +1,1 @@
-"""What runs the nodes of a run, and breaks them."""
+"""The engines, which run the nodes and carry out the faults."""

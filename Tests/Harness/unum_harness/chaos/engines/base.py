@@ -1,195 +1,277 @@
-"""What the run needs from an engine, which runs the nodes, and what both engines share.
+"""The interface of an engine, and what both engines share: the nodes' settings, key files and firewalls.
 
-Each node has two networks. Over the gossip network the nodes talk to each other, and that is where the faults are. Over
-the client network this script reads and writes, so that it still reaches a node that is cut off from the others: such a
-node must keep responding.
+Each node has two networks. The nodes talk to each other over the gossip network, which has the faults. This script
+reads and writes over the client network, so that it can check that a node keeps responding while it is cut off.
 """
 
+import abc
 import ipaddress
 import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 
+from unum_harness.chaos.nodes import SEED_COUNT, UDP_PORT, node_name
+from unum_harness.chaos.plan import Fault
+from unum_harness.chaos.queries import Address
 from unum_harness.commands import run, write_secret
 from unum_harness.tools import clock
 
-UDP_PORT, HTTP_PORT = 7946, 8080
-# The name of each node's file of keys.
-KEYS = "keys"
-# Three seeds. With only one, a node that starts while that one is down would have to wait for it.
-SEEDS = 3
-QUEUE = 7
-# Drops an outgoing packet silently, as a real network does: the packet waits for a reader that does not exist. DROP would
-# tell the program that it may not send.
-LOSE = "-j NFQUEUE --queue-num 8"
-# How long a node that is asked to stop still serves, in whole seconds: the least that lets clients write to it meanwhile.
+KEY_FILE_NAME = "keys"
+# The last byte of the first node's IP addresses. The 1 belongs to the gateway or to this script.
+FIRST_HOST_NUMBER = 2
+DELAY_SCRIPT = Path(__file__).with_name("delay.py")
+# The netfilter queue that `delay.py` reads.
+DELAY_QUEUE = 7
+# Drops an outgoing packet silently, as a real network does, by sending it to a queue that has no reader. With DROP, the
+# program would get an error.
+DROP_SILENTLY = "-j NFQUEUE --queue-num 8"
+FIREWALL_FAULTS = [Fault.SHAPE, Fault.SPLIT, Fault.DEAFEN, Fault.MUTE]
+# How long a stopping node still serves: the fewest whole seconds that let clients write to it meanwhile.
 DRAIN_SECONDS = 1
-# Docker's default. A node drains, and then takes at most five seconds to leave.
+# How long a node may take to stop; Docker's default. A node drains, and then takes at most five seconds to leave.
 STOP_SECONDS = 10
 
 
-class Engine:
-    """Runs nodes and breaks them. Nodes are numbered from 0, and their names start at n1.
+class Engine(abc.ABC):
+    # The user who must own the key files, if the nodes run as another user than this script.
+    node_uid: int | None = None
+    # The process or container of each node that has been created, and of each `unum watch` by name.
+    nodes: Sequence[object]
+    watches: Mapping[str, object]
 
-    Each engine adds in its own way:
+    def __init__(self, node_count: int, directory: Path, has_disks: bool = False, is_encrypted: bool = False) -> None:
+        self.node_count = node_count
+        self.directory = directory
+        self.has_disks = has_disks
+        self.is_encrypted = is_encrypted
+        # How many nodes vote, starting with the first.
+        self.voter_count = 0
+        self.gossip_subnet = ipaddress.ip_network("10.77.0.0/24")
+        # For each node with a wrong clock, the error in seconds. It takes effect when the node starts.
+        self.clock_skews: dict[int, int] = {}
+        self.delay_processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._failures: set[str] = set()
 
-        up(), down()            makes networks and hosts and starts all nodes; removes all that, even if `up` failed
-        start(node)             starts a node whose process has ended
-        kill(*nodes)            ends the processes, all at the same moment
-        stop(node)              asks the process to end, and waits for it
-        wipe(node)              empties the disk of a node whose process has ended
-        pause, resume           freezes the process, and lets it run again
-        hang_up(node)           sends SIGHUP, so that it reads its keys at once; it may have ended meanwhile
-        disconnect, connect     takes the gossip network away, and gives it back
-        client_address(node)    where this script reaches the node's HTTP port
-        ended(node)             the exit status, negative for a signal; None while the process runs
-        logs(node)              all that the node's processes printed
-        data, key_directory     the directories of the value and of the keys, as the node sees them
-        inside(node)            the prefix that runs a command in the node's network namespace
-        start_watch(name, nodes)    runs `unum watch` with these nodes' addresses and no option, on the client network
-        watch_ended(name)           as `ended`, for that watch
-        watch_output(name)          all that it printed
-    """
+    # What each engine does in its own way.
 
-    # The user who must be able to read a node's keys, if it is not ours.
-    user = None
-    # How many nodes vote: the first ones.
-    voters = 0
+    @abc.abstractmethod
+    def up(self) -> None:
+        """Creates the networks and hosts, and starts all nodes."""
 
-    def __init__(self, count, directory, keeps=False, encrypts=False):
-        self.count, self.directory = count, directory
-        # Whether each node has a directory that outlives its process, and keeps the value there.
-        self.keeps = keeps
-        # Whether each node has a file of keys, with which it encrypts its datagrams.
-        self.encrypts = encrypts
-        self.gossip = ipaddress.ip_network("10.77.0.0/24")
-        # The nodes that `up` has made so far.
-        self.nodes = []
-        # The process or container of each `unum watch`, by name.
-        self.watches = {}
-        self.delays = {}
-        self.broken = set()
-        # The clock error, in seconds, of each node that starts from now on.
-        self.skews = {}
+    @abc.abstractmethod
+    def down(self) -> None:
+        """Removes all that `up` has created, even if `up` has failed."""
 
-    def path(self, node, suffix):
+    @abc.abstractmethod
+    def start(self, node: int) -> None:
+        """Starts a node whose process has exited."""
+
+    @abc.abstractmethod
+    def kill(self, *nodes: int) -> None:
+        """Kills the processes, all at the same moment."""
+
+    @abc.abstractmethod
+    def stop(self, node: int) -> None:
+        """Sends SIGTERM, and waits for the process to exit."""
+
+    @abc.abstractmethod
+    def wipe(self, node: int) -> None:
+        """Empties the disk of a node whose process has exited."""
+
+    @abc.abstractmethod
+    def pause(self, node: int) -> None:
+        """Freezes the process."""
+
+    @abc.abstractmethod
+    def resume(self, node: int) -> None:
+        """Lets a paused process run again."""
+
+    @abc.abstractmethod
+    def reload_keys(self, node: int) -> None:
+        """Sends SIGHUP. It is no error if the process has exited."""
+
+    @abc.abstractmethod
+    def disconnect(self, node: int) -> None:
+        """Takes the node off the gossip network."""
+
+    @abc.abstractmethod
+    def connect(self, node: int) -> None:
+        """Puts the node on the gossip network."""
+
+    @abc.abstractmethod
+    def client_address(self, node: int) -> Address:
+        """Where this script reaches the node's HTTP port."""
+
+    @abc.abstractmethod
+    def exit_status(self, node: int) -> int | None:
+        """Negative for a signal; None while the process runs."""
+
+    @abc.abstractmethod
+    def logs(self, node: int) -> str:
+        """The output of all the node's processes so far."""
+
+    @abc.abstractmethod
+    def data_directory(self, node: int) -> str:
+        """The directory of the stored value, as the node sees it."""
+
+    @abc.abstractmethod
+    def key_directory(self, node: int) -> str:
+        """The directory of the key file, as the node sees it."""
+
+    @abc.abstractmethod
+    def nsenter(self, node: int) -> Sequence[str]:
+        """The prefix that runs a command in the node's network namespace."""
+
+    @abc.abstractmethod
+    def start_watch(self, name: str, nodes: Sequence[int]) -> None:
+        """Starts `unum watch` on the client network, with these nodes' addresses and no options."""
+
+    @abc.abstractmethod
+    def watch_exit_status(self, name: str) -> int | None:
+        """Negative for a signal; None while the watch runs."""
+
+    @abc.abstractmethod
+    def watch_output(self, name: str) -> str:
+        """All that the watch has printed."""
+
+    # Settings and files.
+
+    def created_nodes(self) -> range:
+        """All nodes, unless `up` has failed."""
+        return range(len(self.nodes))
+
+    def path(self, node: int, suffix: str) -> Path:
         """A file or directory of this run that belongs to the node."""
-        return self.directory / f"n{node + 1}.{suffix}"
+        return self.directory / f"{node_name(node)}.{suffix}"
 
-    def gossip_address(self, node):
-        return str(self.gossip[node + 2])
+    def gossip_ip(self, node: int) -> str:
+        """The address is fixed, so that the peers find a node again when it returns."""
+        return str(self.gossip_subnet[FIRST_HOST_NUMBER + node])
 
-    def environment(self, node):
-        """The settings of a node. It gets a fixed address, because one that returns must be found where it was."""
-        seeds = range(min(SEEDS, self.count))
-        return {
-            **({"DATA_DIR": str(self.data(node))} if self.keeps else {}),
-            **({"KEY_FILE": f"{self.key_directory(node)}/{KEYS}"} if self.encrypts else {}),
-            **({"VOTERS": ",".join(f"n{voter + 1}" for voter in range(self.voters))} if self.voters else {}),
-            "NODE_NAME": f"n{node + 1}",
-            "ADVERTISE_ADDR": self.gossip_address(node),
-            "CLUSTER_ADDR": ",".join(self.gossip_address(seed) for seed in seeds),
+    def member_addresses(self) -> list[str]:
+        """Each node's address, as the member lists show it."""
+        return [f"{self.gossip_ip(node)}:{UDP_PORT}" for node in range(self.node_count)]
+
+    def environment(self, node: int) -> dict[str, str]:
+        seeds = range(min(SEED_COUNT, self.node_count))
+        variables = {
+            "NODE_NAME": node_name(node),
+            "ADVERTISE_ADDR": self.gossip_ip(node),
+            "CLUSTER_ADDR": ",".join(self.gossip_ip(seed) for seed in seeds),
             "CLUSTER_NAME": "chaos",
-            "CLUSTER_SIZE": str(self.count),
+            "CLUSTER_SIZE": str(self.node_count),
             "LOG_LEVEL": "debug",
-            # We request traces from outside the node's container.
+            # Traces are requested from outside the node's container.
             "TRACE_FROM": "any",
             "DRAIN_SECONDS": str(DRAIN_SECONDS),
         }
+        if self.has_disks:
+            variables["DATA_DIR"] = self.data_directory(node)
+        if self.is_encrypted:
+            variables["KEY_FILE"] = f"{self.key_directory(node)}/{KEY_FILE_NAME}"
+        if self.voter_count:
+            variables["VOTERS"] = ",".join(node_name(voter) for voter in range(self.voter_count))
+        return variables
 
-    def give_keys(self, node, keys):
+    def write_keys(self, node: int, keys: list[str]) -> None:
         """Replaces the key file atomically, because the node may start at any moment and must not read half of it."""
         directory = self.path(node, "keys")
         directory.mkdir(exist_ok=True)
-        path = write_secret(directory / "new", "".join(f"{key}\n" for key in keys))
-        if self.user is not None:
+        new_file = write_secret(directory / "new", "".join(f"{key}\n" for key in keys))
+        if self.node_uid is not None:
             try:
-                for mine in (directory, path):
-                    os.chown(mine, self.user, self.user)
+                for path in (directory, new_file):
+                    os.chown(path, uid=self.node_uid, gid=self.node_uid)
             except PermissionError as error:
-                raise PermissionError(
-                    "the containers' user must own their keys, and only root can see to that"
-                ) from error
-        path.replace(directory / KEYS)
+                message = "the containers' user must own their keys, and only root can see to that"
+                raise PermissionError(message) from error
+        new_file.replace(directory / KEY_FILE_NAME)
 
-    # Faults of the network and the clock: the same for all engines, made with the tools of Linux.
-
-    def cannot(self):
-        """Actions that are not available here, and why not."""
-        missing = [tool for tool in ("iptables-restore", "nsenter") if not shutil.which(tool)]
-        why = f"{' and '.join(missing)} not found" if missing else None if os.geteuid() == 0 else "they need root"
-        reasons = dict.fromkeys(("shape", "split", "deafen", "mute"), why) if why else {}
-        if os.geteuid() != 0:
-            reasons["wipe"] = "it needs root"
+    def unsupported_faults(self) -> dict[Fault, str]:
+        """The faults that this machine cannot inject, each with the reason."""
+        is_root = os.geteuid() == 0
+        missing_tools = [tool for tool in ("iptables-restore", "nsenter") if not shutil.which(tool)]
+        reasons = {}
+        for fault in FIREWALL_FAULTS:
+            if missing_tools:
+                reasons[fault] = " and ".join(missing_tools) + " not found"
+            elif not is_root:
+                reasons[fault] = "they need root"
+        if not is_root:
+            reasons[Fault.WIPE] = "it needs root"
         if not clock.library():
-            reasons["skew"] = "libfaketime not found"
+            reasons[Fault.SKEW] = "libfaketime not found"
         return reasons
 
-    def shape(self, node, loss, delay, seed):
-        """Drops the share `loss` of the packets each way, and delays incoming ones by up to `delay` milliseconds."""
-        sometimes = f"-m statistic --mode random --probability {loss / 100}"
-        rules = [f"-A INPUT -s {self.gossip} {sometimes} -j DROP", f"-A OUTPUT -d {self.gossip} {sometimes} {LOSE}"]
-        if delay:
-            # If nobody reads the queue, packets pass.
-            rules.append(f"-A INPUT -s {self.gossip} -j NFQUEUE --queue-num {QUEUE} --queue-bypass")
-            helper = os.path.join(os.path.dirname(__file__), "delay.py")
-            self.delays[node] = subprocess.Popen(
-                [*self.inside(node), sys.executable, helper, str(QUEUE), "0", str(delay), str(seed)]
-            )
-        self._filter(node, rules)
+    # Partitions.
 
-    def clear(self, node):
-        """Ends loss and delay."""
-        self._filter(node, [])
-        self.end_delay(node)
-
-    def split(self, *nodes):
+    def split(self, *nodes: int) -> None:
         """Cuts these nodes off from all others, but not from each other."""
         for node in nodes:
-            self._cut(node, nodes, incoming=True, outgoing=True)
+            self._block(node, allowed=nodes, incoming=True, outgoing=True)
 
-    def deafen(self, node):
-        """No packet reaches the node any more; its own still leave."""
-        self._cut(node, [node], incoming=True)
+    def deafen(self, node: int) -> None:
+        self._block(node, allowed=[node], incoming=True)
 
-    def mute(self, node):
-        """No packet of the node reaches anybody; those of others still arrive."""
-        self._cut(node, [node], outgoing=True)
+    def mute(self, node: int) -> None:
+        self._block(node, allowed=[node], outgoing=True)
 
-    def _cut(self, node, group, incoming=False, outgoing=False):
-        peers = [self.gossip_address(peer) for peer in group]
-        rules = [f"-A INPUT -s {peer} -j ACCEPT" for peer in peers]
-        rules += [f"-A OUTPUT -d {peer} -j ACCEPT" for peer in peers]
-        if incoming:
-            rules.append(f"-A INPUT -s {self.gossip} -j DROP")
-        if outgoing:
-            rules.append(f"-A OUTPUT -d {self.gossip} {LOSE}")
-        self._filter(node, rules)
-
-    def heal(self, *nodes):
-        """Ends partitions."""
+    def heal(self, *nodes: int) -> None:
         for node in nodes:
-            self._filter(node, [])
+            self._set_firewall(node, rules=[])
 
-    def _filter(self, node, rules):
-        """Replaces the rules of the node's own firewall with these."""
+    def _block(self, node: int, allowed: Sequence[int], incoming: bool = False, outgoing: bool = False) -> None:
+        allowed_ips = [self.gossip_ip(peer) for peer in allowed]
+        rules = [f"-A INPUT -s {ip} -j ACCEPT" for ip in allowed_ips]
+        rules += [f"-A OUTPUT -d {ip} -j ACCEPT" for ip in allowed_ips]
+        if incoming:
+            rules.append(f"-A INPUT -s {self.gossip_subnet} -j DROP")
+        if outgoing:
+            rules.append(f"-A OUTPUT -d {self.gossip_subnet} {DROP_SILENTLY}")
+        self._set_firewall(node, rules)
+
+    def _set_firewall(self, node: int, rules: list[str]) -> None:
         table = "\n".join(["*filter", ":INPUT ACCEPT", ":OUTPUT ACCEPT", *rules, "COMMIT", ""])
-        run([*self.inside(node), "iptables-restore"], input=table)
+        run([*self.nsenter(node), "iptables-restore"], input=table)
 
-    def end_delay(self, node):
-        """Ends the process that holds packets back, if there is one."""
-        if helper := self.delays.pop(node, None):
-            self._check_helper(node, helper)
-            helper.kill()
-            helper.wait()
+    # Loss and delay.
 
-    def failures(self):
-        """What went wrong with the tools that make faults. Without them the nodes met fewer faults than the log says."""
-        for node, helper in list(self.delays.items()):
-            self._check_helper(node, helper)
-        return list(self.broken)
+    def shape(self, node: int, loss_percent: int, delay_ms: int, seed: int) -> None:
+        """Drops a share of the packets in each direction, and delays incoming ones by up to `delay_ms`."""
+        at_random = f"-m statistic --mode random --probability {loss_percent / 100}"
+        rules = [
+            f"-A INPUT -s {self.gossip_subnet} {at_random} -j DROP",
+            f"-A OUTPUT -d {self.gossip_subnet} {at_random} {DROP_SILENTLY}",
+        ]
+        if delay_ms:
+            # With the bypass, packets pass while the queue has no reader.
+            rules.append(f"-A INPUT -s {self.gossip_subnet} -j NFQUEUE --queue-num {DELAY_QUEUE} --queue-bypass")
+            command = [sys.executable, str(DELAY_SCRIPT), str(DELAY_QUEUE), str(delay_ms), str(seed)]
+            self.delay_processes[node] = subprocess.Popen([*self.nsenter(node), *command])
+        self._set_firewall(node, rules)
 
-    def _check_helper(self, node, helper):
-        if (status := helper.poll()) is not None:
-            self.broken.add(f"what delays the packets of n{node + 1} ended by itself with status {status}")
+    def clear(self, node: int) -> None:
+        """Ends loss and delay."""
+        self._set_firewall(node, rules=[])
+        self._end_delay(node)
+
+    def failures(self) -> list[str]:
+        """A message for each delay process that has died. Then the nodes have met fewer faults than the log says."""
+        for node, process in list(self.delay_processes.items()):
+            self._check_delay_process(node, process)
+        return list(self._failures)
+
+    def _end_delay(self, node: int) -> None:
+        process = self.delay_processes.pop(node, None)
+        if process:
+            self._check_delay_process(node, process)
+            process.kill()
+            process.wait()
+
+    def _check_delay_process(self, node: int, process: subprocess.Popen[bytes]) -> None:
+        status = process.poll()
+        if status is not None:
+            self._failures.add(f"what delays the packets of {node_name(node)} ended by itself with status {status}")

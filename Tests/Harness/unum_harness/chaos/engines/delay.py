@@ -1,12 +1,12 @@
-"""Holds packets back, each for a random time, so that they also arrive in a different order.
+"""Delays each packet for a random time, which also reorders the packets.
 
-The kernel hands the packets of one queue (iptables' `NFQUEUE`) to this process over a netlink socket, and delivers each
-when told to. Rejected: `tc qdisc … netem`, which many kernels lack, above all those of containers and CI. When this
-process ends, the queue's `bypass` lets packets through at once.
+Usage, within the node's network namespace: delay.py QUEUE MAXIMUM_MS SEED
 
-Runs within the node's network namespace: delay.py QUEUE MINIMUM_MS MAXIMUM_MS SEED
+The kernel announces the packets of an iptables `NFQUEUE` over a netlink socket, and delivers each one when this process
+sends its verdict. Rejected: `tc qdisc … netem`, which many kernels lack, above all those of containers and CI.
 """
 
+import contextlib
 import heapq
 import os
 import random
@@ -15,70 +15,130 @@ import socket
 import struct
 import sys
 import time
+from collections.abc import Iterator
+from dataclasses import dataclass
 
-# From linux/netlink.h, linux/netfilter/nfnetlink.h and nfnetlink_queue.h.
+# From linux/netlink.h, linux/netfilter.h and linux/netfilter/nfnetlink_queue.h.
 NETLINK_NETFILTER = 12
-PACKET, VERDICT, CONFIG = (3 << 8) | 0, (3 << 8) | 1, (3 << 8) | 2
-REQUEST = 1
-PACKET_HEADER, VERDICT_HEADER = 1, 2
-CONFIG_COMMAND, CONFIG_PARAMETERS, CONFIG_LENGTH = 1, 2, 3
-BIND, COPY_META, ACCEPT = 1, 1, 1
-ERROR = 2
-# Our messages are numbered, so that we can tell which one an error is about. Without the queue nothing would be delayed; but
-# a packet that is gone, because the node's namespace or its queue overflowed, needs no verdict.
-SETTING, DECISION = 1, 2
+NLM_F_REQUEST = 1
+NLMSG_ERROR = 2
+NLA_TYPE_MASK = 0x3FFF
+NLA_ALIGNTO = 4
+NF_ACCEPT = 1
+NFQA_PACKET_HDR = 1
+NFQA_VERDICT_HDR = 2
+NFQA_CFG_CMD = 1
+NFQA_CFG_PARAMS = 2
+NFQA_CFG_QUEUE_MAXLEN = 3
+NFQNL_CFG_CMD_BIND = 1
+NFQNL_COPY_META = 1
+# The high byte of a message type is NFNL_SUBSYS_QUEUE.
+NFQNL_MSG_PACKET = 0x0300
+NFQNL_MSG_VERDICT = 0x0301
+NFQNL_MSG_CONFIG = 0x0302
+
+# The kernel's structures. An `x` is a byte that we leave at zero or ignore.
+MESSAGE_HEADER = struct.Struct("=IHHI4x")  # nlmsghdr: length, type, flags, sequence number
+QUEUE_HEADER = struct.Struct("!2xH")  # nfgenmsg: queue number
+ATTRIBUTE_HEADER = struct.Struct("=HH")  # nlattr: length, type
+CONFIG_COMMAND = struct.Struct("!B3x")  # nfqnl_msg_config_cmd: command
+CONFIG_PARAMETERS = struct.Struct("!4xB")  # nfqnl_msg_config_params: copy mode
+VERDICT = struct.Struct("!II")  # nfqnl_msg_verdict_hdr: verdict, packet ID
+ERROR = struct.Struct("=i")  # nlmsgerr: negative errno
+UINT32 = struct.Struct("!I")
+
+# The sequence number tells which kind of message an error is about. A failed configuration is fatal, because nothing
+# would be delayed. A failed verdict only means that the packet is already gone.
+CONFIG_SEQUENCE = 1
+VERDICT_SEQUENCE = 2
 # More packets than a node gets in a second. Beyond that the kernel drops packets, as a full router does.
 MAXIMUM_QUEUE_LENGTH = 4096
+SOCKET_BUFFER_SIZE = 1024 * 1024
+READ_SIZE = 64 * 1024
 
 
-def attribute(kind, payload):
-    size = 4 + len(payload)
-    return struct.pack("=HH", size, kind) + payload + b"\0" * (-size % 4)
+@dataclass(frozen=True, order=True)
+class DelayedPacket:
+    due: float
+    id: int
 
 
-def message(kind, queue, *attributes):
-    body = struct.pack("!BBH", 0, 0, queue) + b"".join(attributes)
-    number = SETTING if kind == CONFIG else DECISION
-    return struct.pack("=IHHII", 16 + len(body), kind, REQUEST, number, 0) + body
+class PacketQueue:
+    """A netfilter queue."""
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+        self.socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, SOCKET_BUFFER_SIZE)
+        self.socket.bind((0, 0))  # Any port ID, and no multicast groups.
+        self._send(NFQNL_MSG_CONFIG, NFQA_CFG_CMD, CONFIG_COMMAND.pack(NFQNL_CFG_CMD_BIND))
+        self._send(NFQNL_MSG_CONFIG, NFQA_CFG_PARAMS, CONFIG_PARAMETERS.pack(NFQNL_COPY_META))
+        self._send(NFQNL_MSG_CONFIG, NFQA_CFG_QUEUE_MAXLEN, UINT32.pack(MAXIMUM_QUEUE_LENGTH))
+
+    def receive(self, timeout: float | None) -> Iterator[int]:
+        """Waits for new packets, and yields their IDs."""
+        readable, _, _ = select.select([self.socket], [], [], timeout)
+        if readable:
+            # An error means that the queue has overflowed, and those packets are lost.
+            with contextlib.suppress(OSError):
+                yield from packet_ids_in_messages(self.socket.recv(READ_SIZE))
+
+    def accept(self, packet_id: int) -> None:
+        self._send(NFQNL_MSG_VERDICT, NFQA_VERDICT_HDR, VERDICT.pack(NF_ACCEPT, packet_id))
+
+    def _send(self, message_type: int, attribute_type: int, payload: bytes) -> None:
+        attribute = ATTRIBUTE_HEADER.pack(ATTRIBUTE_HEADER.size + len(payload), attribute_type) + payload
+        padding = bytes(aligned(len(attribute)) - len(attribute))
+        body = QUEUE_HEADER.pack(self.number) + attribute + padding
+        sequence = CONFIG_SEQUENCE if message_type == NFQNL_MSG_CONFIG else VERDICT_SEQUENCE
+        header = MESSAGE_HEADER.pack(MESSAGE_HEADER.size + len(body), message_type, NLM_F_REQUEST, sequence)
+        self.socket.send(header + body)
 
 
-def packets(data):
-    """The IDs of the packets in a message from the kernel."""
-    while len(data) >= 16:
-        size, kind, _, number = struct.unpack_from("=IHHI", data)
-        if kind == ERROR and number == SETTING and (error := -struct.unpack_from("=i", data, 16)[0]):
-            sys.exit(f"the kernel gives us no queue: {os.strerror(error)}")
-        position = 20
-        while kind == PACKET and position + 4 <= size:
-            length, name = struct.unpack_from("=HH", data, position)
-            if name & 0x3FFF == PACKET_HEADER:
-                yield struct.unpack_from("!I", data, position + 4)[0]
-            position += max(length + 3 & ~3, 4)
-        data = data[max(size + 3 & ~3, 16) :]
+def aligned(length: int) -> int:
+    """Rounds up to netlink's alignment."""
+    return (length + NLA_ALIGNTO - 1) // NLA_ALIGNTO * NLA_ALIGNTO
 
 
-def main():
-    queue, shortest, longest, seed = (int(word) for word in sys.argv[1:])
+def packet_ids_in_messages(data: bytes) -> Iterator[int]:
+    while len(data) >= MESSAGE_HEADER.size:
+        length, message_type, _flags, sequence = MESSAGE_HEADER.unpack_from(data)
+        body = data[MESSAGE_HEADER.size : length]
+        if message_type == NFQNL_MSG_PACKET:
+            yield from packet_ids_in_attributes(body[QUEUE_HEADER.size :])
+        elif message_type == NLMSG_ERROR and sequence == CONFIG_SEQUENCE:
+            [negative_errno] = ERROR.unpack_from(body)
+            if negative_errno:
+                sys.exit(f"the kernel gives us no queue: {os.strerror(-negative_errno)}")
+        consumed = max(aligned(length), MESSAGE_HEADER.size)
+        data = data[consumed:]
+
+
+def packet_ids_in_attributes(data: bytes) -> Iterator[int]:
+    while len(data) >= ATTRIBUTE_HEADER.size:
+        length, attribute_type = ATTRIBUTE_HEADER.unpack_from(data)
+        if (attribute_type & NLA_TYPE_MASK) == NFQA_PACKET_HDR:
+            [packet_id] = UINT32.unpack_from(data, offset=ATTRIBUTE_HEADER.size)
+            yield packet_id
+        consumed = max(aligned(length), ATTRIBUTE_HEADER.size)
+        data = data[consumed:]
+
+
+def main() -> None:
+    queue_number, maximum_ms, seed = map(int, sys.argv[1:])
     rng = random.Random(seed)
-    kernel = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
-    kernel.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
-    kernel.bind((0, 0))
-    kernel.send(message(CONFIG, queue, attribute(CONFIG_COMMAND, struct.pack("!BBH", BIND, 0, 0))))
-    kernel.send(message(CONFIG, queue, attribute(CONFIG_PARAMETERS, struct.pack("!IB", 0, COPY_META))))
-    kernel.send(message(CONFIG, queue, attribute(CONFIG_LENGTH, struct.pack("!I", MAXIMUM_QUEUE_LENGTH))))
-    held = []
+    queue = PacketQueue(queue_number)
+    heap: list[DelayedPacket] = []
     while True:
-        wait = max(held[0][0] - time.monotonic(), 0) if held else None
-        if select.select([kernel], [], [], wait)[0]:
-            try:
-                for identity in packets(kernel.recv(1 << 16)):
-                    due = time.monotonic() + rng.uniform(shortest, longest) / 1000
-                    heapq.heappush(held, (due, identity))
-            except OSError:  # the queue overflowed, and those packets are lost
-                pass
-        while held and held[0][0] <= time.monotonic():
-            verdict = struct.pack("!II", ACCEPT, heapq.heappop(held)[1])
-            kernel.send(message(VERDICT, queue, attribute(VERDICT_HEADER, verdict)))
+        timeout = None
+        if heap:
+            timeout = max(heap[0].due - time.monotonic(), 0)
+        for packet_id in queue.receive(timeout):
+            due = time.monotonic() + rng.uniform(0, maximum_ms) / 1000
+            heapq.heappush(heap, DelayedPacket(due, packet_id))
+        while heap and heap[0].due <= time.monotonic():
+            packet = heapq.heappop(heap)
+            queue.accept(packet.id)
 
 
 if __name__ == "__main__":

@@ -1,116 +1,62 @@
-"""Nodes as containers of a Docker engine, started from the image as any user would."""
+"""Runs the nodes as Docker containers, started from the image as any user would."""
 
 import ipaddress
+from collections.abc import Sequence
+from pathlib import Path
 
 from unum_harness.chaos.engines.base import STOP_SECONDS, Engine
+from unum_harness.chaos.nodes import node_name
+from unum_harness.chaos.plan import Fault
+from unum_harness.chaos.queries import Address
 from unum_harness.commands import CommandError, run
 from unum_harness.hosts.docker import Container, Docker, docker, env_options, free_ports, output_of
 from unum_harness.tools import clock
 
 # Networks of other runs may be in the way, so we try this many subnets.
-SUBNETS = 32
-# Seconds until the library rereads the time offset. A clock that starts wrong stays wrong.
-FOR_EVER = 10**6
+SUBNET_TRIES = 32
+# libfaketime never rereads its offset during a run, so a clock that starts wrong stays wrong.
+OFFSET_CACHE_SECONDS = 10**6
 
 
 class DockerEngine(Engine):
     # The user of the image's program.
-    user = 10001
+    node_uid = 10001
 
-    def __init__(self, count, image, directory, keeps=False, encrypts=False):
-        super().__init__(count, directory, keeps, encrypts)
+    def __init__(
+        self, node_count: int, image: str, directory: Path, has_disks: bool = False, is_encrypted: bool = False
+    ) -> None:
+        super().__init__(node_count, directory, has_disks, is_encrypted)
         self.image = image
-        self.host, self.gossip_network, self.client_network = Docker("unum-chaos"), None, None
+        self.host = Docker("unum-chaos")
+        self.nodes: list[Container] = []
+        self.watches: dict[str, Container] = {}
+        self._needs_cleanup = False
 
-    def name(self, node):
-        return self.nodes[node].name
+    def up(self) -> None:
+        self._require_image()
+        self.gossip_network = self._create_gossip_network()
+        self._needs_cleanup = True
+        self.client_network = self.host.network("client")
+        for node, port in enumerate(free_ports(self.node_count)):
+            self.nodes.append(self._create_container(node, port))
+            self.connect(node)
+        docker("start", *self._container_names(self.created_nodes()))
 
-    def up(self):
+    def _require_image(self) -> None:
         try:
             docker("image", "inspect", self.image)
         except CommandError as error:
             if "No such image" not in str(error):
                 raise
-            raise CommandError(
-                f"Docker has no image {self.image}. Build it with `docker build --tag {self.image} .`"
-            ) from error
-        self.gossip_network = self._make_gossip_network()
-        self.client_network = self.host.network("client")
-        for node, port in enumerate(free_ports(self.count)):
-            # A volume without a name lasts as long as its container, whose process may end and start again.
-            volumes = ["--volume", self.data(node)] if self.keeps else []
-            # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
-            volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.encrypts else []
-            options = (
-                "--network",
-                self.client_network,
-                *self._clock(node),
-                *env_options(self.environment(node)),
-                *volumes,
-            )
-            self.nodes.append(self.host.create(f"n{node + 1}", self.image, port, *options))
-            self.connect(node)
-        docker("start", *(self.name(node) for node in range(self.count)))
+            message = f"Docker has no image {self.image}. Build it with `docker build --tag {self.image} .`"
+            raise CommandError(message) from error
 
-    def _clock(self, node):
-        """The options that let a container restart with a wrong clock, although its image and settings can no longer change.
-
-        The C library loads whatever `/etc/ld.so.preload` names. That is a file of ours, which is empty until `start` is to
-        set the clock wrong.
-        """
-        if not clock.library():
-            return []
-        directory = self.path(node, "clock")
-        directory.mkdir(exist_ok=True)
-        clock.copy_library(directory / "libfaketime.so")
-        self._set_clock(node)
-        variables = clock.variables(FAKETIME_TIMESTAMP_FILE="/clock/offset", FAKETIME_CACHE_DURATION=str(FOR_EVER))
-        return [
-            "--volume",
-            f"{directory}:/clock:ro",
-            "--volume",
-            f"{directory}/preload:/etc/ld.so.preload:ro",
-            *env_options(variables),
-        ]
-
-    def cannot(self):
-        reasons = super().cannot()
-        if "skew" not in reasons:
-            # The first node's files, for a container that ends at once, because one of its settings makes no sense.
-            self.skews[0] = 1
-            said = output_of(
-                "run",
-                "--rm",
-                "--label",
-                self.host.label,
-                "--network",
-                "none",
-                *self._clock(0),
-                "--env",
-                "HTTP_ADDR=none",
-                self.image,
-            )
-            del self.skews[0]
-            self._set_clock(0)
-            # Only this complaint shows that the program ran. A loader has many messages for a library that does not fit, and
-            # after some of them the program runs without it.
-            if "HTTP_ADDR=none" not in said or "cannot be preloaded" in said:
-                first = next(iter(said.splitlines()), "the program said nothing")
-                reasons["skew"] = f"the image's program does not run with this machine's libfaketime: {first}"
-        return reasons
-
-    def _set_clock(self, node):
-        seconds = self.skews.get(node)
-        for name, text in (("preload", "/clock/libfaketime.so" if seconds else ""), ("offset", f"{seconds or 0:+d}s")):
-            # Write in place, because the container has mounted this exact file.
-            (self.path(node, "clock") / name).write_text(text + "\n")
-
-    def _make_gossip_network(self):
+    def _create_gossip_network(self) -> str:
         """Nothing is routed into an internal network, so a container outside of it is cut off."""
-        for third in range(SUBNETS):
-            self.gossip = ipaddress.ip_network(f"10.77.{third}.0/24")
+        for number in range(SUBNET_TRIES):
+            self.gossip_subnet = ipaddress.ip_network(f"10.77.{number}.0/24")
             try:
-                return self.host.network("gossip", "--internal", "--subnet", str(self.gossip))
+                return self.host.network("gossip", "--internal", "--subnet", str(self.gossip_subnet))
             except CommandError as error:
                 if "overlap" not in str(error):
                     raise
@@ -118,85 +64,137 @@ class DockerEngine(Engine):
             "no subnet from 10.77.0.0/24 on is free. Remove old unum-chaos networks with `docker network rm`"
         )
 
-    def down(self):
-        for node in list(self.delays):
-            self.end_delay(node)
-        # Without that network there is nothing to remove, and perhaps no engine to ask.
-        if self.gossip_network:
+    def _create_container(self, node: int, port: int) -> Container:
+        options = [f"--network={self.client_network}", *env_options(self.environment(node))]
+        if clock.library():
+            self._write_clock_files(node, skew_seconds=0)
+            options += self._clock_options(node)
+        if self.has_disks:
+            # An anonymous volume lasts as long as its container, across restarts.
+            options.append(f"--volume={self.data_directory(node)}")
+        if self.is_encrypted:
+            # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
+            keys = self.path(node, "keys")
+            options.append(f"--volume={keys}:{self.key_directory(node)}:ro")
+        return self.host.create(node_name(node), self.image, port, *options)
+
+    def _container_names(self, nodes: Sequence[int]) -> list[str]:
+        return [self.nodes[node].name for node in nodes]
+
+    def down(self) -> None:
+        for node in list(self.delay_processes):
+            self._end_delay(node)
+        # If `up` has created nothing, Docker may not even be running.
+        if self._needs_cleanup:
             self.host.remove_all()
 
-    def start(self, node):
+    def start(self, node: int) -> None:
         if clock.library():
-            self._set_clock(node)
-        docker("start", self.name(node))
+            self._write_clock_files(node, skew_seconds=self.clock_skews.get(node, 0))
+        docker("start", self.nodes[node].name)
 
-    def kill(self, *nodes):
-        docker("kill", *map(self.name, nodes))
+    def kill(self, *nodes: int) -> None:
+        docker("kill", *self._container_names(nodes))
         for node in nodes:
-            self.end_delay(node)
+            self._end_delay(node)
 
-    def stop(self, node):
-        docker("stop", "-t", str(STOP_SECONDS), self.name(node))
-        self.end_delay(node)
+    def stop(self, node: int) -> None:
+        docker("stop", "-t", str(STOP_SECONDS), self.nodes[node].name)
+        self._end_delay(node)
 
-    def wipe(self, node):
+    def wipe(self, node: int) -> None:
         # The image has no program that could do it from inside.
-        run(["find", self.nodes[node].volume(self.data(node)), "-mindepth", "1", "-delete"])
+        volume = self.nodes[node].volume(self.data_directory(node))
+        run(["find", volume, "-mindepth", "1", "-delete"])
 
-    def pause(self, node):
+    def pause(self, node: int) -> None:
         self.nodes[node].pause()
 
-    def resume(self, node):
-        docker("unpause", self.name(node))
+    def resume(self, node: int) -> None:
+        docker("unpause", self.nodes[node].name)
 
-    def hang_up(self, node):
-        output_of("kill", "--signal", "HUP", self.name(node))
+    def reload_keys(self, node: int) -> None:
+        output_of("kill", "--signal", "HUP", self.nodes[node].name)
 
-    def disconnect(self, node):
-        docker("network", "disconnect", self.gossip_network, self.name(node))
+    def disconnect(self, node: int) -> None:
+        docker("network", "disconnect", self.gossip_network, self.nodes[node].name)
 
-    def connect(self, node):
-        docker("network", "connect", "--ip", self.gossip_address(node), self.gossip_network, self.name(node))
+    def connect(self, node: int) -> None:
+        docker("network", "connect", "--ip", self.gossip_ip(node), self.gossip_network, self.nodes[node].name)
 
-    def client_address(self, node):
-        return self.nodes[node].endpoint
+    def client_address(self, node: int) -> Address:
+        return Address(*self.nodes[node].endpoint)
 
-    def ended(self, node):
+    def exit_status(self, node: int) -> int | None:
         return self.nodes[node].exit_status()
 
-    def logs(self, node):
+    def logs(self, node: int) -> str:
         return self.nodes[node].log()
 
-    def start_watch(self, name, nodes):
-        """By the nodes' names, because a container that starts again may get another address on the client network."""
-        container = Container(f"{self.host.label}-{name}", port=None)
-        docker(
-            "run",
-            "--detach",
-            "--no-healthcheck",
-            "--name",
-            container.name,
-            "--label",
-            self.host.label,
-            "--network",
-            self.client_network,
-            self.image,
-            "watch",
-            *map(self.name, nodes),
-        )
+    def start_watch(self, name: str, nodes: Sequence[int]) -> None:
+        container = Container(f"{self.host.label}-{name}", port=0)  # A watch has no HTTP port.
+        options = [f"--name={container.name}", f"--label={self.host.label}", f"--network={self.client_network}"]
+        # Use the nodes' names, because a container may get another address on the client network when it restarts.
+        docker("run", "--detach", "--no-healthcheck", *options, self.image, "watch", *self._container_names(nodes))
         self.watches[name] = container
 
-    def watch_ended(self, name):
+    def watch_exit_status(self, name: str) -> int | None:
         return self.watches[name].exit_status()
 
-    def watch_output(self, name):
+    def watch_output(self, name: str) -> str:
         return output_of("logs", self.watches[name].name)
 
-    def data(self, node):
+    def data_directory(self, node: int) -> str:
         return "/data"
 
-    def key_directory(self, node):
+    def key_directory(self, node: int) -> str:
         return "/keys"
 
-    def inside(self, node):
-        return self.nodes[node].enter
+    def nsenter(self, node: int) -> Sequence[str]:
+        return self.nodes[node].nsenter
+
+    # Wrong clocks. A container's settings cannot change when it restarts, but its mounted files can. So we mount our
+    # own `/etc/ld.so.preload`, which names libfaketime only while the clock is to be wrong.
+
+    def _clock_options(self, node: int) -> list[str]:
+        directory = self.path(node, "clock")
+        variables = clock.variables(
+            FAKETIME_TIMESTAMP_FILE="/clock/offset", FAKETIME_CACHE_DURATION=str(OFFSET_CACHE_SECONDS)
+        )
+        return [
+            f"--volume={directory}:/clock:ro",
+            f"--volume={directory}/preload:/etc/ld.so.preload:ro",
+            *env_options(variables),
+        ]
+
+    def _write_clock_files(self, node: int, skew_seconds: int) -> None:
+        directory = self.path(node, "clock")
+        directory.mkdir(exist_ok=True)
+        clock.copy_library(directory / "libfaketime.so")
+        preloaded = "/clock/libfaketime.so" if skew_seconds else ""
+        # Write in place, because the container has mounted this exact file.
+        (directory / "preload").write_text(f"{preloaded}\n")
+        (directory / "offset").write_text(f"{skew_seconds:+d}s\n")
+
+    def unsupported_faults(self) -> dict[Fault, str]:
+        reasons = super().unsupported_faults()
+        if Fault.SKEW not in reasons:
+            error = self._try_libfaketime()
+            if error is not None:
+                reasons[Fault.SKEW] = f"the image's program does not run with this machine's libfaketime: {error}"
+        return reasons
+
+    def _try_libfaketime(self) -> str | None:
+        """Runs the image with the first node's clock files. Returns an error message if the library does not work."""
+        # This makes the program exit at once, with a message that proves that it ran.
+        invalid_setting = "HTTP_ADDR=none"
+        options = ["--rm", f"--label={self.host.label}", "--network=none", f"--env={invalid_setting}"]
+        self._write_clock_files(node=0, skew_seconds=1)
+        output = output_of("run", *options, *self._clock_options(node=0), self.image)
+        self._write_clock_files(node=0, skew_seconds=0)
+
+        has_run = invalid_setting in output
+        was_library_ignored = "cannot be preloaded" in output
+        if has_run and not was_library_ignored:
+            return None
+        return output.splitlines()[0] if output else "the program said nothing"
