@@ -1,5 +1,6 @@
-# Stages that `.ci/run` appends to the Dockerfile, to take its programs out of the image's build. So the checks run the program
-# that we ship, and the libraries are optimised once for the image, the package, the trials, the counters and the fuzzer.
+# Stages that `.ci/run` appends to the Dockerfile, to take its programs out of the image's build. So the checks run the
+# program that we ship, and the libraries are optimised once for the image, the package, the trials, the counters and
+# the fuzzer.
 
 FROM build AS counted
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
@@ -13,7 +14,8 @@ COPY --from=counted /image/usr/bin/unum /unum-sim /
 COPY --from=counted /unum /operations /symbols/
 COPY --from=counted /image /image
 
-# The package manager replaces libFuzzer's `main` with an empty one, unless it instruments all libraries too. So we link again.
+# The package manager replaces libFuzzer's `main` with an empty one, unless it instruments all libraries too. So we link
+# again.
 FROM build AS instrumented
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-packages,target=/var/cache/swiftpm,sharing=locked \

@@ -11,13 +11,14 @@ class Handle(ctypes.c_void_p):
 
 
 def library(file, prefix):
-    """Returns a function that calls into the library. It takes a name without the prefix, the result's type, and the arguments."""
-    paths = json.loads(subprocess.check_output(["swift", "-print-target-info"]))["paths"]
-    loaded = ctypes.CDLL(pathlib.Path(paths["runtimeResourcePath"]).parent / file)
+    """Returns `call(name, result_type, *arguments)`, which calls the library's function `prefix + name`."""
+    target_info = json.loads(subprocess.check_output(["swift", "-print-target-info"]))
+    folder = pathlib.Path(target_info["paths"]["runtimeResourcePath"]).parent
+    loaded = ctypes.CDLL(folder / file)
 
-    def call(name, result, *arguments):
+    def call(name, result_type, *arguments):
         function = getattr(loaded, prefix + name)
-        function.restype = result
+        function.restype = result_type
         return function(*arguments)
 
     return call
