@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A shop that shows its new checkout to the percentage of users that Unum holds.
 
-service.py PORT http://NODE:8080
+Usage: service.py PORT http://NODE:8080
 """
 
 import sys
