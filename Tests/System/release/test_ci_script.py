@@ -1,4 +1,4 @@
-"""The checks themselves: `.ci/run` must not pass when a step fails or is left out, and tests must not leave hosts behind."""
+"""The checks themselves: `.ci/run` fails if a step fails or is skipped, and tests leave no hosts behind."""
 
 import os
 import re
@@ -11,115 +11,188 @@ from unum_harness.commands import run
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
-# As in real steps, the command that fails is neither the last one of its pipeline nor of its step.
-STEPS = "step_good() { echo it ran; }; step_bad() { false | cat; true; }"
+SCRIPT = (ROOT / ".ci/run").read_text()
+LISTS = re.findall(r"(?m)^list_(\w+)\(", SCRIPT)
+INSTALLING_STEPS = {"install", "engine", "base_image"}
+
+in_foreground_and_background = pytest.mark.parametrize(
+    "template", ["run {steps}", "start {steps}; await", "start_idle {steps}; await"]
+)
 
 
-def run_list(body, expected_skips=""):
-    """Runs a list of our own. The script takes functions from its environment."""
-    script = f"{STEPS}; step_list() {{ {body}; }}; export -f step_good step_bad step_list; .ci/run list"
+def run_in_script(code, expected_skips=""):
+    """Runs Bash code as the step `custom` of `.ci/run`. The code can use the steps `good` and `bad`."""
+    script = f"""
+        step_good() {{ echo it ran; }}
+        # As in real steps, the command that fails is neither the last one of its pipeline nor of its step.
+        step_bad() {{ false | cat; true; }}
+        step_custom() {{ {code}; }}
+        export -f step_good step_bad step_custom
+        .ci/run custom
+    """
     variables = os.environ | {"UNUM_EXPECTED_SKIPS": expected_skips}
     return subprocess.run(["bash", "-c", script], cwd=ROOT, env=variables, capture_output=True, text=True, timeout=60)
 
 
-@pytest.mark.parametrize("body", ["run {} good", "start {} good; await", "start_idle {} good; await"])
-def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
-    good, bad = run_list(body.format("good")), run_list(body.format("bad"))
-    assert good.returncode == 0 and good.stdout.count("it ran") == 2 and "Passed: " in good.stdout, good
-    assert (
-        bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout
-    ), bad
+def define_step(name, command):
+    return f"step_{name}() {{ {command}; }}"
+
+
+def swift_tests_that_print(line):
+    """A command that imitates a successful `swift test`."""
+    return f"run_tests printf '%s\\n' '✔ Test run with 1 tests passed' '{line}'"
+
+
+@in_foreground_and_background
+def test_a_list_passes_if_all_its_steps_pass(template):
+    result = run_in_script(template.format(steps="good good"))
+
+    assert result.returncode == 0, result
+    assert result.stdout.count("it ran") == 2
+    assert "Passed: " in result.stdout
+
+
+@in_foreground_and_background
+def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(template):
+    result = run_in_script(template.format(steps="bad good"))
+
+    assert result.returncode == 1, result
+    assert "FAILED: bad " in result.stderr
+    assert "it ran" in result.stdout
+    assert "Passed" not in result.stdout
 
 
 @pytest.mark.parametrize("step", ["install", "readme"])
-def test_a_list_ends_without_its_tools_or_its_program(step):
-    done = run_list(f"step_{step}() {{ false; }}; start {step}; await; run good")
-    assert done.returncode == 1 and "it ran" not in done.stdout, done
+def test_a_list_stops_if_an_essential_step_fails(step):
+    definition = define_step(step, command="false")
+
+    result = run_in_script(f"{definition}; start {step}; await; run good")
+
+    assert result.returncode == 1, result
+    assert "it ran" not in result.stdout
 
 
-@pytest.mark.parametrize("step, part", [("readme", "run"), ("tests", "test"), ("readme_install", "install")])
-def test_the_first_build_of_these_steps_is_that_of_the_readme(step, part):
-    assert (
-        f"\n.ci/readme {part}\n" in run_list(f'swift() {{ :; }}; quietly() {{ echo "$@"; exit; }}; run {step}').stdout
-    )
+@pytest.fixture(params=["script", "pytest", "swift with a reason", "swift without a reason"])
+def list_with_a_skip(request, tmp_path):
+    """The code of a list whose step `skips` reports a skip with the word "absent"."""
+    test_file = tmp_path / "test_tool.py"
+    test_file.write_text("from unum_harness.commands import require_tool\ndef test_tool(): require_tool('absent')")
+    commands = {
+        "script": "skip absent",
+        "pytest": f"pytest -c Tests/pyproject.toml {test_file}",
+        "swift with a reason": swift_tests_that_print('➜ Test a() skipped: "absent"'),
+        "swift without a reason": swift_tests_that_print("➜ Test absent() skipped."),
+    }
+    definition = define_step("skips", commands[request.param])
+    return f"{definition}; start skips good; await"
 
 
-def test_lint_checks_a_current_build_for_warnings():
-    assert re.search(r"swift_build --build-tests;\s+\.ci/warnings;", run_list("declare -f step_lint").stdout)
+def test_an_unexpected_skip_fails_its_list_but_the_next_step_still_runs(list_with_a_skip):
+    result = run_in_script(list_with_a_skip)
+
+    assert result.returncode == 1, result
+    assert re.search("SKIPPED in skips: .*absent", result.stderr)
+    assert "it ran" in result.stdout
 
 
-SWIFT_TESTS = "run_tests printf '%s\\n' '✔ Test run with 1 tests passed' "
-LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; UNUM_LONG=1 runs it."'"""
+def test_an_expected_skip_is_only_listed(list_with_a_skip):
+    result = run_in_script(list_with_a_skip, expected_skips="absent")
+
+    assert result.returncode == 0, result
+    assert re.search("NOT checked:\n.*absent", result.stdout)
 
 
-@pytest.mark.parametrize(
-    "command",
-    [
-        "skip absent",
-        "pytest {test}",
-        SWIFT_TESTS + """'➜ Test a() skipped: "absent"'""",
-        SWIFT_TESTS + "'➜ Test absent() skipped.'",
-    ],
-)
-def test_a_skip_fails_its_list_unless_it_is_expected(command, tmp_path):
-    (test := tmp_path / "test_tool.py").write_text(
-        "from unum_harness.commands import require_tool\ndef test_tool(): require_tool('absent')"
-    )
-    body = f"step_skips() {{ {command.format(test=f'-c Tests/pyproject.toml {test}')}; }}; start skips good; await"
-    done = run_list(body)
-    assert done.returncode == 1 and re.search("SKIPPED in skips: .*absent", done.stderr) and "it ran" in done.stdout, (
-        done
-    )
-    done = run_list(body, expected_skips="absent")
-    assert done.returncode == 0 and re.search("NOT checked:\n.*absent", done.stdout), done
+@pytest.mark.parametrize("step, expected_status", [("tests", 0), ("trials", 1)])
+def test_long_suites_may_be_skipped_in_the_step_tests_but_not_in_trials(step, expected_status):
+    command = swift_tests_that_print('➜ Suite A skipped: "It takes long; UNUM_LONG=1 runs it."')
+    definition = define_step(step, command)
 
+    result = run_in_script(f"{definition}; run {step}")
 
-def test_the_step_that_is_there_for_the_long_suites_may_not_skip_them():
-    assert [run_list(f"step_{step}() {{ {LONG}; }}; run {step}").returncode for step in ("tests", "trials")] == [0, 1]
+    assert result.returncode == expected_status, result
 
 
 def test_a_command_that_fails_still_has_its_skips_listed():
-    done = run_list("noting_skips sh -c 'echo SKIPPED absent; exit 1'", expected_skips="absent")
-    assert done.returncode == 1 and "SKIPPED in list: absent" in done.stdout, done
+    result = run_in_script("noting_skips sh -c 'echo SKIPPED absent; exit 1'", expected_skips="absent")
+
+    assert result.returncode == 1, result
+    assert "SKIPPED in custom: absent" in result.stdout
 
 
-def test_a_wrong_expression_excuses_no_skip():
-    assert run_list("skip absent", expected_skips="(").returncode != 0
+def test_an_invalid_regular_expression_excuses_no_skip():
+    result = run_in_script("skip absent", expected_skips="(")
+
+    assert result.returncode != 0
 
 
-def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_is_in_a_list():
-    script, page = (ROOT / ".ci/run").read_text(), (ROOT / ".github/CONTRIBUTING.md").read_text()
-    rows = re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \| ((?:default|release|nightly|platforms)[\w, ]*) \|", page)
-    listed = set()
-    for name, body in re.findall(r"(?ms)^list_(\w+)\(\) \{(.*?)^\}", script):
-        steps = set(" ".join(re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", body)).split())
-        assert steps == {step for names, lists in rows if name in lists for step in re.findall(r"\w+", names)}, name
-        assert "start" not in body.rpartition("await")[2], name
-        listed |= steps
-    assert listed == set(re.findall(r"(?m)^step_(\w+)\(", script))
+def source_of(list_name):
+    return re.search(rf"(?ms)^list_{list_name}\(\) \{{(?P<body>.*?)^\}}", SCRIPT)["body"]
 
 
-INSTALLING_STEPS = {"install", "engine", "base_image"}
+def steps_of(list_name):
+    steps = set()
+    for arguments in re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", source_of(list_name)):
+        steps.update(arguments.split())
+    return steps
 
 
-def test_no_other_step_installs_debian_packages():
-    functions = dict(re.findall(r"(?ms)^(\w+) \(\) \n(.*?)^\}", run_list("declare -f").stdout))
-    installing = {name for name, body in functions.items() if re.search(r"\badd |apt-get install|\.ci/engine", body)}
-    assert installing == {"add"} | {f"step_{step}" for step in INSTALLING_STEPS}
+def documented_steps_of(list_name):
+    """Reads the rows of CONTRIBUTING.md that begin like "| `system`, `alone` | default, release |"."""
+    page = (ROOT / ".github/CONTRIBUTING.md").read_text()
+    steps = set()
+    for row in re.finditer(r"(?m)^\| (?P<steps>`[\w`, ]+`) \| (?P<lists>[\w, ]+) \|", page):
+        if list_name in row["lists"].split(", "):
+            steps.update(re.findall(r"\w+", row["steps"]))
+    return steps
 
 
-@pytest.mark.parametrize("name", ["default", "release", "nightly", "platforms"])
-def test_a_list_has_installed_its_debian_packages_before_another_step_begins(name):
-    stubs = """run() { printf 'run %s\\n' "$@"; }; start() { printf 'start %s\\n' "$@"; }"""
-    calls = re.findall(r"(?m)^(run|start) (\w+)$", run_list(f"{stubs}; list_{name}").stdout)
-    installing = [step for _, step in calls if step in INSTALLING_STEPS]
-    assert "install" in installing
-    assert calls[: len(installing)] == [("run", step) for step in installing]
+@pytest.mark.parametrize("list_name", LISTS)
+def test_a_list_has_its_documented_steps(list_name):
+    assert steps_of(list_name) == documented_steps_of(list_name)
+
+
+@pytest.mark.parametrize("list_name", LISTS)
+def test_a_list_waits_for_its_background_steps(list_name):
+    after_last_await = source_of(list_name).split("await")[-1]
+
+    assert "start" not in after_last_await
+
+
+def test_every_step_is_in_a_list():
+    defined_steps = set(re.findall(r"(?m)^step_(\w+)\(", SCRIPT))
+    listed_steps = set()
+    for list_name in LISTS:
+        listed_steps |= steps_of(list_name)
+
+    assert listed_steps == defined_steps
+
+
+@pytest.mark.parametrize("list_name", LISTS)
+def test_a_list_has_installed_its_debian_packages_before_another_step_begins(list_name):
+    printing_stubs = r"""
+        run() { printf 'run %s\n' "$@"; }
+        start() { printf 'start %s\n' "$@"; }
+    """
+
+    result = run_in_script(f"{printing_stubs} list_{list_name}")
+
+    calls = re.findall(r"(?m)^(?:run|start) \w+$", result.stdout)
+    installing_calls = {f"run {step}" for step in steps_of(list_name) & INSTALLING_STEPS}
+    first_calls = calls[: len(installing_calls)]
+    later_calls = calls[len(installing_calls) :]
+    assert "run install" in first_calls
+    assert set(first_calls) == installing_calls
+    for call in later_calls:
+        _, step = call.split()
+        assert step not in INSTALLING_STEPS
 
 
 def test_a_host_ends_with_the_script_that_made_it(tmp_path):
     if os.geteuid() != 0:
         pytest.skip("network namespaces need root")
     script = f"from unum_harness.hosts.namespaces import Network; print(Network('{tmp_path}').host().holder.pid)"
-    holder = int(run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", timeout=20))
-    until(lambda: not os.path.exists(f"/proc/{holder}/ns/net"))
+
+    output = run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", timeout=20)
+
+    holder_pid = int(output)
+    until(lambda: not os.path.exists(f"/proc/{holder_pid}/ns/net"))

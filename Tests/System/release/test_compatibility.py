@@ -1,60 +1,63 @@
 """The names that releases have promised: metrics, routes, commands, options and variables.
 
-Dashboards and scripts know them. The lists equal what the program has, so each new name is promised on purpose. A name leaves them
-only as the guide's page on compatibility allows.
+Dashboards and scripts depend on them. The lists must equal what the program has, so each new name is promised on
+purpose. Remove a name only as the guide's page on compatibility allows.
 """
 
+import collections
 import re
+
+import pytest
 
 from unum_harness.commands import unum
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
 
-def labelled(name, label, words):
-    return [f'{name}{{{label}="{word}"}}' for word in words.split()]
+def labelled(name, label, values):
+    """One series for each of the label's values, which are separated by spaces."""
+    return [f'{name}{{{label}="{value}"}}' for value in values.split()]
+
+
+def datagram_counters(direction):
+    kinds = "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail"
+    return [f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for kind in kinds.split()]
 
 
 def histogram(name):
-    ends = "0.0001 0.00025 0.0005 0.001 0.0025 0.005 0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 +Inf"
-    return [*labelled(f"{name}_bucket", "le", ends), f"{name}_sum", f"{name}_count"]
+    bounds = "0.0001 0.00025 0.0005 0.001 0.0025 0.005 0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 +Inf"
+    return [*labelled(f"{name}_bucket", "le", bounds), f"{name}_sum", f"{name}_count"]
 
 
-# What every node has.
-SERIES = [
-    *"""value generation sets_total timed_sets_total overwritten_writes_total unknown_writes_total members_clock_ahead
-    suspicions_total deaths_total local_health ready http_connections http_connections_limit http_watchers""".split(),
-    *labelled(
-        "alarm",
-        "alarm",
-        """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
-        disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
-        watch_failing secrets_refused certificate_expiring key_change_unfinished""",
-    ),
+UNLABELLED_METRICS = """value generation sets_total timed_sets_total overwritten_writes_total unknown_writes_total
+    members_clock_ahead suspicions_total deaths_total local_health ready http_connections http_connections_limit
+    http_watchers"""
+ALARMS = """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
+    disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
+    watch_failing secrets_refused certificate_expiring key_change_unfinished"""
+DROP_REASONS = """oversized malformed corrupted version unsupported cluster encrypted address incarnation
+    stamp notify flood unsolicited not_member full unencrypted forged replayed stale"""
+# The series that every node has.
+COMMON_SERIES = [
+    *UNLABELLED_METRICS.split(),
+    *labelled("alarm", "alarm", ALARMS),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
     *labelled("replays_total", "outcome", "exact different"),
-    *labelled(
-        "messages_dropped_total",
-        "reason",
-        """oversized malformed corrupted version unsupported cluster encrypted address incarnation
-        stamp notify flood unsolicited not_member full unencrypted forged replayed stale""",
-    ),
-    *(
-        f'datagrams_total{{kind="{kind}",direction="{direction}"}}'
-        for direction in ("sent", "received")
-        for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()
-    ),
+    *labelled("messages_dropped_total", "reason", DROP_REASONS),
+    *datagram_counters("sent"),
+    *datagram_counters("received"),
     *histogram("round_trip_seconds"),
 ]
 # The metrics that need a size, voters, a disk or a request, with their labels.
-MORE_METRICS = {
+OPTIONAL_METRICS = {
     "cluster_size": set(),
     "voter_state": {"voter", "state"},
     "disk_fsync_seconds": {"le"},
     "http_request_seconds": {"route", "le"},
 }
+# Each route's methods, headers and query parameters.
 ROUTES = {
     "/": "GET cluster format",
     "/get": "GET If-None-Match after cluster format linearizable seen timeout wait",
@@ -85,8 +88,9 @@ VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUS
     TRACE_FROM TRACE_MEMORY UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
     UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
 OPTIONS = {
-    "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir allowed-host allowed-origin
-        token-file open-notify key-file https tls-cert-file tls-key-file connections-per-client watchers expect-watch drain
+    "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir
+        allowed-host allowed-origin token-file open-notify key-file https tls-cert-file tls-key-file
+        connections-per-client watchers expect-watch drain
         log-level log-format report-interval trace-from trace-memory""",
     "local": "nodes voters http-port log-level log-format",
     "get": "linearizable timeout etag hex binary bits json cluster secrets-dir token-file ca-file",
@@ -104,54 +108,108 @@ OPTIONS = {
 
 
 def metric_of(series):
-    return re.match(r"(?:unum_)?(\w+?)(?:_bucket|_sum|_count)?\b", series)[1]
+    """The metric's name, without the prefix, the labels, or a histogram's suffix."""
+    name, _, _ = series.removeprefix("unum_").partition("{")
+    return re.sub(r"_(bucket|sum|count)$", "", name)
+
+
+COMMON_METRICS = {metric_of(series) for series in COMMON_SERIES}
+
+
+def test_the_guide_lists_the_published_metrics():
+    guide = (ROOT / "deploy/docs/Monitoring.md").read_text()
+
+    first_column = "".join(re.findall(r"(?m)^\| `unum_[^|]+", guide))
+    documented = set(re.findall(r"unum_(\w+)", first_column))
+
+    assert documented == COMMON_METRICS | OPTIONAL_METRICS.keys()
 
 
 def test_metrics_have_their_published_names(node):
-    table = "".join(re.findall(r"(?m)^\| `unum_[^|]+", (ROOT / "deploy/docs/Monitoring.md").read_text()))
-    common = set(map(metric_of, SERIES))
-    assert set(re.findall(r"unum_(\w+)", table)) == common | MORE_METRICS.keys()
-    assert {series for series in node.metrics() if metric_of(series) in common} == {f"unum_{name}" for name in SERIES}
+    served = {series for series in node.metrics() if metric_of(series) in COMMON_METRICS}
+
+    assert served == {f"unum_{series}" for series in COMMON_SERIES}
 
 
 def test_the_metrics_of_voters_disks_and_requests_have_their_published_labels(start):
-    voter = start("--voters", "a", "--size", "1", name="a", disk=True)
-    assert voter.await_writable().ask("POST /set/1").status == 200
-    labels = {}
+    voter = start("--voters", "a", "--size", "1", name="a", disk=True).await_writable()
+    response = voter.ask("POST /set/1")
+    assert response.status == 200
+
+    labels_by_metric = collections.defaultdict(set)
     for series in voter.metrics():
-        labels.setdefault(metric_of(series), set()).update(re.findall(r'(\w+)="', series))
-    assert {name: labels.get(name) for name in MORE_METRICS} == MORE_METRICS
+        labels = re.findall(r'(\w+)="', series)
+        labels_by_metric[metric_of(series)].update(labels)
+
+    for metric, published_labels in OPTIONAL_METRICS.items():
+        assert labels_by_metric.get(metric) == published_labels, metric
+
+
+def resolve(parameter, openapi):
+    """Follows the parameter's reference, if it is one."""
+    if "$ref" not in parameter:
+        return parameter
+    name = parameter["$ref"].removeprefix("#/components/parameters/")
+    return openapi["components"]["parameters"][name]
+
+
+def methods_and_parameters(path, openapi):
+    """The names of the route's methods, headers and query parameters."""
+    route = openapi["paths"][path]
+    methods = route.keys() - {"parameters"}
+    parameters = list(route.get("parameters", []))
+    for method in methods:
+        parameters += route[method].get("parameters", [])
+    resolved = [resolve(parameter, openapi) for parameter in parameters]
+    parameter_names = {parameter["name"] for parameter in resolved if parameter["in"] != "path"}
+    return {method.upper() for method in methods} | parameter_names
 
 
 def test_routes_have_their_published_methods_and_parameters(node):
-    description = node.ask("GET /openapi.json").json
-    shared = description["components"]["parameters"]
-    assert description["paths"].keys() == ROUTES.keys()
-    for path, route in description["paths"].items():
-        operations = {method.upper(): operation for method, operation in route.items() if method != "parameters"}
-        parameters = [parameter for part in [route, *operations.values()] for parameter in part.get("parameters", [])]
-        resolved = [shared[it["$ref"].split("/")[-1]] if "$ref" in it else it for it in parameters]
-        assert {it["name"] for it in resolved if it["in"] != "path"} | operations.keys() == set(ROUTES[path].split()), (
-            path
-        )
+    openapi = node.ask("GET /openapi.json").json
+
+    assert openapi["paths"].keys() == ROUTES.keys()
+    for path, published in ROUTES.items():
+        assert methods_and_parameters(path, openapi) == set(published.split()), path
 
 
-def test_commands_have_their_published_options_and_variables():
-    assert set(re.findall(r"(?m)^  ([a-z]+) ", unum("help").stdout)) == OPTIONS.keys()
-    helps = {command: unum(["help", command]).stdout for command in OPTIONS}
-    for command, promised in OPTIONS.items():
-        assert set(re.findall(r"(?m)^  (?:-\w, )?--([\w-]+)", helps[command])) == {
-            *promised.split(),
-            "help",
-            "version",
-        }, command
-    assert set(re.findall(r"UNUM_[A-Z_]+|(?<=\[)[A-Z_]+(?=;)", "".join(helps.values()))) == set(VARIABLES)
+@pytest.fixture(scope="module")
+def help_texts():
+    return {command: unum(["help", command]).stdout for command in OPTIONS}
+
+
+def test_commands_have_their_published_names():
+    commands = re.findall(r"(?m)^  ([a-z]+) ", unum("help").stdout)
+
+    assert set(commands) == OPTIONS.keys()
+
+
+def test_commands_have_their_published_options(help_texts):
+    for command, published in OPTIONS.items():
+        # Such as "  --json" or "  -h, --help".
+        options = re.findall(r"(?m)^  (?:-\w, )?--([\w-]+)", help_texts[command])
+        assert set(options) == {*published.split(), "help", "version"}, command
+
+
+def test_variables_have_their_published_names(help_texts):
+    text = "".join(help_texts.values())
+
+    client_variables = re.findall(r"UNUM_[A-Z_]+", text)
+    # Such as "[DATA_DIR; default: none]".
+    node_variables = re.findall(r"\[([A-Z_]+);", text)
+
+    assert set(client_variables + node_variables) == set(VARIABLES)
 
 
 def test_each_members_version_is_in_the_table_the_json_the_page_and_a_metric(start):
     version = unum("--version").stdout.strip()
-    node = start("--join", start().address)
+    seed = start()
+    node = start("--join", seed.address)
+
     until(lambda: node.metrics().get(f'unum_members_versions{{version="{version}"}}') == 2)
-    assert [member["version"] for member in node.members()] == [version] * 2
-    assert unum(["members", node.url]).stdout.count(f"alive   {version} ") == 2
-    assert node.ask("GET /", "Accept: text/html").text.count(f'<td class="more">{version}<') == 2
+    table = unum(["members", node.url]).stdout
+    page = node.ask("GET /", "Accept: text/html").text
+
+    assert [member["version"] for member in node.members()] == [version, version]
+    assert table.count(f"alive   {version} ") == 2
+    assert page.count(f'<td class="more">{version}<') == 2

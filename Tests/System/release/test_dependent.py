@@ -1,7 +1,7 @@
 """An application in a folder of its own depends on a tagged copy of Unum, with the line that the README shows.
 
-SwiftPM treats a dependency by version more strictly than one by path, as `test_example.py` has it. The folder stays between runs, so
-that only what has changed is compiled again.
+SwiftPM treats a dependency by version more strictly than one by path, as `test_example.py` has it. The folder
+stays between runs, so that only what has changed is compiled again.
 """
 
 import os
@@ -19,40 +19,33 @@ from unum_harness.waiting import until
 pytestmark = pytest.mark.builds
 
 FOLDER = ROOT / ".build-platforms/dependent"
-REPOSITORY, APPLICATION = FOLDER / "unum.git", FOLDER / "application"
-LINE, URL, SERIES = re.search(
-    r'(?m)^(\.package\(url: "(.+?)", from: "(\d+\.\d+)\..*)', (ROOT / "README.md").read_text()
-).groups()
+REPOSITORY = FOLDER / "unum.git"
+APPLICATION = FOLDER / "application"
+README_DEPENDENCY = re.search(
+    r'(?m)^\.package\(url: "(?P<url>.+?)", from: "(?P<major_minor>\d+\.\d+)\..*', (ROOT / "README.md").read_text()
+)
 
 
-def swift(command, *words):
+def swift(command, *arguments):
     """Runs SwiftPM as a user does. Git finds the copy at the README's address, and no shared cache learns of it."""
     variables = os.environ | {
         "GIT_CONFIG_COUNT": "1",
         "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf",
-        "GIT_CONFIG_VALUE_0": URL,
+        "GIT_CONFIG_VALUE_0": README_DEPENDENCY["url"],
     }
     own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
-    return run(["swift", command, *own_caches, *words], timeout=None, cwd=APPLICATION, env=variables)
+    return run(["swift", command, *own_caches, *arguments], timeout=None, cwd=APPLICATION, env=variables)
 
 
 def tag_working_tree():
     """Returns the new version. Each run has a greater one, because SwiftPM refuses a tag that has moved."""
-    version = f"{SERIES}.{int(time.time())}"
+    version = f"{README_DEPENDENCY['major_minor']}.{int(time.time())}"
     run(["git", "init", "--quiet", "--bare", REPOSITORY])
-    git = [
-        "git",
-        "--git-dir",
-        REPOSITORY,
-        "--work-tree",
-        ROOT,
-        "-c",
-        "user.name=test",
-        "-c",
-        "user.email=test@example.org",
-    ]
-    for words in ["add", "--all"], ["commit", "--allow-empty", "--message", version], ["tag", version]:
-        run([*git, *words])
+    git = ["git", "--git-dir", REPOSITORY, "--work-tree", ROOT]
+    author = ["-c", "user.name=test", "-c", "user.email=test@example.org"]
+    run([*git, "add", "--all"])
+    run([*git, *author, "commit", "--allow-empty", "--message", version])
+    run([*git, *author, "tag", version])
     return version
 
 
@@ -61,22 +54,31 @@ def application():
     """The example, with the README's line in place of its path."""
     shutil.copytree(ROOT / "deploy/examples/Sources", APPLICATION / "Sources", dirs_exist_ok=True)
     manifest = (ROOT / "deploy/examples/Package.swift").read_text()
-    (APPLICATION / "Package.swift").write_text(re.sub(r'\.package\(name: "unum", path: .*', LINE, manifest))
+    manifest = re.sub(r'\.package\(name: "unum", path: .*', README_DEPENDENCY.group(), manifest)
+    (APPLICATION / "Package.swift").write_text(manifest)
     version = tag_working_tree()
     swift("package", "update")
     assert f'"{version}"' in (APPLICATION / "Package.resolved").read_text()
 
 
 def test_hummingbird_is_not_fetched():
-    fetched = {folder.name.rpartition("-")[0] for folder in (APPLICATION / ".build/repositories").iterdir()}
-    assert "swift-nio" in fetched and "hummingbird" not in fetched
+    # SwiftPM names each clone PACKAGE-HASH.
+    clones = (APPLICATION / ".build/repositories").iterdir()
+    fetched = {re.sub(r"-\w+$", "", clone.name) for clone in clones}
+
+    assert "swift-nio" in fetched
+    assert "hummingbird" not in fetched
 
 
 @pytest.mark.parametrize("builder", ["native", "swiftbuild"])
 def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
     options = ["--build-system", builder]
     swift("build", *options)
+    products = swift("build", *options, "--show-bin-path")
+    cluster_size = "1"
+
     with Sandbox(tmp_path) as sandbox:
-        example = sandbox.spawn([f"{swift('build', *options, '--show-bin-path')}/example", "1"], log=tmp_path / "log")
+        example = sandbox.spawn([f"{products}/example", cluster_size], log=tmp_path / "log")
         until(lambda: "Now it is 5\n" in example.output() or example.poll() is not None)
+
         assert "Now it is 5\n" in example.output()
