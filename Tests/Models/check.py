@@ -1,99 +1,154 @@
 """Two checks that a history is linearizable: a quick one, and a plain search to compare it with.
 
-An operation has kind, argument, condition, timer, start, end, status and stamp. Status 503: it did not happen. 504, or no
-response: it may happen at any time after its start, or never. A local read is a read that started before everything.
+An operation with the status NOT_APPLIED never takes effect. One with the status UNKNOWN, or without a response, may
+take effect at any time after its start, or never.
 """
 
-from voter import INITIAL, run
+import random
+from typing import Literal, NamedTuple
+
+from operations import CONDITION_FAILED, CONFLICT, INITIAL, NOT_APPLIED, OK, UNKNOWN, Op, Stamp, apply
 
 
-class Op:
-    def __init__(self, kind, argument, condition, start, deadline=0, timer=None):
-        self.kind, self.argument, self.condition, self.start, self.deadline = kind, argument, condition, start, deadline
-        self.timer = timer
-        self.end = self.status = self.stamp = None
+def completed_ops(history: list[Op]) -> list[Op]:
+    return [op for op in history if op.status in (OK, CONFLICT, CONDITION_FAILED)]
 
 
-def split(history):
-    completed = [op for op in history if op.status in (200, 409, 412)]
-    return completed, [op for op in history if op.status in (504, None) and op.kind != "read"]
+def unknown_writes(history: list[Op]) -> list[Op]:
+    return [op for op in history if op.status in (UNKNOWN, None) and op.kind != "read"]
 
 
-def by_search(history):
-    """Tries every order. Any operations, short histories."""
-    completed, unknown = split(history)
-    ops, seen = completed + unknown, set()
-    stamps = {
-        op.stamp[0]: op.stamp for op in completed
-    }  # A generation has one stamp, so no order that gives it another can fit.
-    highest = max(stamps, default=0)  # No response shows a write beyond it.
+def is_linearizable_by_search(history: list[Op]) -> bool:
+    """Tries every order, depth first. It handles all kinds of operations, but only short histories."""
+    completed = completed_ops(history)
+    unknown = unknown_writes(history)
+    ops = completed + unknown
+    observed_stamps = {op.stamp.generation: op.stamp for op in completed}
+    highest_generation = max(observed_stamps, default=0)
+    visited = set()
 
-    def extend(done, stamp):
-        ends = [op.end for i, op in enumerate(completed) if not done >> i & 1]
-        if not ends:
+    def is_worth_trying(stamp: Stamp) -> bool:
+        """A generation has only one stamp, and no response depends on a write beyond the highest generation."""
+        if stamp.generation in observed_stamps:
+            return stamp == observed_stamps[stamp.generation]
+        return stamp.generation <= highest_generation
+
+    def can_extend(linearized: frozenset[Op], stamp: Stamp) -> bool:
+        """Whether the remaining operations can follow the linearized ones, which have led to `stamp`."""
+        remaining_ends = [op.end for op in completed if op not in linearized]
+        if not remaining_ends:
             return True
-        if (done, stamp) in seen:
+        if (linearized, stamp) in visited:
             return False
-        seen.add((done, stamp))
-        steps = []
-        for i, op in enumerate(ops):
-            if not done >> i & 1 and op.start < min(ends):
-                status, after = run(op, stamp)
-                fits = (status, after) == (op.status, op.stamp) if i < len(completed) else status == 200
-                if fits and after == stamp:  # It changes nothing, so if any order fits, one that goes on with it does.
-                    return extend(done | 1 << i, stamp)
-                if fits and stamps.get(after[0], after) == after and after[0] <= highest:
-                    steps.append((done | 1 << i, after))
-        return any(extend(*step) for step in steps)
+        visited.add((linearized, stamp))
 
-    return extend(0, INITIAL)
+        earliest_end = min(remaining_ends)
+        candidates = [op for op in ops if op not in linearized and op.start < earliest_end]
+        writes = []
+        for op in candidates:
+            status, after = apply(op, stamp)
+            if op in unknown:
+                fits = status == OK
+            else:
+                fits = op.has_response(status, after)
+            if not fits:
+                continue
+            if after == stamp:
+                # The operation changes nothing, so taking it now rules out no order. There is no need to backtrack.
+                return can_extend(linearized | {op}, stamp)
+            if is_worth_trying(after):
+                writes.append((op, after))
+        return any(can_extend(linearized | {op}, after) for op, after in writes)
+
+    return can_extend(frozenset(), INITIAL)
 
 
-def by_generation(history):
-    """One sweep. Exact if every write is `add 1`, with or without a condition."""
-    completed, unknown = split(history)
-    writes = [op.stamp[0] for op in completed if op.kind != "read" and op.status == 200]
-    written = set(writes)
-    if len(written) < len(writes):
+class Event(NamedTuple):
+    time: float
+    kind: Literal["call", "return", "unknown write"]
+    op: Op
+
+
+def events_in_order(history: list[Op]) -> list[Event]:
+    completed = completed_ops(history)
+    events = [Event(op.start, "call", op) for op in completed]
+    events += [Event(op.end, "return", op) for op in completed]
+    events += [Event(op.start, "unknown write", op) for op in unknown_writes(history)]
+    return sorted(events, key=lambda event: event.time)
+
+
+def counter_stamp(generation: int) -> Stamp:
+    """The stamp of this generation if every write is `add 1`."""
+    return Stamp(generation, INITIAL.value + generation)
+
+
+def is_valid_response(op: Op, generation_at_call: int) -> bool:
+    """Whether the response follows from a counter's stamp that was not stale when the operation began."""
+    generation_before = op.stamp.generation
+    if op.is_successful_write:
+        generation_before -= 1
+    if generation_before < generation_at_call:
         return False
-    events = [(op.start, 0, op) for op in completed] + [(op.end, 1, op) for op in completed]
-    events += [(op.start, 2, op) for op in unknown]
-    floor = spare = 0  # the highest generation in any response so far; unknown, unconditional writes not yet used
-    floors, conditions = {}, set()
-    for _, event, op in sorted(events, key=lambda event: event[0]):
-        if event == 0:
-            floors[op] = floor
-        elif event == 2 and op.condition:
-            conditions.add(op.condition)
-        elif event == 2:
-            spare += 1
-        else:
-            generation = op.stamp[0]
-            before = generation - (op.kind != "read" and op.status == 200)
-            if before < floors[op] or run(op, (before, INITIAL[1] + before)) != (op.status, op.stamp):
-                return False
-            for gap in range(floor, generation):  # Somebody has written each generation by now.
-                if gap + 1 not in written and (gap, INITIAL[1] + gap) not in conditions:
-                    spare -= 1
-            if spare < 0:
-                return False
-            floor = max(floor, generation)
+    status, stamp = apply(op, counter_stamp(generation_before))
+    return op.has_response(status, stamp)
+
+
+def is_linearizable_by_sweep(history: list[Op]) -> bool:
+    """Goes through the history once. It is exact if every write is `add 1`, with or without a condition."""
+    writes = [op for op in history if op.is_successful_write]
+    written_generations = {op.stamp.generation for op in writes}
+    if len(written_generations) < len(writes):
+        return False
+
+    highest_generation = 0  # in any response so far
+    generation_at_call = {}
+    # The unknown writes that have started. Each can explain one generation that no successful write has made.
+    unknown_conditions = set()
+    unused_unconditional_writes = 0
+    for _, kind, op in events_in_order(history):
+        match kind:
+            case "call":
+                generation_at_call[op] = highest_generation
+            case "unknown write" if op.condition:
+                unknown_conditions.add(op.condition)
+            case "unknown write":
+                unused_unconditional_writes += 1
+            case "return":
+                if not is_valid_response(op, generation_at_call[op]):
+                    return False
+                # Some write must have made each generation up to the one in this response.
+                for generation in range(highest_generation + 1, op.stamp.generation + 1):
+                    if generation in written_generations:
+                        continue
+                    if counter_stamp(generation - 1) not in unknown_conditions:
+                        unused_unconditional_writes -= 1
+                if unused_unconditional_writes < 0:
+                    return False
+                highest_generation = max(highest_generation, op.stamp.generation)
     return True
 
 
-def random_history(rng):
-    """A correct history, of which a response may then be falsified."""
-    history, stamp = [], INITIAL
+def random_history(rng: random.Random) -> list[Op]:
+    """A short history of a counter that sometimes loses a write or gives a wrong response."""
+    history = []
+    stamp = INITIAL
     for instant in range(rng.randint(1, 8)):
-        near = max(0, stamp[0] + rng.randint(-1, 1))
-        kind = rng.choice(["add", "add", "read"])
-        condition = (near, INITIAL[1] + near) if kind == "add" and rng.random() < 0.5 else None
-        op = Op(kind, 1, condition, instant - 2 * rng.random())
+        nearby_generation = max(0, stamp.generation + rng.randint(-1, 1))
+        nearby_stamp = counter_stamp(nearby_generation)
+        op = Op(rng.choice(["add", "add", "read"]), argument=1)
+        if op.kind == "add" and rng.random() < 0.5:
+            op.condition = nearby_stamp
+        op.start = instant - 2 * rng.random()
         op.end = instant + 2 * rng.random()
-        op.status, op.stamp = run(op, stamp)
-        stamp = op.stamp if rng.random() < 0.9 else stamp
-        op.status = rng.choice([op.status] * 8 + [504, 504, 504, 503])
-        if rng.random() < 0.1:
-            op.stamp = (near, INITIAL[1] + near)
+        op.status, op.stamp = apply(op, stamp)
+
+        takes_effect = rng.random() < 0.9
+        if takes_effect:
+            stamp = op.stamp
+        weighted_statuses = 8 * [op.status] + 3 * [UNKNOWN] + [NOT_APPLIED]
+        op.status = rng.choice(weighted_statuses)
+        is_falsified = rng.random() < 0.1
+        if is_falsified:
+            op.stamp = nearby_stamp
         history.append(op)
     return history

@@ -1,67 +1,84 @@
 """How the proposer's role goes to a voter that is near a quorum, and stays there.
 
-A voter's quorum distance is its round trip to the farthest member of its nearest quorum, which is what a round of its own would spend
-on the network. Each takeover by `is_much_nearer` more than halves the proposer's quorum distance, so the role comes to rest.
+A voter's quorum distance is its round trip to the farthest member of its nearest quorum. That is the time that a round
+would spend on the network with this voter as the proposer. Each takeover by `is_much_nearer` more than halves the
+proposer's quorum distance, so the role soon stops moving.
 """
 
+from __future__ import annotations
+
 import math
+from collections import defaultdict
+from typing import TYPE_CHECKING
 
-from polling import Poller
+from polling import Nonce, PollingVoter, Response
+from voter import Record
+
+if TYPE_CHECKING:
+    from world import World
 
 
-class Locator(Poller):
+class MeasuringVoter(PollingVoter):
     """A voter that measures its distances by its polls. Polls need no sync, so slow disks do not look far."""
 
-    def __init__(self, world, name, disk):
+    def __init__(self, world: World, name: int, disk: Record) -> None:
         super().__init__(world, name, disk)
-        self.round_trips = {}  # the shortest, by name and window of time
+        # By name, and then by window of time.
+        self.shortest_round_trips: dict[int, dict[float, float]] = defaultdict(dict)
 
-    def window(self):
-        return self.world.now // self.world.silence
+    def current_window(self) -> float:
+        return self.world.now // self.world.response_lifetime
 
-    def on_response(self, sender, nonce, response):
-        if nonce.process == self.process:
-            key = (sender, self.window())
-            if self.bug == "last_round_trip":
-                self.round_trips = {it: time for it, time in self.round_trips.items() if it[0] != sender}
-            self.round_trips[key] = min(self.round_trips.get(key, math.inf), self.world.now - nonce.time)
+    def on_response(self, sender: int, nonce: Nonce, response: Response) -> None:
+        if nonce.process_id == self.process_id:
+            self.record_round_trip(sender, self.world.now - nonce.time)
         super().on_response(sender, nonce, response)
 
-    def distance(self, name):
+    def record_round_trip(self, name: int, round_trip: float) -> None:
+        shortest = self.shortest_round_trips[name]
+        if self.bug == "last_round_trip":
+            shortest.clear()
+        window = self.current_window()
+        if window not in shortest or round_trip < shortest[window]:
+            shortest[window] = round_trip
+
+    def distance(self, name: int) -> float:
         """The shortest round trip of this window and the one before. A busy machine only makes round trips longer."""
-        window = self.window()
-        return min(self.round_trips.get((name, window), math.inf), self.round_trips.get((name, window - 1), math.inf))
+        shortest = self.shortest_round_trips[name]
+        window = self.current_window()
+        current = shortest.get(window, math.inf)
+        previous = shortest.get(window - 1, math.inf)
+        return min(current, previous)
 
-    def quorum_distance(self):
-        """Infinite without a quorum."""
-        voting = [name for name, response in self.recent().items() if response.disk_works and response.is_seated]
-        if len(voting) < self.world.majority:
+    def quorum_distance(self) -> float:
+        names = self.names_that_can_vote()
+        if len(names) < self.world.majority:
             return math.inf
-        return sorted(0 if name == self.name else self.distance(name) for name in voting)[self.world.majority - 1]
+        distances = [0 if name == self.name else self.distance(name) for name in names]
+        nearest_quorum = sorted(distances)[: self.world.majority]
+        return nearest_quorum[-1]
 
-    def proposer_quorum_distance(self):
+    def proposer_quorum_distance(self) -> float:
         """What the proposer has lately told us, or else 0."""
-        time, response = self.heard.get(self.highest[1], (-math.inf, None))
-        return (
-            response.quorum_distance
-            if self.world.now < time + self.world.silence and response.quorum_distance < math.inf
-            else 0
-        )
+        response = self.recent_responses().get(self.highest_ballot.proposer)
+        if response is None or response.quorum_distance == math.inf:
+            return 0
+        return response.quorum_distance
 
-    def is_much_nearer(self):
-        is_pausing = (
-            self.world.now < self.took_over_as_nearer + self.world.takeover_pause and self.bug != "nearer_without_pause"
-        )
-        if is_pausing or self.bug == "far_proposer_stays":
+    def is_much_nearer(self) -> bool:
+        """Whether we are so much nearer to a quorum than the proposer that we should take over."""
+        if self.bug == "far_proposer_stays":
             return False
-        own = self.quorum_distance()
-        return self.proposer_quorum_distance() > (
-            own if self.bug == "nearer_without_margin" else 2 * own + self.world.margin
-        )
+        is_pausing = self.world.now < self.last_nearer_takeover + self.world.nearer_takeover_pause
+        if is_pausing and self.bug != "nearer_without_pause":
+            return False
+        if self.bug == "nearer_without_margin":
+            return self.proposer_quorum_distance() > self.quorum_distance()
+        return self.proposer_quorum_distance() > 2 * self.quorum_distance() + self.world.nearer_takeover_margin
 
-    def minimum_timeout(self):
+    def network_timeout(self) -> float:
         """Twice the time that a batch spends on the network, so that a far voter does not take the role back."""
-        distance = self.distance(self.highest[1])
+        distance = self.distance(self.highest_ballot.proposer)
         if distance == math.inf or self.bug == "timeout_below_distance":
             return 0
         return 2 * (distance + self.proposer_quorum_distance())

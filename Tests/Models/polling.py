@@ -3,171 +3,220 @@
 The responses serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
 """
 
+from __future__ import annotations
+
 import itertools
-from collections import namedtuple
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
 
-from voter import Request, Voter, holds_seat
+from operations import NOT_APPLIED, Stamp
+from voter import BLANK_ROUND, BOOTSTRAP_ROUND, Ballot, ProposalID, Record, Request, State, Voter, holds_seat
 
-# accepted: the ballot and round on the disk; proposes: in the ballot `highest`; hears: the names that have lately responded to it.
-Response = namedtuple("Response", "identity disk_works accepted is_seated highest proposes hears quorum_distance")
-Nonce = namedtuple("Nonce", "process number time")  # Any response tells the round trip, even if a later poll has begun.
+if TYPE_CHECKING:
+    from world import World
+
+
+class Nonce(NamedTuple):
+    process_id: int
+    number: int
+    time: float  # so that any response gives the round trip, even after a later poll has begun
+
+
+class Response(NamedTuple):
+    identity: int
+    disk_works: bool
+    accepted: ProposalID  # what is on the disk
+    is_seated: bool
+    highest_ballot: Ballot
+    is_proposing: bool  # in `highest_ballot`
+    responsive_names: set[int]  # the voters that have lately responded to the sender
+    quorum_distance: float
 
 
 @dataclass
 class Poll:
     nonce: Nonce
     began: float
-    record: tuple  # the asker's disk, and
-    shown: tuple  # its stamp, when the poll began
-    reads: list
-    responses: dict = field(default_factory=dict)  # by name
-    matching: set = field(default_factory=set)  # the disks that have the asker's state
+    record: Record  # our disk when the poll began
+    shown: Stamp  # our shown stamp when the poll began
+    reads: list[Request]
+    responses: dict[int, Response] = field(default_factory=dict)  # by name
+    matching_disks: set[int] = field(default_factory=set)  # those that have accepted the same proposal as `record`
 
 
-class Poller(Voter):
-    """A voter that polls."""
-
-    def __init__(self, world, name, disk):
+class PollingVoter(Voter):
+    def __init__(self, world: World, name: int, disk: Record) -> None:
         super().__init__(world, name, disk)
-        self.started = world.now
-        self.process = world.unique()
-        self.polls = itertools.count()
-        self.poll = Poll(self.new_nonce(), -world.poll_period, self.disk, self.shown, [])
-        self.reads = []  # for the next poll
-        self.heard = {}  # by name: when it last responded, and with what
+        self.started_at = world.now
+        self.process_id = world.unique_id()
+        self.poll_numbers = itertools.count()
+        # This placeholder is so old that the first real poll is due at once.
+        self.poll = Poll(self.new_nonce(), began=-world.poll_period, record=self.disk, shown=self.shown, reads=[])
+        self.waiting_reads: list[Request] = []  # for the next poll
+        self.last_responses: dict[int, tuple[float, Response]] = {}  # by name, each with the time when it expires
         self.has_held_seat = False
-        self.has_failed = False
+        self.has_disk_ever_hung = False
 
-    # Reads.
-
-    def enqueue(self, request):
-        if self.is_refusing():
-            request.reply(503)
-        elif any(op.kind != "read" for op in request.ops) or self.bug in ("leader_reads_locally", "read_from_prepare"):
-            super().enqueue(request)
-        elif self.bug == "join_running_poll" and self.poll.reads:
-            self.poll.reads.append(request)
-        else:
-            self.reads.append(request)
-            self.next_poll()
-
-    def new_nonce(self):
-        return Nonce(self.process, next(self.polls), self.world.now)
-
-    def next_poll(self):
-        if self.reads and not self.poll.reads or self.world.now >= self.poll.began + self.world.poll_period:
-            self.read_by_round()
-            self.begin_poll()
-
-    def begin_poll(self):
-        self.poll = Poll(self.new_nonce(), self.world.now, self.disk, self.shown, self.reads)
-        self.reads = []
-        self.broadcast("poll", self.poll.nonce)
-
-    def on_poll(self, sender, nonce):
-        record = self.record if self.bug == "respond_before_sync" else self.disk
-        accepted = (record.accepted, record.state.round)
-        is_seated = holds_seat(record.identity, record.state)
-        status = (self.highest, bool(self.ballot), set(self.recent()), self.quorum_distance())
-        self.send(sender, "response", nonce, Response(record.identity, self.disk_works(), accepted, is_seated, *status))
-
-    def on_response(self, sender, nonce, response):
-        self.see(response.highest)
-        self.heard[sender] = (self.world.now, response)
-        poll = self.poll
-        if nonce != poll.nonce and self.bug != "poll_without_nonce":
-            return
-        poll.responses[sender] = response
-        if response.accepted == (poll.record.accepted, poll.record.state.round):
-            poll.matching.add(response.identity)
-        if self.is_confirmed(poll):
-            self.on_commit(sender, poll.record.state)
-            while poll.reads:
-                poll.reads.pop().reply(poll.record.state.stamp)
-        if len(poll.responses) >= self.world.majority:  # The rest may be dead, so reads do not wait for them.
-            self.read_by_round()
-            self.claim_seat()
-        self.next_poll()
-
-    def is_confirmed(self, poll):
-        state = poll.record.state
-        own = (poll.record.accepted, state.round)
-        if state.round < 2 or self.is_below(state, poll.shown):
-            return False
-        if self.bug == "newest_response":
-            return len(poll.responses) >= self.world.majority and own >= max(
-                response.accepted for response in poll.responses.values()
-            )
-        return sum(seat.holder in poll.matching for seat in state.seats) >= self.world.majority
-
-    def read_by_round(self):
-        while self.poll.reads:
-            super().enqueue(self.poll.reads.pop(0))
-
-    # Seats.
-
-    def claim_seat(self):
-        """An empty batch bootstraps the cluster, or claims the seat. A read would not: the others' responses can confirm it."""
-        # We may have missed the round that gave us the seat. The sync is not awaited, or a slow disk would ask for round after round.
-        has_accepted = self.record.state.round > 0 or self.bug == "seated_without_round"
-        if not (holds_seat(self.disk.identity, self.known) and has_accepted) and not self.batch and self.may_prepare():
-            super().enqueue(Request([], self.world.now + self.world.timeout, lambda verdict: None))
-
-    def on_commit(self, sender, state):
-        super().on_commit(sender, state)
-        self.has_held_seat |= holds_seat(self.disk.identity, state)
-
-    def is_ready(self):
-        if self.bug == "ready_before_commit":
-            return holds_seat(self.disk.identity, self.disk.state)
-        keeps_identity = self.disk.state.round > 0 or self.bug == "ready_on_blank_disk"
-        return self.has_held_seat and keeps_identity or self.bug == "ready_without_seat"
-
-    # Health.
-
-    def disk_works(self):
-        is_hung = self.sync_began is not None and self.world.now > self.sync_began + self.world.maximum_sync_time
-        self.has_failed = is_hung or self.has_failed and self.bug == "failed_for_good"
-        return not self.has_failed
-
-    def recent(self):
-        return {
-            name: response
-            for name, (time, response) in self.heard.items()
-            if self.world.now < time + self.world.silence
-        }
-
-    def measures_quorum(self):
-        return (
-            sum(response.disk_works and response.is_seated for response in self.recent().values())
-            >= self.world.majority
-        )
-
-    def may_prepare(self):
-        """Names are enough, because before the bootstrap nobody has a seat."""
-        if self.bug == "ballots_need_quorum":
-            return self.measures_quorum()
-        return sum(response.disk_works for response in self.recent().values()) >= self.world.majority
-
-    def is_proposer_down(self):
-        recent = self.recent()
-        response = recent.get(self.highest[1])
-        if response:
-            return response.highest == self.highest and not response.proposes
-        return not any(self.highest[1] in response.hears for response in recent.values())
-
-    def is_refusing(self):
-        can_know = self.world.now > self.started + self.world.silence
-        return can_know and not self.measures_quorum() and self.bug != "quorum_not_measured"
-
-    def tick(self):
-        is_refusing = self.is_refusing()
-        self.reads = self.refuse(self.reads, is_refusing)
-        self.poll.reads = self.refuse(self.poll.reads, is_refusing)
-        self.waiting = self.refuse(self.waiting, is_refusing)
+    def tick(self) -> None:
+        refuse_all = self.is_refusing()
+        self.waiting_reads = self.refuse_expired(self.waiting_reads, refuse_all)
+        self.poll.reads = self.refuse_expired(self.poll.reads, refuse_all)
+        self.waiting = self.refuse_expired(self.waiting, refuse_all)
         for name in self.world.names:
             if name not in self.poll.responses:
                 self.send(name, "poll", self.poll.nonce)
         self.next_poll()
         super().tick()
+
+    # Reads.
+
+    def enqueue(self, request: Request) -> None:
+        if self.is_refusing():
+            request.reply(NOT_APPLIED)
+        elif not request.is_read_only or self.bug in ("leader_reads_locally", "read_from_prepare"):
+            super().enqueue(request)
+        elif self.bug == "join_running_poll" and self.poll.reads:
+            self.poll.reads.append(request)
+        else:
+            self.waiting_reads.append(request)
+            self.next_poll()
+
+    def new_nonce(self) -> Nonce:
+        return Nonce(self.process_id, next(self.poll_numbers), self.world.now)
+
+    def next_poll(self) -> None:
+        can_start_reads = self.waiting_reads and not self.poll.reads
+        is_due = self.world.now >= self.poll.began + self.world.poll_period
+        if can_start_reads or is_due:
+            self.submit_unconfirmed_reads()
+            self.begin_poll()
+
+    def begin_poll(self) -> None:
+        self.poll = Poll(self.new_nonce(), self.world.now, self.disk, self.shown, self.waiting_reads)
+        self.waiting_reads = []
+        self.broadcast("poll", self.poll.nonce)
+
+    def on_poll(self, sender: int, nonce: Nonce) -> None:
+        record = self.record if self.bug == "respond_before_sync" else self.disk
+        response = Response(
+            identity=record.identity,
+            disk_works=self.disk_works(),
+            accepted=record.proposal_id,
+            is_seated=holds_seat(record.identity, record.state),
+            highest_ballot=self.highest_ballot,
+            is_proposing=self.ballot is not None,
+            responsive_names=set(self.recent_responses()),
+            quorum_distance=self.quorum_distance(),
+        )
+        self.send(sender, "response", nonce, response)
+
+    def on_response(self, sender: int, nonce: Nonce, response: Response) -> None:
+        self.observe_ballot(response.highest_ballot)
+        expires = self.world.now + self.world.response_lifetime
+        self.last_responses[sender] = (expires, response)
+        poll = self.poll
+        if nonce != poll.nonce and self.bug != "poll_without_nonce":
+            return
+
+        poll.responses[sender] = response
+        if response.accepted == poll.record.proposal_id:
+            poll.matching_disks.add(response.identity)
+        if self.is_confirmed(poll):
+            self.on_commit(sender, poll.record.state)
+            while poll.reads:
+                read = poll.reads.pop()
+                read.reply(poll.record.state.stamp)
+        if len(poll.responses) >= self.world.majority:  # The rest may be dead, so reads do not wait for them.
+            self.submit_unconfirmed_reads()
+            self.claim_seat()
+        self.next_poll()
+
+    def is_confirmed(self, poll: Poll) -> bool:
+        """Whether a quorum has the state that we had when the poll began. Then that state is committed and current."""
+        state = poll.record.state
+        if state.round <= BOOTSTRAP_ROUND or self.is_below(state, poll.shown):
+            return False
+        if self.bug == "newest_response":
+            newest = max(response.accepted for response in poll.responses.values())
+            return len(poll.responses) >= self.world.majority and poll.record.proposal_id >= newest
+        matching_seats = [seat for seat in state.seats if seat.holder in poll.matching_disks]
+        return len(matching_seats) >= self.world.majority
+
+    def submit_unconfirmed_reads(self) -> None:
+        """Reads that the poll could not serve go through a round, as writes do."""
+        while self.poll.reads:
+            read = self.poll.reads.pop(0)
+            super().enqueue(read)
+
+    # Seats.
+
+    def claim_seat(self) -> None:
+        """Submits an empty batch, which bootstraps the cluster or claims our seat.
+
+        A read would not do, because a poll can serve it without a round.
+        """
+        # If we have missed the round that seated us, we need another round. This checks `record` and not `disk`,
+        # because a slow disk would otherwise ask for round after round during its sync.
+        has_accepted = self.record.state.round > BLANK_ROUND or self.bug == "seated_without_round"
+        if has_accepted and holds_seat(self.disk.identity, self.learned):
+            return
+        if not self.batch and self.may_prepare():
+            deadline = self.world.now + self.world.request_timeout
+            super().enqueue(Request(ops=[], deadline=deadline, reply=lambda verdict: None))
+
+    def on_commit(self, sender: int, state: State) -> None:
+        super().on_commit(sender, state)
+        if holds_seat(self.disk.identity, state):
+            self.has_held_seat = True
+
+    def is_ready(self) -> bool:
+        if self.bug == "ready_without_seat":
+            return True
+        if self.bug == "ready_before_commit":
+            return holds_seat(self.disk.identity, self.disk.state)
+        identity_survives_restart = self.disk.state.round > BLANK_ROUND or self.bug == "ready_on_blank_disk"
+        return self.has_held_seat and identity_survives_restart
+
+    # Health.
+
+    def disk_works(self) -> bool:
+        is_syncing = self.sync_began is not None
+        if is_syncing and self.world.now > self.sync_began + self.world.maximum_sync_time:
+            self.has_disk_ever_hung = True
+            return False
+        if self.bug == "failed_for_good":
+            return not self.has_disk_ever_hung
+        return True
+
+    def recent_responses(self) -> dict[int, Response]:
+        now = self.world.now
+        return {name: response for name, (expires, response) in self.last_responses.items() if now < expires}
+
+    def names_that_can_vote(self) -> list[int]:
+        responses = self.recent_responses()
+        return [name for name, response in responses.items() if response.disk_works and response.is_seated]
+
+    def measures_quorum(self) -> bool:
+        return len(self.names_that_can_vote()) >= self.world.majority
+
+    def may_prepare(self) -> bool:
+        """Whether a majority has working disks. Seats are not required, because nobody has one before the bootstrap."""
+        if self.bug == "ballots_need_quorum":
+            return self.measures_quorum()
+        working = [response for response in self.recent_responses().values() if response.disk_works]
+        return len(working) >= self.world.majority
+
+    def is_proposer_down(self) -> bool:
+        """Whether the proposer says that it no longer proposes, or responds to no voter that we can reach."""
+        proposer = self.highest_ballot.proposer
+        responses = self.recent_responses()
+        if proposer in responses:
+            response = responses[proposer]
+            return response.highest_ballot == self.highest_ballot and not response.is_proposing
+        return not any(proposer in response.responsive_names for response in responses.values())
+
+    def is_refusing(self) -> bool:
+        if self.bug == "quorum_not_measured":
+            return False
+        has_polled_long_enough = self.world.now > self.started_at + self.world.response_lifetime
+        return has_polled_long_enough and not self.measures_quorum()

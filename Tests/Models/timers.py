@@ -1,61 +1,71 @@
-"""How a node counts down a timed write. `Voter.end_timer` submits the end.
+"""How a node counts down a timed write. `Voter.end_timer` submits the write that ends it.
 
-A timed stamp is (generation, value, duration, then), so the timer is part of every comparison, receipt and condition. Clocks do not
-agree, so datagrams and disks hold the time that is left, and never a time of day.
+Clocks do not agree, so datagrams and disks hold the time that is left, and never a time of day.
 """
 
-from collections import namedtuple
+from __future__ import annotations
 
-Timer = namedtuple("Timer", "duration then")  # In a write, `then` may be None: what the value would be without timers.
-Clock = namedtuple("Clock", "rate offset")
-End = namedtuple("End", "kind argument condition timer")  # the operation that ends a timed stamp
+from typing import TYPE_CHECKING, NamedTuple
+
+from operations import INITIAL, Op, Stamp
+
+if TYPE_CHECKING:
+    from world import World
 
 
-def timer_of(stamp):
-    return Timer(*stamp[2:]) if len(stamp) > 2 else None
+class Clock(NamedTuple):
+    rate: float
+    offset: float
 
 
 class Countdown:
-    """One process's count for the newest stamp that it has shown. `end` is on its own clock, and None without a timer."""
+    """One process's countdown for the newest stamp that it has shown."""
 
-    def __init__(self, world):
+    def __init__(self, world: World) -> None:
         self.world = world
         self.bug = world.bug
         self.clock = world.new_clock()
-        self.stamp = ()
-        self.end = None
+        self.stamp = INITIAL
+        self.end: float | None = None  # on our own clock; None without a timer
 
-    def now(self):
+    def now(self) -> float:
         return self.clock.offset + self.clock.rate * self.world.now
 
-    def start(self, stamp):
-        if stamp > self.stamp:
-            is_renewal = stamp[1:] == self.stamp[1:]
-            self.stamp = stamp
-            if not (is_renewal and self.bug == "renewal_keeps_count"):
-                self.count_whole_duration()
+    def start(self, stamp: Stamp) -> None:
+        if stamp <= self.stamp:
+            return
+        is_renewal = stamp.value == self.stamp.value and stamp.timer == self.stamp.timer
+        self.stamp = stamp
+        if is_renewal and self.bug == "renewal_keeps_count":
+            return
+        self.restart()
 
-    def count_whole_duration(self):
-        timer = timer_of(self.stamp)
+    def restart(self) -> None:
+        timer = self.stamp.timer
         self.end = self.now() + timer.duration if timer else None
 
-    def time_left(self):
+    def time_left(self) -> float | None:
         if self.end is None:
             return None
-        return self.end if self.bug == "end_as_clock_time" else max(0, self.end - self.now())
+        if self.bug == "end_as_clock_time":
+            return self.end
+        return max(0, self.end - self.now())
 
-    def correct(self, stamp, time_left):
-        """Keeps the earliest end that a member, or the disk, gives for this very stamp."""
-        if (
-            self.end is not None
-            and time_left is not None
-            and (stamp == self.stamp or self.bug == "time_left_of_other_stamp")
-        ):
-            self.end = min(self.end, time_left if self.bug == "end_as_clock_time" else self.now() + time_left)
+    def correct(self, stamp: Stamp, time_left: float | None) -> None:
+        """Keeps the earliest end that a member, or the disk, reports for our stamp."""
+        if self.end is None or time_left is None:
+            return
+        if stamp != self.stamp and self.bug != "time_left_of_other_stamp":
+            return
+        reported_end = time_left if self.bug == "end_as_clock_time" else self.now() + time_left
+        self.end = min(self.end, reported_end)
 
-    def has_run_out(self):
+    def has_expired(self) -> bool:
         return self.end is not None and self.now() >= self.end
 
-    def operation(self):
-        condition = {"end_without_condition": None, "end_if_same_value": self.stamp[1]}.get(self.bug, self.stamp)
-        return End("set", timer_of(self.stamp).then, condition, None)
+    def ending_write(self) -> Op:
+        if self.bug == "end_without_condition":
+            return Op("set", self.stamp.then)
+        if self.bug == "end_if_same_value":
+            return Op("set", self.stamp.then, condition=self.stamp.value)
+        return Op("set", self.stamp.then, condition=self.stamp)

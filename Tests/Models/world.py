@@ -1,296 +1,489 @@
-"""Networks, disks and clients in virtual time, which is in milliseconds. The same seed is the same run."""
+"""Networks, disks and clients in virtual time, which is in milliseconds. The same seed gives the same run."""
 
+import enum
 import heapq
 import itertools
 import random
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
-from check import Op
-from forwarding import Follower, Host
-from timers import Clock, Timer, timer_of
-from voter import INITIAL, blank, run
+from forwarding import Follower, ServingVoter
+from operations import CONFLICT, INITIAL, LOCAL_READ_START, OK, Kind, Op, Stamp, Timer, Verdict, apply
+from timers import Clock
+from voter import BOOTSTRAP_ROUND, Record, Voter, blank_disk
+
+Process = Voter | Follower
+
+# The least time between two events, so that a history orders all of them.
+EPSILON = 1e-9
+FAST_SYNC_TIME = 0.1
+
+
+class Event(NamedTuple):
+    time: float
+    sequence_number: int
+    owner: Process | None  # The event is dropped if this process has stopped.
+    action: Callable[..., None]
+    arguments: tuple
 
 
 class World:
-    """A quiet network, and disks. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
+    """A cluster without faults. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
 
-    batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
-    # A takeover's minimum timeout, its cap if the proposer is down, and if not.
-    patience, brief_patience, maximum_patience = 20, 1000, 120_000
-    poll_period, silence, maximum_sync_time = (
-        1000,
-        4000,
-        8000,
-    )  # A response counts for `silence`; after `maximum_sync_time` a disk is hung.
-    margin, takeover_pause = (
-        5,
-        10_000,
-    )  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
-    follower_stay = 2000  # how long a follower keeps to one voter
-    save_period = 60_000  # how often the time left goes to the disk
-    voter_type = Host
-    drift = 0  # A timer's clock runs at a rate of 1, plus or minus this.
+    voter_type = ServingVoter
+    batch_limit = 100
+    tick_period = 5
+    request_timeout = 2000
 
-    def __init__(self, seed, bug=None, size=3, followers=0):
-        self.random, self.bug, self.names, self.majority = random.Random(seed), bug, range(size), size // 2 + 1
-        self.now, self.queue, self.order, self.history, self.shown = 0, [], itertools.count(), [], INITIAL
-        self.voters, self.followers = [], []
-        self.floors = {}  # for each operation, what its node showed when it came
-        self.times_left = {}  # by disk: a timed stamp, and the time that it had left
-        self.image = blank(self.unique())  # a machine image in which the service has run, but never voted
+    minimum_takeover_timeout = 20
+    takeover_cap = 120_000  # the longest takeover timeout
+    takeover_cap_if_down = 1000  # the same, if polls show that the proposer is down
+    nearer_takeover_margin = 5  # what a nearer voter must gain, beyond halving the quorum distance
+    nearer_takeover_pause = 10_000  # between two such takeovers by one voter
+
+    poll_period = 1000
+    response_lifetime = 4000  # how long the response to a poll counts
+    maximum_sync_time = 8000  # A disk that takes longer counts as hung.
+
+    token_lifetime = 4000
+    reselect_period = 2000  # how long a follower keeps to one voter
+
+    save_period = 60_000  # how often a timer's time left goes to the disk
+    drift = 0.0  # A timer's clock runs at a rate of 1, plus or minus this.
+
+    def __init__(self, seed: int, bug: str | None = None, voters: int = 3, followers: int = 0) -> None:
+        self.random = random.Random(seed)
+        self.bug = bug
+        self.names = range(voters)
+        self.majority = voters // 2 + 1
+
+        self.now = 0.0
+        self.queue: list[Event] = []
+        self.sequence_numbers = itertools.count()
+
+        self.history: list[Op] = []
+        self.shown = INITIAL  # the newest stamp that any voter has shown
+        self.shown_at_start: dict[Op, Stamp] = {}  # what each operation's node showed when the operation arrived
+
+        self.saved_timers: dict[int, tuple[Stamp, float | None]] = {}  # by disk: a timed stamp, and its time left
+        self.image = blank_disk(self.unique_id())  # a machine image in which the service has run, but never voted
+        self.voters: list[ServingVoter] = []
+        self.followers: list[Follower] = []
         for name in self.names:
-            self.start(name, self.new_disk())
+            self.start_voter(name, self.new_disk())
         for name in range(-followers, 0):
-            self.follow(name)
+            self.start_follower(name)
 
-    def unique(self):
+    def unique_id(self) -> int:
+        """A random ID that is never 0."""
         return self.random.getrandbits(63) + 1
 
-    def new_disk(self):
-        return blank(self.unique())
+    # Subclasses override these to add faults.
 
-    def new_clock(self):
-        return Clock(1, 0)
+    def new_disk(self) -> Record:
+        return blank_disk(self.unique_id())
 
-    def sync_time(self, voter):
-        return 0.1
+    def new_clock(self) -> Clock:
+        return Clock(rate=1, offset=0)
 
-    def delays(self, sender, receiver):
-        """When the copies of one datagram arrive."""
-        return [0 if sender is receiver else self.random.uniform(0.1, 0.2)]
+    def sync_time(self, voter: Voter) -> float:
+        return FAST_SYNC_TIME
 
-    def later(self, delay, process, action, *arguments):
-        heapq.heappush(self.queue, (self.now + delay + 1e-9, next(self.order), process, action, arguments))
+    def delays(self, sender: Process, receiver: Process) -> list[float]:
+        """The delay of each copy of one datagram that arrives."""
+        if sender is receiver:
+            return [0]
+        return [self.random.uniform(0.1, 0.2)]
 
-    def run(self, until):
-        while self.queue and self.queue[0][0] < until:
-            time, _, process, action, arguments = heapq.heappop(self.queue)
-            self.now = max(time, self.now + 1e-9)
-            if process is None or process in self.voters or process in self.followers:
-                action(*arguments)
-        self.now = max(self.now, until)
+    # Time.
 
-    def start(self, name, disk, address=None):
+    def call_later(self, delay: float, action: Callable, *arguments: Any, owner: Process | None = None) -> None:
+        event = Event(self.now + delay + EPSILON, next(self.sequence_numbers), owner, action, arguments)
+        heapq.heappush(self.queue, event)
+
+    def run_to(self, time: float) -> None:
+        while self.queue and self.queue[0].time < time:
+            event = heapq.heappop(self.queue)
+            self.now = max(event.time, self.now + EPSILON)
+            if event.owner is None or event.owner in self.processes():
+                event.action(*event.arguments)
+        self.now = max(self.now, time)
+
+    def run_for(self, duration: float) -> None:
+        self.run_to(self.now + duration)
+
+    def run_until(self, condition: Callable[[], bool], timeout: float = 10_000, step: float = 1) -> bool:
+        """Returns whether the condition holds in the end."""
+        deadline = self.now + timeout
+        while not condition() and self.now < deadline:
+            self.run_for(step)
+        return condition()
+
+    # Processes.
+
+    def processes(self) -> list[Process]:
+        return [*self.voters, *self.followers]
+
+    def start_voter(self, name: int, disk: Record, address: int | None = None) -> ServingVoter:
         voter = self.voter_type(self, name, disk)
-        voter.address = address or self.unique()
+        voter.address = address or self.unique_id()
         self.voters.append(voter)
-        if disk.identity in self.times_left:
-            voter.restore_time_left(*self.times_left[disk.identity])
-        self.later(self.random.random() * self.period, voter, self.tick, voter)
+        if disk.identity in self.saved_timers:
+            stamp, time_left = self.saved_timers[disk.identity]
+            voter.restore_time_left(stamp, time_left)
+        self.start_ticking(voter)
         return voter
 
-    def restart(self, voter, disk):
-        """The new process gets the datagrams that are on their way to the old one."""
+    def stop(self, voter: ServingVoter) -> None:
         self.voters.remove(voter)
-        return self.start(voter.name, disk, voter.address)
 
-    def follow(self, name):
-        self.followers.append(Follower(self, name))
-        self.later(self.random.random() * self.period, self.followers[-1], self.tick, self.followers[-1])
+    def restart(self, voter: ServingVoter, disk: Record | None = None) -> ServingVoter:
+        """Restarts the voter on its own disk or on `disk`. Datagrams in flight reach the new process."""
+        self.stop(voter)
+        return self.start_voter(voter.name, disk or voter.disk, voter.address)
 
-    def tick(self, process):
+    def start_follower(self, name: int) -> None:
+        follower = Follower(self, name)
+        self.followers.append(follower)
+        self.start_ticking(follower)
+
+    def start_ticking(self, process: Process) -> None:
+        self.call_later(self.random.random() * self.tick_period, self.tick, process, owner=process)
+
+    def tick(self, process: Process) -> None:
         process.tick()
-        self.later(self.period, process, self.tick, process)
+        self.call_later(self.tick_period, self.tick, process, owner=process)
 
-    def send(self, sender, name, message):
-        for receiver in self.voters + self.followers:
-            if receiver.name == name:
-                for delay in self.delays(sender, receiver):
-                    self.later(
-                        delay,
-                        None,
-                        self.deliver,
-                        receiver.address,
-                        sender.name,
-                        sender.shown,
-                        sender.countdown.time_left(),
-                        message,
-                    )
+    # The network.
 
-    def deliver(self, address, sender, shown, time_left, message):
-        for receiver in self.voters + self.followers:  # perhaps a later process
-            if receiver.address == address:
-                if self.bug != "datagram_without_stamp":
-                    receiver.show(shown)
-                if self.bug != "time_left_not_sent":
-                    receiver.countdown.correct(shown, time_left)
-                getattr(receiver, "on_" + message[0])(sender, *message[1:])
+    def send(self, sender: Process, name: int, kind: str, *arguments: Any) -> None:
+        """Sends a datagram to each process with this name. It also carries the sender's shown stamp and time left."""
+        shown = sender.shown
+        time_left = sender.countdown.time_left()
+        for receiver in self.processes():
+            if receiver.name != name:
+                continue
+            for delay in self.delays(sender, receiver):
+                self.call_later(delay, self.deliver, receiver.address, sender.name, shown, time_left, kind, arguments)
 
-    def ask(self, process, kind, condition=None, timeout=None, argument=1, timer=None):
-        op = Op(kind, argument, condition, self.now, self.now + (timeout or self.timeout), timer)
-        self.floors[op] = process.shown
+    def deliver(
+        self, address: int, sender: int, shown: Stamp, time_left: float | None, kind: str, arguments: tuple
+    ) -> None:
+        for receiver in self.processes():
+            if receiver.address != address:
+                continue
+            if self.bug != "datagram_without_stamp":
+                receiver.show(shown)
+            if self.bug != "time_left_not_sent":
+                receiver.countdown.correct(shown, time_left)
+            handler = getattr(receiver, "on_" + kind)
+            handler(sender, *arguments)
+
+    # Clients and their history.
+
+    def request(
+        self,
+        process: Process,
+        kind: Kind,
+        argument: int = 1,
+        condition: Stamp | None = None,
+        timer: Timer | None = None,
+        timeout: float | None = None,
+    ) -> Op:
+        """Gives a client's operation to the process, and does not wait for the response."""
+        if timeout is None:
+            timeout = self.request_timeout
+        op = Op(kind, argument, condition, timer, start=self.now, deadline=self.now + timeout)
+        self.shown_at_start[op] = process.shown
         self.history.append(op)
         process.request(op)
         return op
 
-    def decide(self, ops, verdict):
-        """Responds to clients. The verdict is the stamp before their operations, 503 or 504."""
-        for op in ops:
-            status, stamp = (verdict, None) if verdict in (503, 504) else run(op, verdict)
-            verdict = stamp or verdict
-            if op.status is None:
-                op.end, op.status, op.stamp = self.now, status, stamp
+    def respond(self, ops: list[Op], verdict: Verdict) -> None:
+        """Gives each operation the response that follows from the verdict."""
+        if isinstance(verdict, Stamp):
+            stamp = verdict
+            for op in ops:
+                status, stamp = apply(op, stamp)
+                self.complete(op, status, stamp)
+        else:
+            for op in ops:
+                self.complete(op, status=verdict, stamp=None)
 
-    def show(self, stamp):
-        """A local read, on the first node that shows this stamp."""
-        if stamp > self.shown:
-            self.shown = stamp
-            self.history.append(Op("read", 0, None, -1))
-            self.decide(self.history[-1:], stamp)
-            self.allow_end(stamp)
+    def complete(self, op: Op, status: int, stamp: Stamp | None) -> None:
+        """Only the first response reaches the client."""
+        if op.status is None:
+            op.end = self.now
+            op.status = status
+            op.stamp = stamp
 
-    def allow_end(self, stamp):
-        """The history has none of the ends that voters submit, but this one write without a response for each timed stamp.
+    def record_local_read(self, stamp: Stamp) -> None:
+        """Adds a local read to the history when the first voter shows this stamp."""
+        if stamp <= self.shown:
+            return
+        self.shown = stamp
+        self.history.append(Op("read", start=LOCAL_READ_START, end=self.now, status=OK, stamp=stamp))
+        if stamp.timer:
+            self.allow_ending_write(stamp)
 
-        So an end that comes early by the fastest clock, comes twice, or undoes a write on top is not linearizable.
+    def allow_ending_write(self, stamp: Stamp) -> None:
+        """Adds one write without a response to the history, in place of all ending writes that the voters submit.
+
+        So the history is not linearizable if the timer ends early by the fastest clock, ends twice, or undoes a later
+        write.
         """
-        if timer := timer_of(stamp):
-            self.history.append(Op("set", timer.then, stamp, self.now + timer.duration / (1 + self.drift)))
+        earliest_end = self.now + stamp.duration / (1 + self.drift)
+        self.history.append(Op("set", stamp.then, condition=stamp, start=earliest_end))
 
-    def stays_above_shown(self):
-        """No node has issued a stamp at or below one that it showed, or read one below. This holds even if disks are restored."""
-        return all(
-            op.stamp > floor if op.kind == "add" else op.stamp >= floor
-            for op, floor in self.floors.items()
-            if op.status == 200
-        )
+    def stays_above_shown(self) -> bool:
+        """Whether each write is above, and each read at least at, what its node showed. It holds despite restores."""
+        for op, shown in self.shown_at_start.items():
+            if op.status != OK:
+                continue
+            if op.stamp < shown:
+                return False
+            if op.kind == "add" and op.stamp == shown:
+                return False
+        return True
+
+
+class Outcome(enum.Enum):
+    """How a cluster fares after a storm. Only STUCK is a failure of the protocol."""
+
+    RECOVERED = "recovered"
+    LOST_BOOTSTRAP_DISK = "lost a disk during the bootstrap"
+    LOST_MAJORITY = "lost a majority of disks"
+    STUCK = "stuck"
 
 
 class Storm(World):
-    """Loss, duplicates, long delays, one-way partitions, power cuts, wiped and cloned disks, far voters, and two disks with one name."""
+    """A run with random settings, clients and faults. The constructor runs it.
 
-    def __init__(self, seed, bug=None):
+    The faults are loss, duplicates, long delays, one-way partitions, power cuts, wiped and cloned disks, far voters,
+    and two disks with one name. In a list of choices, a repeated entry is more likely.
+    """
+
+    duration = 250
+    mean_request_interval = 2
+    duplicate_rate = 0.1
+    normal_delay = 1  # at most
+    long_delay = 40  # at most
+    far_delay = 2  # added between a far voter and the others
+    maximum_extra_voters = 2  # processes that share a name with another
+    recovery_step = 50  # between two checks whether the cluster has recovered
+    fault_mixes = [
+        ["partition"],
+        ["partition", "crash"],
+        ["partition", "partition", "wipe"],
+        ["partition", "partition", "crash", "crash", "wipe"],
+    ]
+
+    def __init__(self, seed: int, bug: str | None = None) -> None:
         pick = random.Random(-seed).choice
-        self.loss, self.tail, self.slow_disk = pick([0, 0.05, 0.3]), pick([0, 0.05, 0.3]), pick([0.2, 5])
-        self.patience, self.batch_limit, self.timeout = pick([1, 4, 15]), pick([1, 3]), pick([15, 100])
-        self.faults = pick(
-            [["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]]
-        )
-        self.calm, self.cut, self.wiped, self.backups = pick([4, 15]), set(), set(), {}
-        self.brief_patience = self.patience * pick([1, 8])
-        self.maximum_patience = self.brief_patience * pick([1, 8])
+        self.loss_rate = pick([0, 0.05, 0.3])
+        self.long_delay_rate = pick([0, 0.05, 0.3])
+        self.slowest_sync = pick([0.2, 5])
+        self.minimum_takeover_timeout = pick([1, 4, 15])
+        self.batch_limit = pick([1, 3])
+        self.request_timeout = pick([15, 100])
+        self.faults = pick(self.fault_mixes)
+        self.mean_fault_interval = pick([4, 15])
+        self.takeover_cap_if_down = self.minimum_takeover_timeout * pick([1, 8])
+        self.takeover_cap = self.takeover_cap_if_down * pick([1, 8])
         self.poll_period = pick([10, 40])
-        self.silence = 4 * self.poll_period
-        self.echoes, self.forwarding_token_life = pick([0.1, 0.5]), pick([8, 30, 150])
-        self.margin, self.takeover_pause, self.follower_stay = pick([0, 5]), pick([10, 100]), pick([10, 100])
-        self.far = pick([(), (), (0,)])
-        super().__init__(seed, bug, size=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
-        self.later(0, None, self.client)
-        self.later(pick([0, 60]), None, self.fault)
-        self.run(250)
+        self.response_lifetime = 4 * self.poll_period
+        self.late_copy_rate = pick([0.1, 0.5])
+        self.token_lifetime = pick([8, 30, 150])
+        self.nearer_takeover_margin = pick([0, 5])
+        self.nearer_takeover_pause = pick([10, 100])
+        self.reselect_period = pick([10, 100])
+        self.far_name = pick([None, None, 0])
 
-    def new_disk(self):
-        return self.random.choice([self.image, blank(self.unique())])
+        self.cut_links: set[tuple[int, int]] = set()  # the names of sender and receiver
+        self.wiped_names: set[int] = set()
+        self.backups: dict[int, Record] = {}  # by identity: each disk as it was at its first crash
+        super().__init__(seed, bug, voters=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
 
-    def sync_time(self, voter):
-        return self.random.random() * self.slow_disk
+        self.call_later(0, self.next_request)
+        self.call_later(pick([0, 60]), self.next_fault)
+        self.run_to(self.duration)
 
-    def delays(self, sender, receiver):
+    def chance(self, probability: float) -> bool:
+        return self.random.random() < probability
+
+    def new_disk(self) -> Record:
+        return self.random.choice([self.image, super().new_disk()])
+
+    def sync_time(self, voter: Voter) -> float:
+        return self.random.random() * self.slowest_sync
+
+    def delays(self, sender: Process, receiver: Process) -> list[float]:
         if sender is receiver:
             return [0]
-        if (sender.name, receiver.name) in self.cut or self.random.random() < self.loss:
+        link = (sender.name, receiver.name)
+        if link in self.cut_links or self.chance(self.loss_rate):
             return []
-        copies = 1 + (self.random.random() < 0.1)
-        distance = 2 * ((sender.name in self.far) != (receiver.name in self.far))
-        delays = [
-            distance + self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)
-        ]
-        if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
-            delays.append(
-                self.random.random() * 2 * self.forwarding_token_life
-            )  # Half of these come after their token has expired.
+        copies = 2 if self.chance(self.duplicate_rate) else 1
+        is_far = self.far_name in link and sender.name != receiver.name
+        base_delay = self.far_delay if is_far else 0
+        delays = [base_delay + self.random_delay() for _ in range(copies)]
+
+        involves_follower = isinstance(sender, Follower) or isinstance(receiver, Follower)
+        if involves_follower and self.chance(self.late_copy_rate):
+            # Half of these copies come after their token has expired.
+            delays.append(self.random.random() * 2 * self.token_lifetime)
         return delays
 
-    def client(self):
-        kind = self.random.choice(["read", "add", "add"])
-        condition = self.shown if kind == "add" and self.random.random() < 0.4 else None
-        self.ask(
-            self.random.choice(self.voters + 2 * self.followers),
-            kind,
-            condition,
-            self.timeout * self.random.choice([0.3, 1, 1]),
-        )
-        self.later(self.random.expovariate(1 / 2), None, self.client)
+    def random_delay(self) -> float:
+        fraction = self.random.random()
+        limit = self.long_delay if self.chance(self.long_delay_rate) else self.normal_delay
+        return fraction * limit
 
-    def fault(self):
-        fault, process = self.random.choice(self.faults), self.random.choice(self.voters + self.followers)
-        if fault == "cut":
-            pairs = list(itertools.permutations(range(-len(self.followers), len(self.names)), 2))
-            alone = {pair for pair in pairs if process.name in pair}
-            self.cut = self.random.choice([set(), alone, {pair for pair in pairs if self.random.random() < 0.3}])
-        elif process in self.followers:
+    def next_request(self) -> None:
+        self.random_request()
+        self.call_later(self.random.expovariate(1 / self.mean_request_interval), self.next_request)
+
+    def random_request(self) -> None:
+        kind: Kind = self.random.choice(["read", "add", "add"])
+        is_conditional = kind == "add" and self.chance(0.4)
+        condition = self.shown if is_conditional else None
+        process = self.random.choice(self.processes() + self.followers)  # A follower is twice as likely as a voter.
+        timeout = self.request_timeout * self.random.choice([0.3, 1, 1])
+        self.request(process, kind, condition=condition, timeout=timeout)
+
+    def next_fault(self) -> None:
+        fault = self.random.choice(self.faults)
+        process = self.random.choice(self.voters + self.followers)
+        if fault == "partition":
+            self.repartition(process)
+        elif isinstance(process, Follower):  # Without a disk, both a crash and a wipe are a restart.
             self.followers.remove(process)
-            self.follow(process.name)
+            self.start_follower(process.name)
         elif fault == "crash":
-            backup = self.backups.setdefault(process.disk.identity, process.disk)
-            self.restart(process, backup if self.bug == "restored_backup" else process.disk)
-        elif self.may_wipe(process.name) and len(self.voters) < len(self.names) + 2:
-            self.wiped.add(process.name)
-            if self.random.random() < 0.7:
-                self.voters.remove(process)
-            self.start(process.name, self.new_disk())
-        self.later(self.random.expovariate(1 / self.calm), None, self.fault)
+            self.crash(process)
+        elif self.may_wipe(process.name):
+            self.wipe(process)
+        self.call_later(self.random.expovariate(1 / self.mean_fault_interval), self.next_fault)
 
-    def may_wipe(self, name):
-        """Any disk may go, as long as some name remembers the cluster: blank disks of all names found a new one."""
-        others = set(self.names) - {name} - {voter.name for voter in self.voters if voter.disk.state.round < 2}
-        return others or len(self.wiped | {name}) < len(self.names)
+    def repartition(self, process: Process) -> None:
+        """Heals the network, isolates this process, or cuts random links."""
+        all_names = range(-len(self.followers), len(self.names))
+        links = list(itertools.permutations(all_names, 2))
+        links_of_process = {link for link in links if process.name in link}
+        random_links = {link for link in links if self.chance(0.3)}
+        self.cut_links = self.random.choice([set(), links_of_process, random_links])
 
-    def recovers(self):
-        """The faults end. Does every node serve again, and if not, why not?"""
-        self.queue = [event for event in self.queue if event[3] not in (self.client, self.fault)]
+    def crash(self, voter: ServingVoter) -> None:
+        if self.bug == "restored_backup":
+            backup = self.backups.setdefault(voter.disk.identity, voter.disk)
+            self.restart(voter, backup)
+        else:
+            self.restart(voter)
+
+    def wipe(self, voter: ServingVoter) -> None:
+        """Starts a process with this voter's name and a new disk. Sometimes the old process keeps running."""
+        self.wiped_names.add(voter.name)
+        if self.chance(0.7):
+            self.stop(voter)
+        self.start_voter(voter.name, self.new_disk())
+
+    def may_wipe(self, name: int) -> bool:
+        """Another name must remember the cluster, because blank disks under all names would bootstrap a new one."""
+        if len(self.voters) >= len(self.names) + self.maximum_extra_voters:
+            return False
+        other_names = set(self.names) - {name}
+        names_without_state = {voter.name for voter in self.voters if voter.disk.state.round <= BOOTSTRAP_ROUND}
+        names_with_state = other_names - names_without_state
+        names_never_wiped = other_names - self.wiped_names
+        return bool(names_with_state or names_never_wiped)
+
+    def recover(self) -> Outcome:
+        """Ends the faults, and checks that every node serves writes again."""
+        self.end_faults()
+        self.run_for(300)  # The last late copy has arrived by then.
+        # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
+        self.run_until(self.all_measure_quorum, timeout=2 * self.takeover_cap_if_down, step=self.recovery_step)
+        # The first attempt may get a 504, from a voter that does not know yet that it has lost its seat.
+        self.add_on_every_node()
+        ops = self.add_on_every_node()
+        if all(op.status in (OK, CONFLICT) for op in ops):
+            return Outcome.RECOVERED
+        return self.diagnose()
+
+    def end_faults(self) -> None:
+        self.queue = [event for event in self.queue if event.action not in (self.next_request, self.next_fault)]
         heapq.heapify(self.queue)
-        self.voters = list({voter.name: voter for voter in self.voters}.values())
-        self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
-        # Those of a quiet network hold again.
-        del self.patience, self.brief_patience, self.maximum_patience, self.timeout, self.forwarding_token_life
-        self.run(self.now + 300)  # The last echo has come by then.
-        until = (
-            self.now + 2 * self.brief_patience
-        )  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
-        while self.now < until and not all(voter.measures_quorum() for voter in self.voters):
-            self.run(self.now + 50)
-        for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.
-            ops = [self.ask(process, "add") for process in self.voters + self.followers]
-            until = self.now + 1500
-            while self.now < until and not all(op.status for op in ops):
-                self.run(self.now + 50)
-        if all(op.status in (200, 409) for op in ops):
-            return "recovered"
+        newest_by_name = {voter.name: voter for voter in self.voters}
+        self.voters = list(newest_by_name.values())
+        self.loss_rate = 0
+        self.long_delay_rate = 0
+        self.late_copy_rate = 0
+        self.cut_links = set()
+
+        self.minimum_takeover_timeout = World.minimum_takeover_timeout
+        self.takeover_cap_if_down = World.takeover_cap_if_down
+        self.takeover_cap = World.takeover_cap
+        self.request_timeout = World.request_timeout
+        self.token_lifetime = World.token_lifetime
+
+    def all_measure_quorum(self) -> bool:
+        return all(voter.measures_quorum() for voter in self.voters)
+
+    def add_on_every_node(self) -> list[Op]:
+        ops = [self.request(process, "add") for process in self.processes()]
+        self.run_until(lambda: all(op.status for op in ops), timeout=1500, step=self.recovery_step)
+        return ops
+
+    def diagnose(self) -> Outcome:
+        """Why the cluster has not recovered."""
         disks = {voter.disk.identity: voter.disk for voter in self.voters}
-        newest = max(disks.values(), key=lambda disk: (disk.accepted, disk.state.round)).state
-        present = sum(seat.holder in disks for seat in newest.seats)
-        if newest.round == 1 and present < len(self.names):
-            return "lost a disk during the bootstrap"
-        return "lost a majority of disks" if newest.round > 1 and present < self.majority else "stuck"
+        newest = max(disks.values(), key=lambda disk: disk.proposal_id).state
+        surviving_seats = [seat for seat in newest.seats if seat.holder in disks]
+        if newest.round == BOOTSTRAP_ROUND and len(surviving_seats) < len(self.names):
+            return Outcome.LOST_BOOTSTRAP_DISK
+        if newest.round > BOOTSTRAP_ROUND and len(surviving_seats) < self.majority:
+            return Outcome.LOST_MAJORITY
+        return Outcome.STUCK
 
 
 class TimedStorm(Storm):
-    """A storm with timed writes, on clocks that differ and drift. It has fewer clients, so that timers run out and a search is quick."""
+    """A storm with timed writes, on clocks that differ and drift."""
 
+    mean_request_interval = 10  # Requests are rarer, so that timers expire and the history is quick to search.
     save_period = 10
     drift = 0.1
+    timer_durations = [5, 20, 60]
 
-    def new_clock(self):
-        return Clock(1 + self.drift * self.random.choice([-1, 0, 1]), self.random.uniform(0, 100))
+    def new_clock(self) -> Clock:
+        rate = 1 + self.drift * self.random.choice([-1, 0, 1])
+        return Clock(rate, offset=self.random.uniform(0, 100))
 
-    def client(self):
+    def random_request(self) -> None:
         pick = self.random.choice
-        kind = pick(["read", "add", "set", "set", "set"])
+        kind: Kind = pick(["read", "add", "set", "set", "set"])
         condition = None if kind == "read" else pick([None, None, self.shown])
         argument = self.random.randrange(1000)
-        timer = pick([None, Timer(pick([5, 20, 60]), None), Timer(pick([5, 20, 60]), 0)]) if kind == "set" else None
-        if timer and timer_of(self.shown) and self.random.random() < 0.5:  # a renewal
-            argument = self.shown[1]
-            timer = timer_of(self.shown)
-        self.ask(pick(self.voters + self.followers), kind, condition, argument=argument, timer=timer)
-        self.later(self.random.expovariate(1 / 10), None, self.client)
+        timer = self.random_timer() if kind == "set" else None
+        can_renew = timer and self.shown.timer
+        if can_renew and self.chance(0.5):
+            argument = self.shown.value
+            timer = self.shown.timer
+        self.request(pick(self.processes()), kind, argument, condition, timer)
 
-    def recovers(self):
-        """The last timer must end too. Only `add` is asked meanwhile, which cannot cancel it."""
-        ending = super().recovers()
-        until = self.now + 2 * self.brief_patience
-        while ending == "recovered" and any(timer_of(voter.shown) for voter in self.voters):
-            if self.now > until:
-                return "stuck"
-            self.run(self.now + 50)
-        return ending
+    def random_timer(self) -> Timer | None:
+        pick = self.random.choice
+        reverting = Timer(pick(self.timer_durations), then=None)
+        clearing = Timer(pick(self.timer_durations), then=0)
+        return pick([None, reverting, clearing])
+
+    def recover(self) -> Outcome:
+        """The last timer must end too. The only writes meanwhile are `add`s, which cannot cancel it."""
+        outcome = super().recover()
+        if outcome != Outcome.RECOVERED:
+            return outcome
+        deadline = self.now + 2 * self.takeover_cap_if_down
+        while any(voter.shown.timer for voter in self.voters):
+            if self.now > deadline:
+                return Outcome.STUCK
+            self.run_for(self.recovery_step)
+        return Outcome.RECOVERED
