@@ -1,19 +1,23 @@
 """Finds the places where a Swift file can be changed, in the syntax tree that tree-sitter makes of it.
 
-The grammar does not follow Swift's precedence: it reads `a + f(b)` as a call of `a + f`, and `a < b && c` as `a < (b && c)`. So no
-rule here asks for an operator's operands. Nor do the rules know types: a mutant that does not compile is left out later.
+The grammar does not follow Swift's precedence: it reads `a + f(b)` as a call of `a + f`, and `a < b && c` as
+`a < (b && c)`. So the rules here see an expression as a flat list of terms, which are its operators and operands.
+The rules do not know types either: a mutant that does not compile is left out later.
 """
 
 import collections
 import dataclasses
 import itertools
+from collections.abc import Iterator
 
-import tree_sitter
 import tree_sitter_swift
+from tree_sitter import Language, Node, Parser
 
-PARSER = tree_sitter.Parser(tree_sitter.Language(tree_sitter_swift.language()))
+from mutant import Kind, Mutant, Span
 
-# Nothing is changed within these. Most of them cannot hold the call that chooses a mutant.
+PARSER = Parser(Language(tree_sitter_swift.language()))
+
+# Nothing is changed within these nodes. Most of them cannot hold the call that chooses a mutant.
 SKIPPED = {
     "attribute",
     "enum_entry",
@@ -25,271 +29,360 @@ SKIPPED = {
 DECLARATIONS = {"function_declaration", "init_declaration", "property_declaration", "subscript_declaration"}
 BODIES = {"function_body", "computed_property", "computed_getter", "computed_setter", "willset_clause", "didset_clause"}
 BRANCHES = {"if_statement", "switch_statement", "switch_entry"}
+# The nodes that can use the value of an `if` or `switch` expression.
+VALUE_CONSUMERS = {"property_declaration", "assignment", "control_transfer_statement"}
 # Assertions, and capacity reserved for speed: by design, the program does the same without them.
 WITHOUT_EFFECT = {"assert", "assertionFailure", "precondition", "preconditionFailure", "reserveCapacity"}
 ASSIGNMENTS = {"=", "+=", "-=", "*=", "/=", "%=", "&+=", "&-=", "&*=", "|=", "&=", "^=", "<<=", ">>="}
-# The other side of each comparison's boundary, and the opposite of each equality.
-BOUNDARY = {"<": "<=", "<=": "<", ">": ">=", ">=": ">"}
-OPPOSITE = {"==": "!=", "!=": "=="}
-ARITHMETIC = {"+": "-", "-": "+", "*": "/", "/": "*", "%": "*", "&+": "&-", "&-": "&+", "&*": "&+", "&": "|", "|": "&"}
-ARITHMETIC |= {"^": "&", ">>": "<<", "<<": ">>", "+=": "-=", "-=": "+=", "&+=": "&-=", "&-=": "&+=", "|=": "&="}
-BINARY = {*ASSIGNMENTS, *BOUNDARY, *OPPOSITE, *ARITHMETIC, "&&", "||", "??", "?"}
-# A number up to this is usually a count, where one more matters. A larger one is usually a limit, where only its magnitude does.
+# Operators, and what a mutant replaces each with.
+COMPARISONS = {"<": "<=", "<=": "<", ">": ">=", ">=": ">", "==": "!=", "!=": "=="}
+LOGIC = {"&&": "||", "||": "&&"}
+ARITHMETIC = {
+    "+": "-",
+    "-": "+",
+    "*": "/",
+    "/": "*",
+    "%": "*",
+    "&+": "&-",
+    "&-": "&+",
+    "&*": "&+",
+    "&": "|",
+    "|": "&",
+    "^": "&",
+    ">>": "<<",
+    "<<": ">>",
+    "+=": "-=",
+    "-=": "+=",
+    "&+=": "&-=",
+    "&-=": "&+=",
+    "|=": "&=",
+}
+BINARY_OPERATORS = {*ASSIGNMENTS, *COMPARISONS, *LOGIC, *ARITHMETIC, "??", "?"}
+# A number up to this is usually a count, where one more matters. A larger number is usually a limit, where only its
+# magnitude matters.
 LARGEST_COUNT = 8
-
-
-@dataclasses.dataclass
-class Mutant:
-    """One change. Changes at the same place are written into the copy together."""
-
-    # The kind of place, which decides how the copy is written; and the name of the change.
-    place: str
-    change: str
-    start: int
-    end: int
-    # The text that replaces the original in messages.
-    shown: str
-    detail: tuple = ()
-    file: str = ""
-    line: int = 0
-    key: str = ""
-    number: int = 0
 
 
 # Reading the tree
 
 
-def text(node):
+def present(node: Node | None) -> Node:
+    """Unwraps a node that the grammar guarantees."""
+    assert node is not None
+    return node
+
+
+def parent(node: Node) -> Node:
+    return present(node.parent)
+
+
+def text(node: Node | None) -> str:
+    if node is None or node.text is None:
+        return ""
     return node.text.decode()
 
 
-def children(node):
-    """Without comments, and without code in `#if`, which this compiler might never see."""
-    found, depth = [], 0
+def children(node: Node) -> list[Node]:
+    """Leaves out comments, and code in `#if`, which this compiler might never see."""
+    found = []
+    directive_depth = 0
     for child in node.children:
         if child.type == "directive":
-            depth += text(child).startswith("#if") - text(child).startswith("#endif")
-        elif not depth and not child.is_extra:
+            if text(child).startswith("#if"):
+                directive_depth += 1
+            elif text(child).startswith("#endif"):
+                directive_depth -= 1
+        elif directive_depth == 0 and not child.is_extra:
             found.append(child)
     return found
 
 
-def walk(node):
+def walk(node: Node) -> Iterator[Node]:
     yield node
     for child in children(node):
         if child.type not in SKIPPED:
             yield from walk(child)
 
 
-def ancestors(node):
-    while node := node.parent:
-        yield node
+def ancestors(node: Node) -> Iterator[Node]:
+    ancestor = node.parent
+    while ancestor:
+        yield ancestor
+        ancestor = ancestor.parent
 
 
-def is_expression(node):
+def is_expression(node: Node) -> bool:
     """Whether the node joins terms, and has no brackets around them."""
     return node.type.endswith(("_expression", "_operation", "assignment")) and node.type != "tuple_expression"
 
 
-def terms(node):
+def terms(node: Node) -> list[Node]:
     """The operators and operands of an expression, from left to right."""
-    return [term for child in children(node) for term in terms(child)] if is_expression(node) else [node]
+    if not is_expression(node):
+        return [node]
+    found = []
+    for child in children(node):
+        found += terms(child)
+    return found
 
 
-def terms_around(node):
-    """The terms of the whole expression that this node is a part of."""
-    return terms([node, *itertools.takewhile(is_expression, ancestors(node))][-1])
+def span_of(node: Node) -> Span:
+    last_term = terms(node)[-1]
+    return Span(node.start_byte, last_term.end_byte)
 
 
-def is_binary(node):
-    """Whether this is an operator between two terms. The formatter puts a space before each, but not before the `?` of `a?.b`."""
-    before = node.prev_sibling
-    return (
-        text(node) in BINARY and is_expression(node.parent) and before is not None and before.end_byte < node.start_byte
-    )
+def outermost_expression(node: Node) -> Node:
+    while is_expression(parent(node)):
+        node = parent(node)
+    return node
 
 
-def name_of(declaration):
-    return "subscript" if declaration.type == "subscript_declaration" else text(declaration.child_by_field_name("name"))
+def is_binary_operator(node: Node) -> bool:
+    if text(node) not in BINARY_OPERATORS or not is_expression(parent(node)):
+        return False
+    # The formatter puts a space before each binary operator, but not before the `?` of `a?.b`.
+    previous = node.prev_sibling
+    return previous is not None and previous.end_byte < node.start_byte
 
 
-def is_defer(node):
+def is_defer(node: Node) -> bool:
     """The grammar reads `defer { … }` as a call with a closure."""
     return node.type == "call_expression" and text(node.children[0]) == "defer"
 
 
-def result_type(node):
+def declared_result_type(function: Node) -> str:
+    for child in function.children:
+        if child.type == "->":
+            return text(child.next_sibling)
+    return "Void"
+
+
+def result_type(node: Node) -> str:
     """What the function around this node returns: a type, "Void", "init", or "inferred" in a closure."""
-    for outer in ancestors(node):
-        match outer.type:
+    for ancestor in ancestors(node):
+        match ancestor.type:
             case "lambda_literal":
-                return "Void" if is_defer(outer.parent.parent) else "inferred"
+                call = parent(parent(ancestor))
+                return "Void" if is_defer(call) else "inferred"
             case "init_declaration":
                 return "init"
             case "computed_setter" | "willset_didset_block":
                 return "Void"
-            case "computed_property" if outer.prev_sibling.type == "type_annotation":
-                return text(outer.prev_sibling.children[-1])
+            case "computed_property":
+                previous = present(ancestor.prev_sibling)
+                if previous.type == "type_annotation":
+                    return text(previous.children[-1])
             case "function_declaration" | "subscript_declaration":
-                return next((text(child.next_sibling) for child in outer.children if child.type == "->"), "Void")
+                return declared_result_type(ancestor)
     return "inferred"
 
 
-def is_implicit_result(statement):
+def is_implicit_result(statement: Node) -> bool:
     """Whether the statement may be the value of its block, as in `var next: Int { after(self) }`."""
-    for outer in ancestors(statement):
-        if outer.type == "statements" and len(children(outer)) > 1:
-            return False
-        if outer.type in {"lambda_literal", *BODIES}:
+    for ancestor in ancestors(statement):
+        if ancestor.type == "statements":
+            if len(children(ancestor)) > 1:
+                return False
+        elif ancestor.type in BODIES or ancestor.type == "lambda_literal":
             return result_type(statement) not in ("Void", "init")
-        if outer.type not in {"statements", *BRANCHES}:
-            return outer.type in ("property_declaration", "assignment", "control_transfer_statement")
+        elif ancestor.type not in BRANCHES:
+            return ancestor.type in VALUE_CONSUMERS
     return False
+
+
+def is_body(block: Node) -> bool:
+    return parent(block).type in BODIES
+
+
+def is_one_expression(block: Node) -> bool:
+    first, *others = children(block)
+    return not others and not first.type.endswith("_statement")
 
 
 # Conditions
 
 
-def conditions(node):
+def conditions(node: Node) -> Iterator[list[Node]]:
     """The Boolean expressions that this node tests or returns, each as its terms."""
     match node.type:
         case "if_statement" | "guard_statement" | "while_statement":
-            parts = children(node)
-            for before, clause, after in zip(parts, parts[1:], parts[2:]):
-                # A binding or a pattern has several nodes between its commas.
-                is_whole = before.type in ("if", "guard", "while", ",") and after.type in (",", "else", "{")
-                if is_whole and clause.type != "pattern":
-                    yield terms(clause)
-        case "where_keyword" if node.parent.type != "type_constraints":
-            yield terms(node.next_sibling)
-        case "?" if is_binary(node):
-            before = [term for term in terms_around(node) if term.end_byte <= node.start_byte]
-            yield list(itertools.takewhile(lambda term: not ends_condition(term), reversed(before)))[::-1]
-        case "statements" if is_body(node) and is_one_expression(node) and result_type(node) == "Bool":
-            yield terms(children(node)[0])
+            for clause in boolean_clauses(node):
+                yield terms(clause)
+        case "where_keyword" if parent(node).type != "type_constraints":
+            yield terms(present(node.next_sibling))
+        case "?" if is_binary_operator(node):
+            yield ternary_condition(node)
+        case "statements" if is_body(node):
+            if is_one_expression(node) and result_type(node) == "Bool":
+                yield terms(children(node)[0])
 
 
-def ends_condition(term):
-    """Whether the term binds no tighter than `? :`."""
-    return term.type == ":" or (is_binary(term) and text(term) in {"?", *ASSIGNMENTS})
+def boolean_clauses(statement: Node) -> Iterator[Node]:
+    """A Boolean clause is a single node between two separators. A binding or a `case` has several nodes there."""
+    parts = children(statement)
+    for before, clause, after in zip(parts, parts[1:], parts[2:]):
+        begins_clause = before.type in ("if", "guard", "while", ",")
+        ends_clause = after.type in (",", "else", "{")
+        if begins_clause and ends_clause and clause.type != "pattern":
+            yield clause
 
 
-def constant_conditions(node):
+def ternary_condition(question_mark: Node) -> list[Node]:
+    """The terms before the `?`, back to the nearest assignment or other ternary."""
+    condition: list[Node] = []
+    for term in terms(outermost_expression(question_mark)):
+        if term.end_byte > question_mark.start_byte:
+            break
+        if is_ternary_or_assignment(term):
+            condition = []
+        else:
+            condition.append(term)
+    return condition
+
+
+def is_ternary_or_assignment(term: Node) -> bool:
+    if term.type == ":":
+        return True
+    return is_binary_operator(term) and text(term) in {"?", *ASSIGNMENTS}
+
+
+def constant_conditions(node: Node) -> Iterator[Mutant]:
     for condition in conditions(node):
-        # An endless loop tells us nothing.
-        for value in ["false"] if node.type == "while_statement" else ["true", "false"]:
-            yield Mutant("condition", value, condition[0].start_byte, condition[-1].end_byte, value)
+        span = Span(condition[0].start_byte, condition[-1].end_byte)
+        if node.type != "while_statement":  # An endless loop tells us nothing.
+            yield Mutant(Kind.CONDITION, span, "true")
+        yield Mutant(Kind.CONDITION, span, "false")
 
 
-def sole_operators(nodes):
-    """Operators that make up a whole condition. Always true and always false already cover their negation."""
+def redundant_operators(nodes: list[Node]) -> Iterator[Node]:
+    """The operators whose mutant would only negate a whole condition, which `constant_conditions` already covers."""
     for node in nodes:
         for condition in conditions(node):
-            operators = [term for term in condition if is_binary(term)] or condition[:1]
-            if len(operators) == 1 and text(operators[0]) in {"!", *OPPOSITE}:
+            operators = [term for term in condition if is_binary_operator(term)]
+            if not operators and text(condition[0]) == "!":
+                yield condition[0]
+            elif len(operators) == 1 and text(operators[0]) in ("==", "!="):
                 yield operators[0]
 
 
 # Statements
 
 
-def is_body(block):
-    return block.parent.type in BODIES
-
-
-def is_one_expression(block):
-    first, *others = children(block)
-    return not others and not first.type.endswith("_statement")
-
-
-def early_returns(block):
-    result = result_type(block)
-    if is_one_expression(block) or (result == "Void" and len(children(block)) == 1):
+def early_returns(body: Node) -> Iterator[Mutant]:
+    if is_one_expression(body):
         return
-    for value in {"Void": [""], "Bool": ["true", "false"]}.get(result, ["nil"] if result.endswith("?") else []):
-        change = f"return {value}".strip() + " at once"
-        yield Mutant("insert", change, block.start_byte, block.start_byte, change + "; ", (value,))
+    result = result_type(body)
+    if result == "Void" and len(children(body)) > 1:
+        values = [""]
+    elif result == "Bool":
+        values = ["true", "false"]
+    elif result.endswith("?"):
+        values = ["nil"]
+    else:
+        return
+    beginning = Span(body.start_byte, body.start_byte)
+    for value in values:
+        yield Mutant(Kind.EARLY_RETURN, beginning, value, shown=f"return {value} at once; ")
 
 
-def is_removable(statement):
+def is_removable(statement: Node) -> bool:
     """Whether this is a call or an assignment that the code compiles without."""
-    words = [text(term).removeprefix(".") for term in terms(statement)]
-    if not is_expression(statement) or is_defer(statement) or WITHOUT_EFFECT.intersection(words):
+    if not is_expression(statement) or is_defer(statement):
         return False
-    if ASSIGNMENTS.intersection(words):
+    words = {text(term).removeprefix(".") for term in terms(statement)}
+    if words & WITHOUT_EFFECT:
+        return False
+    if words & ASSIGNMENTS:
         return result_type(statement) != "init"
     return "init" not in words and not is_implicit_result(statement)
 
 
-def removals(block):
+def removals(block: Node) -> Iterator[Mutant]:
     for statement in children(block):
         if is_removable(statement):
-            yield replacing(statement, "statement", "removed", shown="")
+            yield Mutant(Kind.STATEMENT, span_of(statement))
         elif text(statement).startswith("return") and result_type(statement) == "Void":
             for call in statement.children_by_field_name("result"):
-                yield replacing(call, "void", "no call", shown=text(call))
+                yield Mutant(Kind.RETURNED_CALL, span_of(call), shown=text(call))
 
 
 # Expressions
 
 
-def replacing(node, place, change, shown=None, detail=()):
-    return Mutant(place, change, node.start_byte, terms(node)[-1].end_byte, change if shown is None else shown, detail)
-
-
-def other_numbers(node):
-    digits = text(node).replace("_", "")
+def other_numbers(literal: Node) -> list[str]:
+    digits = text(literal).replace("_", "")
     if digits.startswith(("0x", "0b")):
-        return [text(node) + " + 1"]
-    if node.type == "real_literal":
-        return [f"{float(digits) * factor:g}" for factor in (2, 0.5) if float(digits)]
+        return [text(literal) + " + 1"]
+    if literal.type == "real_literal":
+        real = float(digits)
+        if real == 0:
+            return []
+        return [f"{real * 2:g}", f"{real / 2:g}"]
+
     number = int(digits)
-    others = (number + 1, number - 1) if number <= LARGEST_COUNT else (number * 10, number // 10)
-    # Adding 0 is the same mutant as removing the statement.
-    least = 1 if node.prev_sibling and text(node.prev_sibling) in ("+=", "-=") else 0
-    return [str(other) for other in others if other >= least]
+    if number <= LARGEST_COUNT:
+        others = [number + 1, number - 1]
+    else:
+        others = [number * 10, number // 10]
+    # Adding 0 would be the same mutant as removing the statement.
+    is_increment = text(literal.prev_sibling) in ("+=", "-=")
+    minimum = 1 if is_increment else 0
+    return [str(other) for other in others if other >= minimum]
 
 
-def other_operators(node):
+def operator_mutants(node: Node) -> Iterator[Mutant]:
     operator = text(node)
-    if other := (BOUNDARY | OPPOSITE).get(operator):
-        yield replacing(node, "comparison", other, detail=(operator, text(terms(node.next_sibling)[0])))
+    span = span_of(node)
+    if operator in COMPARISONS:
+        right_terms = terms(present(node.next_sibling))
+        compares_with_nil = text(right_terms[0]) == "nil"
+        yield Mutant(Kind.COMPARISON, span, COMPARISONS[operator], compares_with_nil=compares_with_nil)
     elif operator in ARITHMETIC:
-        yield replacing(node, "arithmetic", ARITHMETIC[operator], detail=(operator,))
-    elif operator in ("&&", "||"):
-        yield replacing(node, "logic", "the other", "||" if operator == "&&" else "&&", (operator,))
+        yield Mutant(Kind.ARITHMETIC, span, ARITHMETIC[operator])
+    elif operator in LOGIC:
+        yield Mutant(Kind.LOGIC, span, LOGIC[operator])
         for side in "left", "right":
-            yield replacing(node, "logic", side, f"{operator}, only the {side}", (operator,))
+            yield Mutant(Kind.LOGIC, span, side, shown=f"{operator}, only the {side}")
     elif operator == "??":
-        yield replacing(node, "default", "the default", "?? always")
+        yield Mutant(Kind.NIL_COALESCING, span, shown="?? always")
 
 
-def other_arguments(arguments):
-    """One argument in place of `min` or `max`. In other calls, two arguments that are names or paths change places."""
-    callee = terms(arguments.parent.prev_sibling)[-1]
+def argument_mutants(arguments: Node) -> Iterator[Mutant]:
+    before_arguments = present(parent(arguments).prev_sibling)
+    callee = terms(before_arguments)[-1]
     if text(callee) in ("min", "max"):
-        for change in "the first", "the second":
-            yield Mutant(
-                "extreme", change, callee.start_byte, arguments.start_byte + 1, f"{change} of (", (text(callee),)
-            )
+        span = Span(callee.start_byte, arguments.start_byte + len("("))
+        for choice in "the first", "the second":
+            yield Mutant(Kind.MIN_MAX, span, choice, shown=f"{choice} of (")
     elif text(callee) not in (".min", ".max"):
-        values = [value for argument in arguments.children for value in argument.children_by_field_name("value")]
-        for first, second in itertools.pairwise(filter(is_path, values)):
-            if first.text != second.text:
-                shown = f"{text(second)} and {text(first)}"
-                yield Mutant(
-                    "swap", "swapped", first.start_byte, second.end_byte, shown, (first.byte_range, second.byte_range)
-                )
+        yield from swaps(arguments)
 
 
-def is_path(node):
+def swaps(arguments: Node) -> Iterator[Mutant]:
+    """Among the arguments that are paths, swaps each with the next."""
+    values = []
+    for argument in arguments.children:
+        values += argument.children_by_field_name("value")
+    paths = [value for value in values if is_path(value)]
+    for first, second in itertools.pairwise(paths):
+        if first.text != second.text:
+            yield Mutant(
+                Kind.SWAP,
+                Span(first.start_byte, second.end_byte),
+                shown=f"{text(second)} and {text(first)}",
+                swapped_arguments=(Span(*first.byte_range), Span(*second.byte_range)),
+            )
+
+
+def is_path(node: Node) -> bool:
+    """Whether the node is like `name` or `self.member.name`."""
     return all(term.type in ("simple_identifier", "self", "navigation_suffix") for term in terms(node))
 
 
 # All mutants of a file
 
 
-def mutants_at(node):
+def mutants_at(node: Node) -> Iterator[Mutant]:
     yield from constant_conditions(node)
     match node.type:
         case "statements":
@@ -297,32 +390,49 @@ def mutants_at(node):
             if is_body(node):
                 yield from early_returns(node)
         case "integer_literal" | "real_literal" | "hex_literal" | "bin_literal":
-            yield from (replacing(node, "number", other) for other in other_numbers(node))
-        case "..<" if node.parent.type == "range_expression":
-            yield replacing(node, "range", "one more", "..<(1 +)")
-            yield replacing(node, "range", "one less", "(1 +)..<")
-        case "bang" if node.parent.type == "prefix_expression":
-            yield replacing(node, "not", "! dropped", shown="")
+            for number in other_numbers(node):
+                yield Mutant(Kind.NUMBER, span_of(node), number)
+        case "..<" if parent(node).type == "range_expression":
+            yield Mutant(Kind.RANGE, span_of(node), "one more", shown="..<(1 +)")
+            yield Mutant(Kind.RANGE, span_of(node), "one less", shown="(1 +)..<")
+        case "bang" if parent(node).type == "prefix_expression":
+            yield Mutant(Kind.NEGATION, span_of(node))
         case "value_arguments" if text(node).startswith("("):
-            yield from other_arguments(node)
-        case _ if is_binary(node):
-            yield from other_operators(node)
+            yield from argument_mutants(node)
+        case _ if is_binary_operator(node):
+            yield from operator_mutants(node)
 
 
-def describe(mutant, node, source):
+def declaration_name(node: Node) -> str:
+    """Names the outermost declaration around the node. The innermost may be a local variable, which is hard to find."""
+    declarations = [ancestor for ancestor in ancestors(node) if ancestor.type in DECLARATIONS]
+    outermost = declarations[-1]
+    if outermost.type == "subscript_declaration":
+        return "subscript"
+    return text(outermost.child_by_field_name("name"))
+
+
+def collapse_whitespace(code: str) -> str:
+    return " ".join(code.split())
+
+
+def abbreviate(code: str) -> str:
+    if len(code) <= 90:
+        return code
+    return f"{code[:60]} … {code[-20:]}"
+
+
+def describe(mutant: Mutant, node: Node, source: str) -> str:
     """The mutant's function, and its line with the change. Both stay the same when lines shift."""
-    # The outermost, because the innermost may be a variable inside a function, which is harder to find.
-    declaration = [outer for outer in ancestors(node) if outer.type in DECLARATIONS][-1]
-    before = source[: mutant.start].rpartition("\n")[2]
-    after = source[mutant.end :].partition("\n")[0]
-    old = " ".join(source[mutant.start : mutant.end].split())
-    if len(old) > 90:
-        old = f"{old[:60]} … {old[-20:]}"
-    return " ".join(f"{name_of(declaration)} | {before}[{old} => {mutant.shown}]{after}".split())
+    _, _, line_before = source[: mutant.span.start].rpartition("\n")
+    line_after, _, _ = source[mutant.span.end :].partition("\n")
+    old = collapse_whitespace(mutant.span.text_in(source))
+    new = mutant.shown or mutant.change
+    return collapse_whitespace(f"{declaration_name(node)} | {line_before}[{abbreviate(old)} => {new}]{line_after}")
 
 
-def parse(path, source):
-    # One byte for each character, so that the tree's offsets fit the source. Only comments and strings go beyond ASCII.
+def parse(path: str, source: str) -> Node:
+    # With one byte for each character, the tree's offsets fit the source. Only comments and strings go beyond ASCII.
     root = PARSER.parse(source.encode("ascii", "replace")).root_node
     if root.has_error:
         line = max(node.start_point.row for node in walk(root) if node.has_error) + 1
@@ -332,14 +442,18 @@ def parse(path, source):
     return root
 
 
-def find(path, source):
-    """Yields the mutants of a file, each with a key that no other has."""
+def find_mutants(path: str, source: str) -> Iterator[Mutant]:
+    """Yields the mutants of a file, each with a unique key."""
     nodes = list(walk(parse(path, source)))
-    covered = set(sole_operators(nodes))
-    seen = collections.Counter()
-    for node in (node for node in nodes if node not in covered):
+    redundant = set(redundant_operators(nodes))
+    occurrences: collections.Counter[str] = collections.Counter()
+    for node in nodes:
+        if node in redundant:
+            continue
         for mutant in mutants_at(node):
             key = f"{path} | {describe(mutant, node, source)}"
-            seen[key] += 1
-            key += f" | {seen[key]}" if seen[key] > 1 else ""
-            yield dataclasses.replace(mutant, file=path, line=source.count("\n", 0, mutant.start) + 1, key=key)
+            occurrences[key] += 1
+            if occurrences[key] > 1:
+                key += f" | {occurrences[key]}"
+            line = source.count("\n", 0, mutant.span.start) + 1
+            yield dataclasses.replace(mutant, file=path, line=line, key=key)
