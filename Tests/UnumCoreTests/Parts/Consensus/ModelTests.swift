@@ -222,7 +222,7 @@ private final class ReplayedVoter {
   }
 }
 
-/// Reads a line of `record.py`, whose functions `of_…` write what the functions here read.
+/// Reads a line of `record.py`, whose functions `format_…` write what the functions here read.
 private struct Words {
   private var rest: ArraySlice<Substring.UTF8View>
 
