@@ -5,9 +5,10 @@
 // in every process, and a thousand nodes run in one simulation.
 //
 // Its components, called parts, own their state and never call each other. A part writes to the `Outbox` instead:
-// effects for the caller, datagrams for other nodes, and `News` for other parts. `Node` decides nothing: it hands each
-// event to the parts that it concerns, delivers their news, runs the parts whose deadline has come, and empties the
-// outbox. This file has these steps in that order: `dispatch`, `passOnNews`, `runTimers`, `emptyOutbox`.
+// effects for the caller, datagrams for other nodes, and `News` for other parts. `Node` hands each event to the parts
+// that it concerns, delivers their news, runs the parts whose deadline has come, and empties the outbox. This file has
+// these steps in that order: `dispatch`, `passOnNews`, `runTimers`, `emptyOutbox`. It also has two rules that span
+// several parts: time in a stall does not count (`setTime`), and an isolated node spreads no rumours (`send`).
 //
 // For example, a `/notify` arrives as the event `.notified`. `Replica` merges its stamp (`Register.merge`), and the
 // news `.stampChanged` makes `Gossip` push the stamp to other members.

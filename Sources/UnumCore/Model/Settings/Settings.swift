@@ -1,4 +1,5 @@
-// Every tunable constant of the protocol, with its reason. Only the simulation and the tests need to change them.
+// A node's options and the protocol's main timings and limits, each with its reason. Only the simulation and the tests
+// need to change the timings. A constant that nobody changes stands beside the code that uses it.
 //
 // The figures are for LAN round trips, from the simulation (`Tests/Benchmarks/results/detection.csv`, and
 // `UNUM_FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and
