@@ -23,8 +23,8 @@ package struct AgentConfiguration: Sendable {
   package var notify: [String] { settings.notifyPeers }
   var isVoter: Bool { settings.voters?.seat(of: name) != nil }
 
-  /// The limit for seeds, and for peers to notify. The address book must hold all seeds, and it has 64 entries.
-  private static let maximumHosts = 64
+  /// The limit for seeds, and for peers to notify. The address book must hold all seeds.
+  private static let maximumHosts = Settings().addressBookSize
   /// The largest `size`: the largest cluster that has been simulated.
   private static let maximumSize = 10_000
   /// One day.

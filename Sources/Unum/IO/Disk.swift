@@ -621,7 +621,7 @@ extension Disk {
   }
 
   /// How many members to store: as many as the address book holds.
-  private static let maximumMembers = 64
+  private static let maximumMembers = Settings().addressBookSize
   /// Room for one line of the file `members`: an IPv6 address with its port, and a time.
   private static let bytesPerMember = 96
 }

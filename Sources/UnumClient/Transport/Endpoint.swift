@@ -1,4 +1,5 @@
 import NIOCore
+import UnumTypes
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -35,7 +36,7 @@ struct Endpoint: Sendable {
   private let baseText: String
 
   /// A node's default port. URLs keep the default of their scheme.
-  private static let defaultPort = 8080
+  private static let defaultPort = Int(DefaultPort.http)
   /// The IP addresses outside 127.0.0.0/8 that lead to this machine.
   private static let localIPLiterals = ["::1", "[::1]", "0.0.0.0", "::", "[::]"]
 

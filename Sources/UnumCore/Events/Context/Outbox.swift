@@ -83,7 +83,7 @@ struct Outbox: Equatable, Sendable {
 
   /// The time between pings to a presumed member. It allows eight tries within a client's deadline, yet sends a third
   /// party at most 500 bytes a second.
-  private static let presumedPingInterval: Duration = .milliseconds(250)
+  static let presumedPingInterval: Duration = .milliseconds(250)
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
 

@@ -142,7 +142,7 @@ struct PendingRequests: Equatable, Sendable {
 
   /// How long we remember a request. This covers a probe at the worst local health, or one at the longest round trip,
   /// though not both at once.
-  private static let retention: Duration = .seconds(5)
+  static let retention: Duration = .seconds(5)
   /// How long an acknowledged `copy` request is kept under load, so that a duplicated ack is not counted as dropped.
   private static let duplicateWindow: Duration = .milliseconds(100)
   /// The most requests that we remember; the oldest go first. Each second, a node sends a few dozen, plus ten for each

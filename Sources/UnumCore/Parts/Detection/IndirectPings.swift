@@ -101,7 +101,7 @@ struct IndirectPings: Equatable, Sendable {
   }
 
   /// How long we keep a relay: as long as `PendingRequests` waits for the ack.
-  private static let relayLifetime: Duration = .seconds(5)
+  private static let relayLifetime = PendingRequests.retention
   /// The maximum number of relays. An honest member asks at most twice per probe, and only when acks are missing. So
   /// only a flood should fill the list.
   static let capacity = 256

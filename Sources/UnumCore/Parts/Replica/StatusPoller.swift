@@ -137,10 +137,10 @@ struct StatusPoller: Equatable, Sendable {
     }
   }
 
-  /// The wait for acks after a pass. It is at least 250 ms, because `Outbox.allowPing` refuses more frequent pings to
+  /// The wait for acks after a pass. It has a minimum, because `Outbox.allowPing` refuses more frequent pings to
   /// presumed members.
   private static func passInterval(_ context: Context) -> Duration {
-    max(.milliseconds(250), .microseconds(context.members.roundTrip.bound))
+    max(Outbox.presumedPingInterval, .microseconds(context.members.roundTrip.bound))
   }
 
   /// How many times a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
