@@ -1,5 +1,5 @@
-// Joins the cluster, and finds it again after a partition. The book holds the addresses to which we send `join`s:
-// the *seeds*, which the operator has configured, and the *lost members*, which have died and may come back.
+// Joins the cluster. The book holds the addresses to which we send `join`s: the *seeds*, which the operator has
+// configured, and the *lost members*, which have died and may come back.
 //
 // A node joins in four steps:
 //
@@ -8,19 +8,11 @@
 // 3. The ack carries the seed's stamp. If the seed knows the cluster's value, the node is now ready (`ReadinessGate`).
 // 4. The node pulls the member list from that seed (`AntiEntropy`).
 //
-// Afterwards the node still sends a `join` to a random entry now and then (`contactAtRandom`). So a partition of any
-// length heals: in about a second in a small cluster, and at a constant cost in a large one.
+// Afterwards `PartitionHealer` still contacts a random entry now and then, so that a partition of any length heals.
 //
-// Rejected: giving up after a time (a longer partition would never heal) and gossiping the book (nobody could ever
-// forget an address).
+// Rejected: gossiping the book, because nobody could then ever forget an address.
 
 struct AddressBook: Equatable, Sendable {
-  enum Entry: Sendable {
-    /// An index into `Settings.seeds`.
-    case seed(Int)
-    case member(LostMember)
-  }
-
   /// A member that is gone and may come back.
   struct LostMember: Equatable, Sendable {
     var address: Address
@@ -64,8 +56,11 @@ struct AddressBook: Equatable, Sendable {
       return
     }
     let needsStampFromSeed = isWaitingForValue && !seeds.isEmpty
-    if isJoining || needsStampFromSeed { return attemptJoin(context, using: &generator, into: &outbox) }
-    contactAtRandom(context, using: &generator, into: &outbox)
+    if isJoining || needsStampFromSeed {
+      attemptJoin(context, using: &generator, into: &outbox)
+    } else {
+      healPartitions(context, using: &generator, into: &outbox)
+    }
   }
 
   /// One attempt to join: looks up every seed, and sends a `join` to one lost member.
@@ -162,6 +157,23 @@ struct AddressBook: Equatable, Sendable {
     100, 200, 400, 500, 500, 500, 500, 1000,
   ].map { .milliseconds($0) }
 
+  // MARK: After the join
+
+  /// Runs one round of `PartitionHealer`, and starts the look-up that it asks for.
+  private mutating func healPartitions(_ context: Context, using generator: inout Generator, into outbox: inout Outbox)
+  {
+    nextContactAt = context.time + context.settings.contactInterval
+    let healer = PartitionHealer(seeds: seeds, lostMembers: lostMembers)
+    guard let request = healer.runRound(context, using: &generator, into: &outbox) else { return }
+    switch request {
+    case .contact(let seed):
+      lookUp(seed, context, using: &generator, into: &outbox)
+    case .refresh(let seed):
+      seeds[seed].refreshStarted()
+      outbox.emit(.resolve(seed: seed))
+    }
+  }
+
   // MARK: Queries
 
   var deadline: Instant { min(nextContactAt, nextQuickContactAt) }
@@ -235,126 +247,6 @@ struct AddressBook: Equatable, Sendable {
   }
 
   mutating func remove(_ address: Address) { lostMembers.removeAll { $0.address == address } }
-
-  // MARK: Healing partitions
-
-  /// Contacts the missing seeds and one random entry. In a large cluster the members share this work: each of them
-  /// acts only with a small probability.
-  private mutating func contactAtRandom(_ context: Context, using generator: inout Generator, into outbox: inout Outbox)
-  {
-    nextContactAt = context.time + context.settings.contactInterval
-    let others = Double(max(context.activePeerCount, 1))
-    if generator.chance(AddressBook.contactsPerMissingSeed / others) {
-      contactMissingSeeds(context, using: &generator, into: &outbox)
-    }
-    guard generator.chance(AddressBook.contactChance(of: count, among: context.activePeerCount)) else { return }
-    switch draw(at: context.time, among: context.activePeerCount, context.settings, using: &generator) {
-    case .seed(let seed):
-      if decideToLookUp(seed, context, using: &generator) { lookUp(seed, context, using: &generator, into: &outbox) }
-    case .member(let member):
-      if !context.isActive(member.address) { outbox.join(member.address) }
-      refreshSeed(context, using: &generator, into: &outbox)
-    case nil: refreshSeed(context, using: &generator, into: &outbox)
-    }
-  }
-
-  /// Contacts a few of each seed's addresses that lead to no active member. Such *missing* seeds get extra contacts,
-  /// because a seed that restarts may know nobody else, and must hear the value before it stops waiting.
-  private func contactMissingSeeds(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    for seed in seeds {
-      var missing = seed.missingAddresses(context) ?? []
-      generator.shuffle(&missing)
-      for address in missing.prefix(SeedAddresses.perContact) { outbox.join(address) }
-    }
-  }
-
-  /// The probability that this node contacts one of these entries in an interval, so that each entry gets
-  /// `contactsPerEntry` contacts from the whole cluster. In a small cluster it exceeds 1.
-  private static func contactChance(of entries: Int, among others: Int) -> Double {
-    contactsPerEntry * Double(entries) / Double(max(others, 1))
-  }
-
-  /// The factor by which the cluster's size stretches the time between this node's contacts with a missing seed.
-  static func seedSlowdown(_ context: Context) -> Double {
-    max(1, Double(context.activePeerCount) / contactsPerMissingSeed)
-  }
-
-  /// How many members of a large cluster contact a missing seed in each interval, on average. With eight, only one
-  /// restarted seed in 3,000 hears nothing in its first second. More contacts would merely add load at its address.
-  private static let contactsPerMissingSeed = 8.0
-  /// How many members of a large cluster contact each entry of the book in each interval, on average.
-  private static let contactsPerEntry = 4.0
-
-  /// Chooses a random entry to contact; nil to contact none in this interval.
-  ///
-  /// Over the months the book fills with members that will never return, so the choice favours recent losses. Each lost
-  /// member has a *rank*: 1 for the most recent loss, 2 for the one before, and so on. We first draw evenly among all
-  /// entries. If that gives a high rank, we usually discard it and draw again among the low ranks.
-  func draw(at now: Instant, among others: Int, _ settings: Settings, using generator: inout Generator) -> Entry? {
-    guard count > 0 else { return nil }
-    let index = generator.below(count)
-    guard index >= seeds.count else { return .seed(index) }
-    // The lost members follow the seeds, oldest first, so the last index has rank 1.
-    let rank = count - index
-    let recentCount = lostMembers.count { now - $0.since <= settings.longGoneAfter }
-    let isLongGone = rank > recentCount
-    if isLongGone, !generator.chance(AddressBook.longGoneKeepChance) {
-      // Draw again without the members that are long gone, so that they do not delay contact with recent ones. Ranks
-      // above `recentCount` stand for the seeds. For those we return nil, and the caller runs `refreshSeed`.
-      let newRank = drawRank(upTo: recentCount + seeds.count, among: others, using: &generator)
-      guard let newRank, newRank <= recentCount else { return nil }
-      return member(ranked: newRank)
-    }
-    let keepChance = max(Double(AddressBook.alwaysKeptRanks) / Double(rank), AddressBook.minimumKeepChance)
-    let keepsDraw = keepChance >= 1 || generator.chance(keepChance)
-    if keepsDraw { return member(ranked: rank) }
-    // Draw again among the low ranks. If that gives nothing, the first draw stands.
-    let maximumRank = min(generator.pick(AddressBook.redrawRankLimits), rank)
-    let newRank = drawRank(upTo: maximumRank, among: others, using: &generator)
-    return member(ranked: newRank ?? rank)
-  }
-
-  /// A random rank, or nil to skip the contact. In a large cluster most draws are skipped, so that the members do not
-  /// all contact the same few addresses.
-  private func drawRank(upTo maximumRank: Int, among others: Int, using generator: inout Generator) -> Int? {
-    guard generator.chance(AddressBook.contactChance(of: maximumRank, among: others)) else { return nil }
-    return 1 + generator.below(maximumRank)
-  }
-
-  private func member(ranked rank: Int) -> Entry { .member(lostMembers[lostMembers.count - rank]) }
-
-  /// A draw up to this rank is always kept. For higher ranks the chance to keep it falls to `minimumKeepChance`, so a
-  /// full book discards two draws in three. Discarding more would slow the healing of an old partition, whose members
-  /// have high ranks if many others have died since.
-  private static let alwaysKeptRanks = 4
-  private static let minimumKeepChance = 0.25
-  /// The chance that a draw is kept although its member was lost more than `Settings.longGoneAfter` ago.
-  private static let longGoneKeepChance = 0.1
-  /// The limit of a second draw is picked at random from these ranks. The best limit would be the number of members
-  /// that a partition has cut off, which we cannot know.
-  private static let redrawRankLimits = [1, 2, 4, 8]
-  /// The chance that we look up a seed whose addresses are all active.
-  private static let activeSeedLookUpChance = 0.1
-
-  /// Decides whether to look up a seed. If all its addresses are active members, we do so only now and then, in case
-  /// its name has gained addresses.
-  private func decideToLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
-    let areAllActive = seeds[seed].allAddressesSatisfy { context.isActive($0) }
-    guard areAllActive else { return true }
-    return generator.chance(AddressBook.activeSeedLookUpChance)
-  }
-
-  /// May look up a random seed after a draw that chose no seed. Otherwise look-ups would become rare as the book fills
-  /// with lost members. We contact the seed only if its name has new addresses.
-  private mutating func refreshSeed(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    guard !seeds.isEmpty else { return }
-    let chance = AddressBook.contactChance(of: seeds.count, among: context.activePeerCount)
-    guard generator.chance(chance) else { return }
-    let seed = generator.below(seeds.count)
-    guard decideToLookUp(seed, context, using: &generator) else { return }
-    seeds[seed].refreshStarted()
-    outbox.emit(.resolve(seed: seed))
-  }
 }
 
 /// Where a member was when this node last ran.

@@ -246,7 +246,7 @@ struct Lifecycle: Equatable, Sendable {
   private mutating func recordIncompatibleSeed(_ seed: IncompatiblePeer, _ context: Context) {
     gate.recordIncompatiblePeer(seed, context)
     // The alarm should last until we contact the seed again, which takes longer in a large cluster.
-    let scaledLifetime = ReadinessGate.sightingLifetime * AddressBook.seedSlowdown(context)
+    let scaledLifetime = ReadinessGate.sightingLifetime * PartitionHealer.seedSlowdown(context)
     let lifetime = min(scaledLifetime, Lifecycle.maximumSeedAlarmDuration)
     let sighting = ReadinessGate.Sighting(peer: seed, expiresAt: context.time + lifetime)
     incompatibleSeeds.removeAll { $0.expiresAt <= context.time }
