@@ -81,7 +81,7 @@ let package = Package(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
     // Helpers that the libraries and the program share. They are no products, and know nothing of nodes.
     .target(name: "UnumText", swiftSettings: strict),
-    .target(name: "UnumSystem", dependencies: [system], swiftSettings: strict),
+    .target(name: "UnumSystem", dependencies: [locks, system], swiftSettings: strict),
     .target(
       name: "Unum",
       dependencies: [
@@ -164,7 +164,7 @@ let package = Package(
     .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumText", logging, nio,
+        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSystem", "UnumText", logging, nio,
         nioPosix, system,
       ],
       swiftSettings: strict),

@@ -3,8 +3,7 @@
 import Dispatch
 import TestHelpers
 import Testing
-
-@testable import UnumCLI
+import UnumSystem
 
 @Suite(.timeLimit(.minutes(20))) struct BlockingWorkerTests {
   private let worker = BlockingWorker()

@@ -30,7 +30,7 @@ import Testing
   private func following(_ reloaders: [FileReloader], _ body: () async throws -> Void) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        let endlessHangUps = AsyncStream<Void>(unfolding: { () })
+        let endlessHangUps = AsyncStream<Void>(unfolding: { try? await Task.sleep(for: .milliseconds(100)) })
         await FileReloader.follow(reloaders, hangUps: endlessHangUps) { _, message in messages.add(message) }
       }
       defer { tasks.cancelAll() }

@@ -3,12 +3,11 @@
 // It polls the files by name and compares their content, so it works however they are replaced: in place, by a rename,
 // or by swapping a link as Kubernetes does. inotify and modification times each miss one of these ways.
 //
-// A network file system may block a read for ever, and nothing can interrupt it. So each reloader reads on a queue of
-// its own, one read at a time, and no task waits for that read.
+// A network file system may block a read for ever. So each reloader has its own task and its own `BlockingWorker`.
 
-import Dispatch
 import Logging
 import NIOConcurrencyHelpers
+import UnumSystem
 
 /// Files that take effect together, such as a certificate and its key.
 struct FileReloader: Sendable {
@@ -18,29 +17,20 @@ struct FileReloader: Sendable {
   /// Takes the files in use, and returns those to read now.
   typealias Choice = @Sendable ([SecretFile]) -> [SecretFile]
 
-  private enum Event {
-    case pollDue
-    case readEnded(Reading, reloaderIndex: Int)
+  /// What ends the pause between two polls.
+  private enum Trigger {
+    case timer, hangUp
   }
 
-  private enum ReadState: Equatable {
-    case idle
-    case running(since: SuspendingClock.Instant)
-    /// The read is still running, and has been reported as failed.
-    case hung
-    /// A slow read has ended, perhaps just before the next poll. Both could see the same half-written file.
-    case skippingNextPoll
-  }
+  private typealias Triggers = (stream: AsyncStream<Trigger>, continuation: AsyncStream<Trigger>.Continuation)
 
   /// What the files hold, for messages.
   let name: String
   /// Whether the files' current content was refused, so that the old content is still in use.
   let isRefused = NIOLockedValueBox(false)
-  /// After this time a read counts as failed. With less, a busy file server would raise alarms.
-  var readTimeout: Duration = .seconds(10)
-  /// A private queue gets its own thread. On the global queue, a hung read would take one away from Swift's tasks.
-  private let queue = DispatchQueue(label: "unum.reload")
-  private var readState = ReadState.idle
+  /// After this time a read counts as failed.
+  var readTimeout = BlockingWorker.hangTimeout
+  private let worker = BlockingWorker()
   private let choose: Choice
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
@@ -48,9 +38,9 @@ struct FileReloader: Sendable {
   /// The reading that the last error message was about.
   private var refusedReading: Reading?
 
-  /// The poll interval. A change takes effect only once two readings agree. That keeps half-written files out, because
-  /// no writer of a small file pauses for a whole interval.
-  private static let interval: Duration = .seconds(2)
+  /// The pause between two polls. A change takes effect only once two readings agree. That keeps half-written files
+  /// out, because no writer of a small file pauses for a whole interval.
+  static let interval: Duration = .seconds(2)
   /// The interval of the two polls after SIGHUP. It may be short, because whoever sent the signal has finished writing.
   private static let intervalAfterHangUp: Duration = .milliseconds(100)
 
@@ -78,56 +68,64 @@ struct FileReloader: Sendable {
   var paths: [String] { inUse.map(\.file.path) }
 
   /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
-  static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
+  static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: @escaping Report) async {
     guard !reloaders.isEmpty else { return }
-    let (events, continuation) = AsyncStream.makeStream(of: Event.self)
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask {
-        while await Task.sleepUnlessCancelled(for: interval) { continuation.yield(.pollDue) }
-      }
-      if let hangUps {
+      var allTriggers: [Triggers] = []
+      for reloader in reloaders {
+        let triggers: Triggers = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        allTriggers.append(triggers)
         tasks.addTask {
-          for await _ in hangUps {
-            for _ in 1...2 {
-              guard await Task.sleepUnlessCancelled(for: intervalAfterHangUp) else { return }
-              continuation.yield(.pollDue)
-            }
-          }
+          var reloader = reloader
+          await reloader.pollUntilCancelled(triggers, report)
         }
       }
-      var reloaders = reloaders
-      for await event in events {
-        switch event {
-        case .pollDue:
-          for index in reloaders.indices {
-            reloaders[index].poll(report) { continuation.yield(.readEnded($0, reloaderIndex: index)) }
-          }
-        case .readEnded(let reading, let index):
-          reloaders[index].readEnded(with: reading, report)
+      guard let hangUps else { return }
+      for await _ in hangUps {
+        for triggers in allTriggers { triggers.continuation.yield(.hangUp) }
+      }
+    }
+  }
+
+  private mutating func pollUntilCancelled(_ triggers: Triggers, _ report: Report) async {
+    while let trigger = await Self.nextTrigger(of: triggers) {
+      switch trigger {
+      case .timer:
+        await poll(report)
+      case .hangUp:
+        for _ in 1...2 {
+          guard await Task.sleepUnlessCancelled(for: Self.intervalAfterHangUp) else { return }
+          await poll(report)
         }
       }
     }
   }
 
-  /// Starts a read, unless the last one is still running. Reports that one once it is overdue.
-  private mutating func poll(_ report: Report, onReading: @escaping @Sendable (Reading) -> Void) {
-    switch readState {
-    case .idle:
-      readState = .running(since: .now)
-      queue.async { [inUse, choose] in
-        let files = choose(inUse.map(\.file))
-        onReading(Self.read(files))
+  /// Waits for SIGHUP, for one interval at most. Returns nil if the task is cancelled.
+  private static func nextTrigger(of triggers: Triggers) async -> Trigger? {
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        if await Task.sleepUnlessCancelled(for: interval) { triggers.continuation.yield(.timer) }
       }
-    case .running(let start):
-      guard start.duration(to: .now) >= readTimeout else { return }
-      readState = .hung
-      previousReading = .failure(timeoutError)
-      refuse(previousReading, because: timeoutError, report)
-    case .hung:
-      break
-    case .skippingNextPoll:
-      readState = .idle
+      defer { tasks.cancelAll() }
+      var iterator = triggers.stream.makeAsyncIterator()
+      return await iterator.next()
     }
+  }
+
+  /// Reads the files, and applies a change once two readings in a row agree. A hung read is reported at once.
+  private mutating func poll(_ report: Report) async {
+    let reading = await worker.run(within: readTimeout) { [inUse, choose] in
+      let files = choose(inUse.map(\.file))
+      return Self.read(files)
+    }
+    guard !Task.isCancelled else { return }
+    guard let reading else {
+      previousReading = .failure(timeoutError)
+      return refuse(previousReading, because: timeoutError, report)
+    }
+    if reading == previousReading { applyIfChanged(reading, report) }
+    previousReading = reading
   }
 
   private var timeoutError: ConfigurationError {
@@ -138,16 +136,7 @@ struct FileReloader: Sendable {
       remedy: "check its file system")
   }
 
-  /// Applies a change once two readings in a row agree.
-  private mutating func readEnded(with reading: Reading, _ report: Report) {
-    if case .running(let start) = readState, start.duration(to: .now) < Self.interval / 2 {
-      readState = .idle
-    } else {
-      readState = .skippingNextPoll
-    }
-    defer { previousReading = reading }
-    let isStable = reading == previousReading
-    guard isStable else { return }
+  private mutating func applyIfChanged(_ reading: Reading, _ report: Report) {
     let isUpToDate = reading == .success(inUse) && refusedReading == nil
     guard !isUpToDate else { return }
     do throws(ConfigurationError) {

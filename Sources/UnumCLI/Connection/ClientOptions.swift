@@ -5,6 +5,7 @@ import Logging
 import NIOPosix
 import Unum
 import UnumClient
+import UnumSystem
 import UnumText
 
 /// The options of `get`, `set`, `add`, `watch` and `members`.

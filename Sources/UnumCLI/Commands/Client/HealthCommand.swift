@@ -8,6 +8,7 @@ import ArgumentParser
 import Unum
 import UnumClient
 import UnumHTTP
+import UnumSystem
 import UnumText
 
 struct HealthCommand: AsyncParsableCommand {

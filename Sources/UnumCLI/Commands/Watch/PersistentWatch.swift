@@ -8,12 +8,11 @@
 import Logging
 import NIOConcurrencyHelpers
 import UnumClient
+import UnumSystem
 
 final class PersistentWatch: Sendable {
-  /// The time between two searches for the node and the secrets. It equals the poll interval of `FileReloader`.
-  private static let searchInterval: Duration = .seconds(2)
-  /// After this time a search counts as failed, as a read of `FileReloader` does.
-  private static let searchTimeout: Duration = .seconds(10)
+  /// The time between two searches for the node and the secrets.
+  private static let searchInterval = FileReloader.interval
 
   let name: String?
   private let addresses: [String]
@@ -72,7 +71,7 @@ final class PersistentWatch: Sendable {
   private func findSetup() async throws -> ClientSetup? {
     let learntCluster = followedCluster.withLockedValue { $0 }
     let wasFailing = problem != nil
-    let result = await searchWorker.run(within: Self.searchTimeout) { [addresses, trust] in
+    let result = await searchWorker.run(within: BlockingWorker.hangTimeout) { [addresses, trust] in
       Result { try ClientSetup(addresses, trust: trust, learntCluster: learntCluster) }
     }
     try Task.checkCancellation()
