@@ -1,4 +1,4 @@
-// A node's file on a real disk. Killed processes and failing system calls are for `Tests/System`.
+// A node's files on a real disk. Killed processes and failing system calls are tested in `Tests/System`.
 
 import Foundation
 import NIOPosix
@@ -8,205 +8,290 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads, .timeLimit(.minutes(20))) struct DiskTests {
-  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
-    .path
-  private let loop = MultiThreadedEventLoopGroup.singleton.next()
+extension Disk {
+  /// Stores a stamp, and waits for the result.
+  fileprivate func storeAndWait(_ stamp: Stamp, _ lineage: Lineage = .unknown) async throws(DiskError) {
+    let failure = await withCheckedContinuation { continuation in
+      store(stamp, lineage) { continuation.resume(returning: $0) }
+    }
+    if let failure { throw failure }
+  }
+
+  fileprivate func close(with latest: StampWithLineage? = nil) async {
+    await close(with: latest, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
+  }
+}
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) final class DiskTests: Sendable {
+  private let directory = FileManager.default.temporaryDirectory.path + "/unum-\(UUID())"
   private let stamp = Stamp(generation: 7, value: -5)
-  private let lineage = Lineage(recent: 1, older: 2)
+  private let members = [
+    RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
+    RememberedMember(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
+  ]
 
-  private func open(
-    cluster: String = "unum", forgetsMembers: Bool = false, report: @escaping Disk.ErrorReport = { _, _ in }
-  ) throws(StartError) -> Disk {
-    try Disk(directory, cluster: cluster, forgetsMembers: forgetsMembers, report: report)
+  private var files: FileManager { .default }
+  private var storePath: String { directory + "/value" }
+  private var membersPath: String { directory + "/members" }
+
+  deinit { try? files.removeItem(atPath: directory) }
+
+  private func open() throws(StartError) -> Disk { try Disk(directory, cluster: "unum") }
+
+  /// Opens and closes the disk, as a short run of a node does. The result shows what that run has found.
+  @discardableResult
+  private func openAndClose(
+    cluster: String = "unum", forgetsMembers: Bool = false, report: @escaping DataDirectory.ErrorReport = { _, _ in }
+  ) async throws(StartError) -> Disk {
+    let disk = try Disk(directory, cluster: cluster, forgetsMembers: forgetsMembers, report: report)
+    await disk.close()
+    return disk
   }
 
-  private func close(_ disk: Disk, with latest: StampWithLineage? = nil) async {
-    await disk.close(with: latest, within: .unreached, on: loop)
+  private func storedBytes() throws -> Data { try Data(contentsOf: URL(filePath: storePath)) }
+
+  private func appendByteToStore() throws {
+    let longerContent = try storedBytes() + [0]
+    try longerContent.write(to: URL(filePath: storePath))
   }
 
-  @Test func `a stored stamp survives a restart, and so does the one that the node held when it stopped`() async throws
-  {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let first = try open()
-    #expect(first.restored.stamp == .initial)
-    #expect(!first.wasTorn)
-    let errors = Collected<String?>()
-    first.store(stamp, lineage) { errors.add($0) }
-    try await eventually("it is stored") { errors.all.count == 1 }
-    #expect(errors.all == [nil])
-    await close(first)
-    let second = try open()
-    #expect(second.restored == StampWithLineage(stamp, lineage))
-    await close(second, with: StampWithLineage(Stamp(generation: 9, value: 1)))
-    let third = try open()
-    #expect(third.restored.stamp == Stamp(generation: 9, value: 1))
-    await close(third)
+  /// Makes all writes to a file fail, by creating a directory of that name.
+  private func block(_ path: String) throws {
+    try files.createDirectory(atPath: path, withIntermediateDirectories: false)
   }
 
-  @Test func `a write that waited for the disk is in the log when it completes, whatever others bring`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let log = Log()
-    let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
-    for generation in 1...20 as ClosedRange<UInt64> {
-      try await one.node.notify(Stamp(generation: generation, value: 1))
-    }
-    #expect(try await one.node.set(7).stamp == Stamp(generation: 21, value: 7))
-    #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))
-    try await one.stop()
+  // MARK: Opening
+
+  @Test func `a new store has the initial stamp`() async throws {
+    let disk = try await openAndClose()
+
+    #expect(disk.restored.stamp == .initial)
+    #expect(!disk.restored.wasTorn)
   }
 
-  @Test func `an idle node notices that its store is gone`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let one = try await TestNode.start {
-      $0.dataDirectory = directory
-      $0.diskCheckInterval = .milliseconds(100)
-    }
-    // These two wait for the loop and for the disk's thread, so the check at the start is over.
-    try await one.node.checkLiveness()
-    try await one.node.set(5)
-    try FileManager.default.removeItem(atPath: directory + "/value")
-    try await eventually("it has an alarm") { one.node.alarms.contains { $0.kind == .diskFailed } }
-    try await one.stop()
-  }
-
-  @Test func `a directory that has not voted has another identity at each start`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let first = try open()
-    await close(first)
-    let second = try open()
-    let bytes = Array(try #require(FileManager.default.contents(atPath: second.path)))
-    await close(second)
-    #expect(second.votes.identity != first.votes.identity)
-    #expect(try DiskFormat.reading(bytes, cluster: Hash.of("unum")).store.last.votes == second.votes)
-  }
-
-  @Test func `a list of members that cannot be stored is a fault until a later attempt succeeds`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let members = [RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil)]
+  @Test func `a directory is locked until its node closes it`() async throws {
     let disk = try open()
-    try FileManager.default.createDirectory(atPath: directory + "/members.new", withIntermediateDirectories: false)
-    disk.storeMembers(members)
-    disk.storeMembers(members)
-    // The disk works in order, so both attempts are over when this write is.
-    await withCheckedContinuation { done in disk.store(stamp, lineage) { _ in done.resume() } }
-    #expect(disk.takeFault(of: "n1", at: .sinceBoot)?.kind == .diskDegraded)
-    try FileManager.default.removeItem(atPath: directory + "/members.new")
-    // The fault must end even if the node has forgotten its members meanwhile.
-    disk.storeMembers([])
-    await close(disk)
-    #expect(disk.takeFault(of: "n1", at: .sinceBoot) == nil)
-    let second = try open()
-    #expect(second.lastSeen == members)
-    await close(second)
+    let error = #expect(throws: StartError.self) { try self.open() }
+    #expect(error?.description.contains("is in use by another process; stop that process") == true)
+
+    await disk.close()
+    try await openAndClose()
   }
 
-  @Test func `a failed probe is a fault that refuses no write, and is repeated before its time`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let disk = try open()
-    try FileManager.default.createDirectory(atPath: directory + "/probe", withIntermediateDirectories: false)
-    let deadline = Instant.sinceBoot + .seconds(30)
-    disk.probeIfDue(at: deadline)
-    try await eventually("the probe has failed") { disk.takeFault(of: "n1", at: .sinceBoot) != nil }
-    let errors = Collected<String?>()
-    disk.store(stamp, lineage) { errors.add($0) }
-    try await eventually("it is stored") { errors.all == [nil] }
-    #expect(disk.takeFault(of: "n1", at: .sinceBoot)?.kind == .diskDegraded)
-    #expect(disk.isDegraded(at: .sinceBoot))
-    try FileManager.default.removeItem(atPath: directory + "/probe")
-    try await eventually("the fault has ended") {
-      disk.probeIfDue(at: deadline)
-      return disk.takeFault(of: "n1", at: .sinceBoot) == nil && !disk.isDegraded(at: .sinceBoot)
-    }
-    await close(disk)
-  }
-
-  /// Makes a store whose list of members cannot be read, because it is a link.
-  private func makeMembersUnreadable() async throws {
-    await close(try open())
-    try FileManager.default.createSymbolicLink(atPath: directory + "/members", withDestinationPath: "cluster")
-  }
-
-  @Test(arguments: [true, false])
-  func `a list of members that cannot be read is reported, or removed if it is to be forgotten`(forgets: Bool)
-    async throws
-  {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    try await makeMembersUnreadable()
-    let paths = Collected<String>()
-    await close(try open(forgetsMembers: forgets) { path, _ in paths.add(path) })
-    #expect(paths.all == (forgets ? [] : [directory + "/members"]))
-    #expect(FileManager.default.fileExists(atPath: directory + "/members") != forgets)
-  }
-
-  @Test func `another cluster's store is not taken for unused if its members cannot be read`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    try await makeMembersUnreadable()
-    let error = await #expect(throws: StartError.self) { await close(try open(cluster: "other")) }
-    #expect(error?.description.contains("/members cannot be used") == true)
+  @Test func `a directory that cannot be created is a fault of the machine`() {
+    let error = #expect(throws: StartError.self) { try Disk("/dev/null/x", cluster: "unum") }
+    #expect(error?.cause == .machine)
   }
 
   @Test func `a file that is longer than a store is refused`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let disk = try open()
-    await close(disk)
-    try (#require(FileManager.default.contents(atPath: disk.path)) + [0]).write(to: URL(filePath: disk.path))
-    let error = await #expect(throws: StartError.self) { await close(try open()) }
-    #expect(error == .damaged(disk.path, .length(DiskFormat.size + 1), hasVoters: false))
-  }
+    try await openAndClose()
+    try appendByteToStore()
 
-  @Test func `a write that still waits for a check is not confirmed when the node stops`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let disk = try open()
-    // A link to itself makes each check fail, without showing that the file is gone.
-    try FileManager.default.removeItem(atPath: directory)
-    try FileManager.default.createSymbolicLink(atPath: directory, withDestinationPath: directory)
-    let areErrors = Collected<Bool>()
-    disk.store(stamp, lineage) { areErrors.add($0 != nil) }
-    await close(disk)
-    #expect(areErrors.all == [true])
-  }
+    let error = await #expect(throws: StartError.self) { try await self.openAndClose() }
 
-  @Test func `a directory belongs to one node`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let disk = try open()
-    #expect { try open() } throws: { "\($0)".contains("is in use by another process; stop that process") }
-    await close(disk)
-    await close(try open())
-    #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
+    #expect(error == .damaged(storePath, .length(DiskFormat.size + 1), hasVoters: false))
   }
 
   @Test func `a store that cannot be read leaves no file open`() throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-    let made = unsafe mkfifo(directory + "/value", 0o600)
-    try #require(made == 0)
-    #expect(throws: StartError.self) { try open() }
-    let paths = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { descriptor in
-      try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\(descriptor)")
-    }
-    #expect(paths.filter { $0.hasPrefix(directory) } == [])
+    try files.createDirectory(atPath: directory, withIntermediateDirectories: true)
+    // A named pipe can be opened, but not read at an offset.
+    let status = unsafe mkfifo(storePath, 0o600)
+    try #require(status == 0)
+
+    #expect(throws: StartError.self) { try self.open() }
+
+    let descriptors = try files.contentsOfDirectory(atPath: "/proc/self/fd")
+    let openPaths = descriptors.compactMap { try? files.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)") }
+    let leakedPaths = openPaths.filter { $0.hasPrefix(directory) }
+    #expect(leakedPaths == [])
   }
 
-  @Test func `members last seen are found again, and an empty list does not replace them`() async throws {
-    defer { try? FileManager.default.removeItem(atPath: directory) }
-    let members = [
-      RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
-      RememberedMember(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
-    ]
+  @Test func `a disk that has not voted stores a new identity at each start`() async throws {
+    let first = try await openAndClose()
+
+    let second = try open()
+    let onDisk = try DiskFormat.reading(Array(storedBytes()), cluster: Hash.of("unum"))
+    await second.close()
+
+    #expect(second.restored.votes.identity != first.restored.votes.identity)
+    #expect(onDisk.store.last.votes == second.restored.votes)
+  }
+
+  // MARK: Stamps
+
+  @Test func `a stored stamp survives a restart, and so does the stamp given at closing`() async throws {
+    let lineage = Lineage(recent: 1, older: 2)
+    let first = try open()
+    try await first.storeAndWait(stamp, lineage)
+    await first.close()
+    let second = try open()
+    #expect(second.restored.write == StampWithLineage(stamp, lineage))
+
+    let finalStamp = Stamp(generation: 9, value: 1)
+    await second.close(with: StampWithLineage(finalStamp))
+    let third = try await openAndClose()
+    #expect(third.restored.stamp == finalStamp)
+  }
+
+  @Test func `a write that waited for the disk is logged, even after a burst of notifies`() async throws {
+    let log = Log()
+    let running = try await TestNode.start(log: log) { $0.dataDirectory = self.directory }
+    for generation: UInt64 in 1...20 { try await running.node.notify(Stamp(generation: generation, value: 1)) }
+
+    let result = try await running.node.set(7)
+
+    #expect(result.stamp == Stamp(generation: 21, value: 7))
+    #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))
+    try await running.stop()
+  }
+
+  @Test func `an idle node notices that its store is gone`() async throws {
+    let running = try await TestNode.start {
+      $0.dataDirectory = self.directory
+      $0.diskCheckInterval = .milliseconds(100)
+    }
+    // These two calls wait for the loop and for the disk's thread, so the check at the start is over.
+    try await running.node.checkLiveness()
+    try await running.node.set(5)
+
+    try files.removeItem(atPath: storePath)
+
+    try await eventually("the node has an alarm") { running.node.alarms.contains { $0.kind == .diskFailed } }
+    try await running.stop()
+  }
+
+  @Test func `a store that was moved away stays failed, even after it is moved back`() async throws {
+    let disk = try open()
+
+    try files.moveItem(atPath: storePath, toPath: storePath + ".away")
+    await #expect(throws: DiskError.removed) { try await disk.storeAndWait(self.stamp) }
+
+    try files.moveItem(atPath: storePath + ".away", toPath: storePath)
+    await #expect(throws: DiskError.removed) { try await disk.storeAndWait(self.stamp) }
+    await disk.close()
+  }
+
+  @Test func `once a copy has replaced the store, no file of the directory is written`() async throws {
+    let disk = try open()
+    try files.moveItem(atPath: storePath, toPath: storePath + ".away")
+    try files.copyItem(atPath: storePath + ".away", toPath: storePath)
+
+    disk.storeMembers(members)
+    let hasWrittenHistory = disk.replace("history", with: "")
+    await #expect(throws: DiskError.replaced) { try await disk.storeAndWait(self.stamp) }
+    await disk.close()
+
+    #expect(!hasWrittenHistory)
+    #expect(!files.fileExists(atPath: membersPath))
+  }
+
+  @Test func `a write that still waits for a check is not confirmed when the node stops`() async throws {
+    let disk = try open()
+    // A link to itself makes each check fail, without showing that the file is gone.
+    try files.removeItem(atPath: directory)
+    try files.createSymbolicLink(atPath: directory, withDestinationPath: directory)
+    let results = Collected<DiskError?>()
+    disk.store(stamp, .unknown) { results.add($0) }
+
+    await disk.close()
+
+    #expect(results.all == [.stoppedBeforeCheck(cause: "Too many levels of symbolic links")])
+  }
+
+  // MARK: The probe
+
+  @Test func `a failed probe is a fault that refuses no write, and is repeated without waiting`() async throws {
+    let disk = try open()
+    let probePath = directory + "/probe"
+    let dueAt = Instant.sinceBoot + .seconds(30)
+    try block(probePath)
+    disk.probe.startIfDue(at: dueAt)
+    try await eventually("the probe has failed") { disk.takeFault(of: "n1") != nil }
+
+    // A write succeeds, but does not end the fault.
+    try await disk.storeAndWait(stamp)
+    #expect(disk.takeFault(of: "n1")?.kind == .diskDegraded)
+    #expect(disk.isDegraded)
+
+    // The next probe runs although no time has passed.
+    try files.removeItem(atPath: probePath)
+    try await eventually("the fault has ended") {
+      disk.probe.startIfDue(at: dueAt)
+      return disk.takeFault(of: "n1") == nil
+    }
+    #expect(!disk.isDegraded)
+    await disk.close()
+  }
+
+  // MARK: Members
+
+  @Test func `a restart finds the last list of members that was not empty`() async throws {
     let first = try open()
     first.storeMembers(members)
-    await close(first)
+    await first.close()
     let second = try open()
     #expect(second.lastSeen == members)
+
+    let allActive = members.map { RememberedMember(address: $0.address, lost: nil) }
     second.storeMembers(members.reversed())
-    second.storeMembers(members.map { RememberedMember(address: $0.address, lost: nil) })
+    second.storeMembers(allActive)
     second.storeMembers(members)
-    // A node that starts knows nobody yet.
     second.storeMembers([])
-    await close(second)
-    let third = try open()
+    await second.close()
+    let third = try await openAndClose()
     #expect(third.lastSeen == members)
-    await close(third)
+  }
+
+  @Test func `a list of members that cannot be stored is a fault until a later attempt succeeds`() async throws {
+    let disk = try open()
+    let temporaryPath = membersPath + ".new"
+    try block(temporaryPath)
+    disk.storeMembers(members)
+    disk.storeMembers(members)
+    // The disk works in order, so both attempts are over when this write is.
+    try await disk.storeAndWait(stamp)
+    #expect(disk.takeFault(of: "n1")?.kind == .diskDegraded)
+
+    // The fault must end even if the node has forgotten its members meanwhile.
+    try files.removeItem(atPath: temporaryPath)
+    disk.storeMembers([])
+    await disk.close()
+    #expect(disk.takeFault(of: "n1") == nil)
+    let reopened = try await openAndClose()
+    #expect(reopened.lastSeen == members)
+  }
+
+  /// Makes a store whose list of members cannot be read, because a node follows no link.
+  private func makeMembersUnreadable() async throws {
+    try await openAndClose()
+    try files.createSymbolicLink(atPath: membersPath, withDestinationPath: "cluster")
+  }
+
+  @Test func `an unreadable list of members is reported and kept`() async throws {
+    try await makeMembersUnreadable()
+    let reportedPaths = Collected<String>()
+
+    try await openAndClose { path, _ in reportedPaths.add(path) }
+
+    #expect(reportedPaths.all == [membersPath])
+    #expect(files.fileExists(atPath: membersPath))
+  }
+
+  @Test func `an unreadable list of members that is to be forgotten is removed without a report`() async throws {
+    try await makeMembersUnreadable()
+    let reportedPaths = Collected<String>()
+
+    try await openAndClose(forgetsMembers: true) { path, _ in reportedPaths.add(path) }
+
+    #expect(reportedPaths.all == [])
+    #expect(!files.fileExists(atPath: membersPath))
+  }
+
+  @Test func `another cluster's store does not count as unused if its members cannot be read`() async throws {
+    try await makeMembersUnreadable()
+
+    let error = await #expect(throws: StartError.self) { try await self.openAndClose(cluster: "other") }
+
+    #expect(error?.description.contains("/members cannot be used") == true)
   }
 }

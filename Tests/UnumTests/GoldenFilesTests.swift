@@ -30,7 +30,7 @@ import Testing
     #expect(isSame)
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
     await disk.close(with: nil, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
-    #expect(!disk.wasTorn)
+    #expect(!disk.restored.wasTorn)
     #expect(disk.restored.lineage == lineage)
     return disk
   }
@@ -38,8 +38,8 @@ import Testing
   @Test func `a directory of the first release keeps its value and its members`() async throws {
     let disk = try await open("plain")
     #expect(disk.restored.stamp == plain)
-    #expect(disk.timeLeft == nil)
-    #expect(disk.votes == VoterRecord(identity: disk.votes.identity))
+    #expect(disk.restored.timeLeft == nil)
+    #expect(disk.restored.votes == VoterRecord(identity: disk.restored.votes.identity))
     #expect(disk.lastSeen.map(\.address.description) == ["10.0.0.1:7946", "[fd00::1234]:65535"])
     #expect(disk.lastSeen.map(\.lost) == [nil, 1_795_300_020_000_000])
   }
@@ -47,7 +47,7 @@ import Testing
   @Test func `a directory of the first release keeps its timer`() async throws {
     let disk = try await open("timed")
     #expect(disk.restored.stamp == timed)
-    #expect(disk.timeLeft == .milliseconds(61_500))
+    #expect(disk.restored.timeLeft == .milliseconds(61_500))
   }
 
   @Test func `a voter's directory of the first release keeps its promise and its vote`() async throws {
@@ -58,10 +58,10 @@ import Testing
       Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: earlier),
     ]
     #expect(disk.restored.stamp == timed)
-    #expect(disk.votes.identity == 0x1111)
-    #expect(disk.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
-    #expect(disk.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
-    #expect(disk.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
+    #expect(disk.restored.votes.identity == 0x1111)
+    #expect(disk.restored.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
+    #expect(disk.restored.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
+    #expect(disk.restored.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
   }
 
   @Test func `the encrypted datagrams of every release decrypt to its plain ones`() throws {

@@ -44,10 +44,10 @@ extension Agent {
         ) { path, cause in log.write(LogFormatter.fileError(at: path, cause: cause)) }
       }.get()
     }
-    if let written = disk?.restoredWrite { published.change(.value) { $0.stamp = written.stamp } }
+    if let written = disk?.restored.write { published.change(.value) { $0.stamp = written.stamp } }
     var boundTransport: UDPTransport?
     do {
-      if let disk { try configuration.checkOwner(of: disk.votes, at: disk.path) }
+      if let disk { try configuration.checkOwner(of: disk.restored.votes, at: disk.path) }
       let datagrams = try await bind(configuration.bind, on: loop)
       boundTransport = datagrams
       if let failure = await datagrams.sendToItself() {
@@ -101,13 +101,13 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let restored = disk?.restoredWrite ?? StampWithLineage(configuration.given.initial)
-    let votes = configuration.isVoter ? disk?.votes : nil
+    let restored = disk?.restored.write ?? StampWithLineage(configuration.given.initial)
+    let votes = configuration.isVoter ? disk?.restored.votes : nil
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
-      now: .system, restored: restored, timeLeft: disk?.timeLeft, lastSeen: disk?.lastSeen ?? [],
+      now: .system, restored: restored, timeLeft: disk?.restored.timeLeft, lastSeen: disk?.lastSeen ?? [],
       votes: votes)
     install(node, holding: restored.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
     datagrams.open { [weak self] bytes, sender, moreFollow in

@@ -36,13 +36,13 @@ extension Agent {
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
-    disk.check { [weak self] reason in self?.handle(.storeFailed(reason)) }
+    disk.check { [weak self] failure in self?.handle(.storeFailed(failure.description)) }
     disk.storeMembers(read { $0.node?.lastSeen } ?? [])
     // Do not write after the node has ended: `stop` then saves the history itself, and unlocks the directory.
     let hasEnded = read { $0.hasEnded }
     if !hasEnded {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
-      disk.probeIfDue(at: .sinceBoot)
+      disk.probe.startIfDue(at: .sinceBoot)
     }
     let interval = TimeAmount(configuration.given.diskCheckInterval)
     loop.assumeIsolated().scheduleTask(in: interval) { [weak self] in self?.checkDisk() }

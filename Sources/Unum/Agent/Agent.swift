@@ -187,7 +187,7 @@ extension Agent {
       startup.http = http
       startup.workers = workers
     }
-    let source: History.Source = disk?.restoredWrite == nil ? .initial : .disk
+    let source: History.Source = disk?.restored.write == nil ? .initial : .disk
     history.withLockedValue { $0.begin(with: stamp, from: source, at: Now.timeOfDay) }
     core.withLockedValue { $0.node = node }
   }
@@ -362,7 +362,7 @@ extension Agent {
   private func store(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord?) {
     disk?.store(stamp, lineage, timeLeft: timeLeft, votes: votes) { [weak self] failure in
       if let failure {
-        self?.handle(.storeFailed(failure))
+        self?.handle(.storeFailed(failure.description))
       } else {
         self?.handle(.stored)
       }

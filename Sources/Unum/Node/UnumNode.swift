@@ -267,7 +267,7 @@ extension UnumNode {
   package var sendingProblem: String? { agent?.sendingProblem(of: "its host") }
 
   /// Whether the node's disk would probably fail or hold up a write.
-  package var hasDegradedDisk: Bool { agent?.disk?.isDegraded(at: .sinceBoot) == true }
+  package var hasDegradedDisk: Bool { agent?.disk?.isDegraded == true }
 
   /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }

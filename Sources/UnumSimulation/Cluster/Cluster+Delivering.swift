@@ -1,5 +1,5 @@
 // Performs the effects of nodes: datagrams go through the network, notifies over HTTP, names to the name server, and
-// stamps to the disk, as `Unum/IO/Disk.swift` does in production.
+// stamps to the disk, as `Unum/IO/Disk` does in production.
 
 internal import UnumCore
 

@@ -73,9 +73,9 @@ extension LogFormatter {
   /// The lines about what the disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
     var content = "no value yet"
-    if let written = disk.restoredWrite {
+    if let written = disk.restored.write {
       content = written.stamp.description
-      if let timeLeft = disk.timeLeft { content += ", with \(timeLeft.asTimeLeft) left" }
+      if let timeLeft = disk.restored.timeLeft { content += ", with \(timeLeft.asTimeLeft) left" }
     }
     let torn = LogLine(
       .notice,
@@ -86,7 +86,7 @@ extension LogFormatter {
       "Data: this node ignores the members of its last run (\(disk.forgottenMemberCount)), and has removed their list",
       about: [.forgetsMembers])
     var lines: [LogLine] = []
-    if disk.wasTorn { lines.append(torn) }
+    if disk.restored.wasTorn { lines.append(torn) }
     lines.append(LogLine(.info, "Data: \(disk.path) has \(content)"))
     if disk.forgottenMemberCount > 0 { lines.append(forgot) }
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }

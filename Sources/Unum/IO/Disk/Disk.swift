@@ -1,0 +1,178 @@
+// A node's disk. It joins three parts, and keeps their blocking calls away from the event loop:
+//
+//   StampFile      the store: the stamp and the votes. Only its failures are final.
+//   DataDirectory  the lock, and the files that the node can run without
+//   DiskProbe      a periodic test write
+//
+// One thread writes, syncs and checks the store. The node asks to store only one stamp at a time (see `PendingWrites`).
+// We rejected NIO's file system module, which costs a task and two thread hops for each write.
+//
+// If the store is no longer in its place, the directory may be another node's. So we then write no other file either.
+
+import NIOPosix
+import UnumCore
+import UnumSystem
+
+import protocol NIOCore.EventLoop
+import struct NIOCore.TimeAmount
+
+final class Disk: Sendable {
+  /// The `Settings.clusterIdentity`.
+  let cluster: String
+  /// The members that the previous process knew.
+  let lastSeen: [RememberedMember]
+  /// How many stored members were discarded because of `forgetsMembers`.
+  let forgottenMemberCount: Int
+  let directory: DataDirectory
+  let probe: DiskProbe
+  private let stampFile: StampFile
+  private let errors = TransientErrors()
+  private let thread = NIOThreadPool(numberOfThreads: 1)
+  /// Runs the periodic checks. They share `thread` with the writes, or they could see a half-written record.
+  private let checkWorker: BlockingWorker
+
+  /// Opens the store of this cluster, and creates the directory and the store if they do not exist. Blocks meanwhile.
+  /// - Parameter hasVoters: selects the advice in an error.
+  init(
+    _ directoryPath: String, cluster: String, hasVoters: Bool = false, forgetsMembers: Bool = false,
+    report: @escaping DataDirectory.ErrorReport = { _, _ in }
+  ) throws(StartError) {
+    self.cluster = cluster
+    directory = try DataDirectory(directoryPath, errors: errors, report: report)
+    do {
+      stampFile = try StampFile(in: directory, cluster: cluster, hasVoters: hasVoters, errors: errors)
+    } catch {
+      directory.unlock()
+      throw error
+    }
+    do {
+      forgottenMemberCount = forgetsMembers ? try directory.forgetMembers() : 0
+    } catch {
+      stampFile.close()
+      directory.unlock()
+      throw error
+    }
+    lastSeen = forgetsMembers ? [] : directory.loadMembers()
+    directory.storeClusterIdentity(cluster)
+    probe = DiskProbe(in: directory, errors: errors, mayWrite: { [stampFile] in stampFile.isInPlace })
+    checkWorker = BlockingWorker(submit: thread.submitIfActive)
+    thread.start()
+  }
+
+  /// The path of the store.
+  var path: String { stampFile.path }
+
+  /// What the store held at the start.
+  var restored: StampFile.Restored { stampFile.restored }
+
+  // MARK: Writing
+
+  /// Replaces the stamp on the disk, and the votes unless they are nil. Calls back from the disk's thread, with nil
+  /// after a success.
+  func store(
+    _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    completion: @escaping @Sendable (DiskError?) -> Void
+  ) {
+    thread.submitIfActive { [stampFile] in
+      do throws(DiskError) {
+        try stampFile.write(stamp, lineage, timeLeft: timeLeft, votes: votes)
+        completion(nil)
+      } catch {
+        completion(error)
+      }
+    }
+  }
+
+  /// Stores the members' addresses in the background.
+  func storeMembers(_ members: [RememberedMember]) {
+    thread.submitIfActive { [self] in
+      if stampFile.isInPlace { directory.storeMembers(members) }
+    }
+  }
+
+  /// Replaces an advisory file so that it survives a power cut, and returns whether it did. Blocks the caller.
+  func replace(_ name: String, with text: String) -> Bool {
+    guard stampFile.isInPlace else { return false }
+    return directory.replace(name, with: text)
+  }
+
+  // MARK: Health
+
+  /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread.
+  func check(onFailure: @escaping @Sendable (DiskError) -> Void) {
+    checkWorker.startIfIdle { [self] in
+      switch stampFile.check() {
+      case .intact: if directory.lacksClusterIdentity { directory.storeClusterIdentity(cluster) }
+      case .failed(let error): onFailure(error)
+      case .inconclusive: break  // `takeFault` reports the cause.
+      }
+    }
+  }
+
+  /// Whether the probe or the check fails or hangs, so that a write would probably do so too.
+  var isDegraded: Bool {
+    let isCheckFailing = errors[stampFile.path] != nil
+    return isCheckFailing || probe.isFailing || isHung
+  }
+
+  private var isHung: Bool { checkWorker.isHung || probe.isHung }
+
+  /// The transient fault, if there is one. An error that began and ended between two calls is returned once.
+  func takeFault(of nodeName: String) -> Alarm? {
+    let latestError = errors.takeLatest()
+    // A final failure has its own alarm.
+    guard !stampFile.hasFailed else { return nil }
+    guard let detail = currentFault ?? latestError else { return nil }
+    return Alarm(.diskDegraded, "\(nodeName) cannot use \(detail)")
+  }
+
+  private var currentFault: String? {
+    if let storeError = errors[stampFile.path] { return storeError }
+    if let otherError = errors.first { return otherError }
+    if isHung { return "\(directory.path): its disk has not answered for \(BlockingWorker.hangTimeout.formatted)" }
+    return nil
+  }
+
+  /// The disk's series of `/metrics`.
+  var metrics: [Metric] {
+    let help = "Latency of writing and syncing a stamp to disk."
+    return [Metric(name: "unum_disk_fsync_seconds", help: help, stampFile.syncLatencies)]
+  }
+
+  // MARK: Closing
+
+  /// Stores `latest`, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.
+  /// - Parameters:
+  ///   - timeLeft: the time left on the stamp's timer; nil for its whole duration.
+  ///   - beforeRelease: blocks until other threads are done with the directory.
+  func close(
+    with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop,
+    beforeRelease: @escaping @Sendable () -> Void = {}
+  ) async {
+    stampFile.stopRetrying()
+    let finished = Latch()
+    let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = finished.open() }
+    thread.submitIfActive { [self] in
+      if let latest, latest.stamp != stampFile.lastStamp {
+        try? stampFile.write(latest.stamp, latest.lineage, timeLeft: timeLeft, votes: nil)
+      }
+      beforeRelease()
+      stampFile.close()
+      directory.unlock()
+      finished.open()
+    }
+    await finished.wait()
+    timer.cancel()
+    thread.shutdownGracefully { _ in }
+  }
+}
+
+extension NIOThreadPool {
+  /// Queues a job, which is dropped if the pool shuts down first. The pool would call it as cancelled on another
+  /// thread, while the pool's own thread may still be writing the store.
+  fileprivate func submitIfActive(_ job: @escaping @Sendable () -> Void) {
+    submit { status in
+      if status == .active { job() }
+    }
+  }
+}

@@ -1,0 +1,56 @@
+// A periodic test write, which finds a disk that has turned read-only or hangs before a client's write does.
+//
+// `StampFile.check` only reads, so it misses those faults. The probe has its own file and thread, so its errors only
+// raise an alarm, and no write waits for it.
+
+import NIOConcurrencyHelpers
+import SystemPackage
+import UnumCore
+import UnumSystem
+
+/// Overwrites and syncs one block of the file `probe`.
+final class DiskProbe: Sendable {
+  /// The time between two probes. At this rate, probes write 12 MB a day. A shorter time would wear a memory card
+  /// sooner.
+  private static let interval: Duration = .seconds(30)
+
+  private let path: String
+  private let errors: TransientErrors
+  private let mayWrite: @Sendable () -> Bool
+  private let worker = BlockingWorker()
+  /// When the last probe began. The node's start counts as a probe, because it writes and syncs the store.
+  private let lastStart = NIOLockedValueBox(Instant.sinceBoot)
+
+  /// - Parameter mayWrite: whether the directory is still this node's. It is called on the probe's thread.
+  init(in directory: DataDirectory, errors: TransientErrors, mayWrite: @escaping @Sendable () -> Bool) {
+    path = directory.path(of: "probe")
+    self.errors = errors
+    self.mayWrite = mayWrite
+  }
+
+  /// Whether the last probe has failed.
+  var isFailing: Bool { errors[path] != nil }
+
+  var isHung: Bool { worker.isHung }
+
+  /// Starts a probe if one is due, or if the last one failed.
+  func startIfDue(at now: Instant) {
+    let dueAt = lastStart.withLockedValue { $0 + Self.interval }
+    guard now >= dueAt || isFailing else { return }
+    worker.startIfIdle { [self] in
+      lastStart.withLockedValue { $0 = now }
+      guard mayWrite() else { return }
+      errors.track(path) { try writeBlock() }
+    }
+  }
+
+  private func writeBlock() throws {
+    // Open the file anew for each probe, because its ownership is checked only on opening.
+    let file = try FileDescriptor.openPrivate(path, creates: true)
+    try file.closeAfter {
+      // Write a random byte other than zero, because some file systems skip a block that is unchanged or all zeros.
+      try file.overwrite([UInt8](repeating: UInt8.random(in: 1...255), count: DiskFormat.blockSize), at: 0)
+      try file.sync()
+    }
+  }
+}
