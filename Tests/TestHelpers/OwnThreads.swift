@@ -1,7 +1,8 @@
-// Threads of their own for tests that wait for sockets and processes, and for those that simulate clusters.
+// Separate threads for tests that wait for sockets and processes, and for tests that simulate clusters.
 //
-// Otherwise all tests share as many threads as the machine has cores, and those that compute keep a test of the server
-// from its next step for minutes. Rejected: a low priority for the simulations, which starves them on a busy machine.
+// By default, Swift Testing starts all tests at once, on as many threads as the machine has cores. Simulations would
+// then delay each step of a server's test for minutes, and the tests with sockets would use up the open files.
+// Rejected: a low priority for the simulations, which starves them on a busy machine.
 
 import Dispatch
 import Foundation
@@ -10,20 +11,32 @@ package import Testing
 
 /// Runs the tests of a suite on threads that no others use.
 package struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
+  /// `swift test` may have only 2,048 open files, and a test with a few nodes and clients needs some dozens.
+  fileprivate static let socketTestLimit = ConcurrencyLimit(16)
+  /// Whether the test is in a scope of this trait already, because it has the trait from more than one place.
+  @TaskLocal private static var isInScope = false
+
   fileprivate let threads: Threads
+  fileprivate var limit = ConcurrencyLimit(.max)
 
   package var isRecursive: Bool { true }
 
   package func provideScope(
     for test: Test, testCase: Test.Case?, performing function: @concurrent @Sendable () async throws -> Void
   ) async throws {
-    try await withTaskExecutorPreference(threads) { try await function() }
+    // Tests that hold one slot and wait for a second could block each other for ever.
+    guard !Self.isInScope else { return try await function() }
+    try await withTaskExecutorPreference(threads) {
+      try await limit.withSlot {
+        try await Self.$isInScope.withValue(true) { try await function() }
+      }
+    }
   }
 }
 
 extension Trait where Self == OwnThreads {
-  /// For tests with sockets and processes, which mostly wait.
-  package static var ownThreads: Self { OwnThreads(threads: .sockets) }
+  /// For tests with sockets and processes, which mostly wait. Only a bounded number of them run at once.
+  package static var ownThreads: Self { OwnThreads(threads: .sockets, limit: OwnThreads.socketTestLimit) }
   /// For tests that compute for seconds.
   package static var simulationThreads: Self { OwnThreads(threads: .simulations) }
 }
@@ -31,15 +44,15 @@ extension Trait where Self == OwnThreads {
 /// Some threads that take jobs from one queue.
 private final class Threads: TaskExecutor {
   /// More than there are cores, because some of these tests compute for a second.
-  static let sockets = Threads(4)
-  static let simulations = Threads(ProcessInfo.processInfo.activeProcessorCount)
+  static let sockets = Threads(count: 4)
+  static let simulations = Threads(count: ProcessInfo.processInfo.activeProcessorCount)
 
-  /// ThreadSanitizer does not see all of the standard library's `Mutex`.
+  /// This is NIO's lock, because ThreadSanitizer reports false races with the standard library's `Mutex`.
   private let jobs = NIOLockedValueBox<[UnownedJob]>([])
-  private let count = DispatchSemaphore(value: 0)
+  private let jobCount = DispatchSemaphore(value: 0)
 
-  init(_ number: Int) {
-    for _ in 0..<number {
+  init(count: Int) {
+    for _ in 0..<count {
       Thread.detachNewThread { [self] in
         while true { runNext() }
       }
@@ -49,11 +62,11 @@ private final class Threads: TaskExecutor {
   func enqueue(_ job: consuming ExecutorJob) {
     let job = UnownedJob(job)
     jobs.withLockedValue { $0.append(job) }
-    count.signal()
+    jobCount.signal()
   }
 
   private func runNext() {
-    count.wait()
+    jobCount.wait()
     let job = jobs.withLockedValue { $0.removeFirst() }
     unsafe job.runSynchronously(on: asUnownedTaskExecutor())
   }
