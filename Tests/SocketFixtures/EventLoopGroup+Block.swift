@@ -4,13 +4,13 @@ package import NIOCore
 extension EventLoopGroup {
   /// Blocks the group's only loop, as if its process hung, until the returned semaphore gets a signal.
   package func block() async -> DispatchSemaphore {
-    let end = DispatchSemaphore(value: 0)
-    await withCheckedContinuation { isBlocked in
+    let release = DispatchSemaphore(value: 0)
+    await withCheckedContinuation { continuation in
       next().execute {
-        isBlocked.resume()
-        end.wait()
+        continuation.resume()
+        release.wait()
       }
     }
-    return end
+    return release
   }
 }

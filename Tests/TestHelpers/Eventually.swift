@@ -10,17 +10,17 @@ package struct Missed: Error, CustomStringConvertible {
 }
 
 /// Waits until there is a value, and fails at a deadline.
-package func waitFor<Value>(_ what: String, within limit: Duration = .seconds(90), _ look: () async throws -> Value?)
+package func waitFor<Value>(_ what: String, within limit: Duration = .seconds(90), _ poll: () async throws -> Value?)
   async throws -> Value
 {
-  var left = limit
+  var timeLeft = limit
   repeat {
-    if let value = try await look() { return value }
-    let looked = ContinuousClock.now
+    if let value = try await poll() { return value }
+    let sleepStart = ContinuousClock.now
     try await Task.sleep(for: .milliseconds(20))
-    // At most a tenth of a second counts, because tests that compute may keep this one from looking at all.
-    left -= min(ContinuousClock.now - looked, .milliseconds(100))
-  } while left > .zero
+    // Count at most a tenth of a second for each sleep, so that a pause of this test does not use up its time.
+    timeLeft -= min(ContinuousClock.now - sleepStart, .milliseconds(100))
+  } while timeLeft > .zero
   throw Missed("not within \(limit): \(what)")
 }
 
