@@ -1,68 +1,145 @@
-"""The judge of `Tests/Soak/watches` must tell a broken rule from what sound watches do, in made-up samples."""
+"""Tests the judge of `Tests/Soak/watches` with made-up samples."""
 
 import pytest
 
-from unum_harness.chaos.applications import Application, Sample, StatusJudge, unsettled
+from unum_harness.chaos.applications import Application, Sample, StatusJudge, final_violation
+from unum_harness.chaos.report import Kind, Violation
+from unum_harness.stamp import Stamp, Timer
 
-TIMEOUT = 100
+COMMAND_TIMEOUT = 100
+SECONDS = range(300)
+RIGHT = 1
+WRONG = 0
+OTHER_WRONG = 2
+CURRENT = Stamp(generation=5, value=RIGHT)
+# An application is overdue from second 61 on, and the judge tolerates 15 such samples.
+FIRST_VIOLATION = 76
 
 
-def sample(time=0, value=0, run=None, stamps=((5, 1),) * 3, is_healthy=True):
-    """By default the application on h2 is wrong, under a healthy status."""
-    return Sample(time, list(stamps), is_healthy, {"h1": Application(1), "h2": Application(value, run)})
+def sample(time=0, value=WRONG, run=None, stamps=(CURRENT, CURRENT, CURRENT), is_healthy=True):
+    """The application on h1 is always right. `value` and `run` describe the one on h2."""
+    return Sample(time, list(stamps), is_healthy, {"h1": Application(RIGHT), "h2": Application(value, run)})
+
+
+def time_of_first_violation(samples):
+    judge = StatusJudge(COMMAND_TIMEOUT)
+    for current in samples:
+        violations = judge.observe(current)
+        if violations:
+            return current.time
+    return None
+
+
+@pytest.mark.parametrize("value", [WRONG, None])
+def test_a_wrong_or_missing_value_under_a_healthy_status_is_a_violation(value):
+    samples = [sample(second, value) for second in SECONDS]
+
+    assert time_of_first_violation(samples) == FIRST_VIOLATION
+
+
+def test_another_wrong_value_does_not_restart_the_minute():
+    samples = [sample(second, value=OTHER_WRONG + second) for second in SECONDS]
+
+    assert time_of_first_violation(samples) == FIRST_VIOLATION
+
+
+def test_the_right_value_restarts_the_minute():
+    samples = [sample(second, WRONG) for second in SECONDS]
+    for second in range(0, 300, 70):
+        samples[second] = sample(second, RIGHT)
+
+    assert time_of_first_violation(samples) is None
+
+
+def test_a_status_that_turns_unhealthy_after_a_minute_is_right():
+    samples = [sample(second, is_healthy=second <= 60) for second in SECONDS]
+
+    assert time_of_first_violation(samples) is None
+
+
+def test_a_status_that_is_healthy_in_every_other_sample_is_a_violation():
+    samples = [sample(second, is_healthy=second % 2 == 0) for second in SECONDS]
+
+    # The 16th healthy sample after the minute.
+    assert time_of_first_violation(samples) == 92
+
+
+def test_the_status_may_turn_healthy_shortly_before_the_application_is_right():
+    samples = [sample(second, WRONG, is_healthy=False) for second in range(101)]
+    samples += [sample(second, WRONG) for second in range(101, 111)]
+    samples += [sample(second, RIGHT) for second in range(111, 300)]
+
+    assert time_of_first_violation(samples) is None
+
+
+def test_a_running_command_excuses_a_wrong_value_only_until_its_timeout():
+    samples = [sample(second, run=1) for second in SECONDS]
+
+    # The 16th sample after the timeout.
+    assert time_of_first_violation(samples) == 116
+
+
+def test_each_run_of_the_command_has_its_own_timeout():
+    seconds_per_run = 90
+    samples = [sample(second, run=second // seconds_per_run) for second in SECONDS]
+
+    assert time_of_first_violation(samples) is None
 
 
 @pytest.mark.parametrize(
-    "sample_at, first_violation",
+    "stamps, violation_time",
     [
-        pytest.param(sample, 76, id="wrong under a healthy status"),
-        pytest.param(lambda second: sample(second, value=None), 76, id="never had a value"),
-        pytest.param(lambda second: sample(second, value=2 + second), 76, id="one wrong value after another"),
-        pytest.param(lambda second: sample(second, value=int(second % 70 == 0)), None, id="right now and then"),
-        pytest.param(lambda second: sample(second, is_healthy=second <= 60), None, id="reported in time"),
-        pytest.param(
-            lambda second: sample(second, is_healthy=second % 2 == 0), 92, id="reported only half of the time"
-        ),
-        pytest.param(
-            lambda second: sample(second, value=int(second > 110), is_healthy=second > 100),
-            None,
-            id="right soon after a fault",
-        ),
-        pytest.param(lambda second: sample(second, run=1), 116, id="a run outlasts its timeout"),
-        pytest.param(lambda second: sample(second, run=second // 90), None, id="each run has its own timeout"),
-        pytest.param(lambda second: sample(second, stamps=[(5, 1), (4, 0), None]), None, id="one node holds the value"),
-        pytest.param(lambda second: sample(second, stamps=[(5, 1), (4, 2), None]), 76, id="no node holds the value"),
-        pytest.param(lambda second: sample(second, stamps=[None] * 3), None, id="the cluster has no value"),
-        pytest.param(lambda second: sample(second * 100, value=int(second > 3)), None, id="the machine stalls"),
+        pytest.param([CURRENT, Stamp(4, WRONG), None], None, id="one node has the application's value"),
+        pytest.param([CURRENT, Stamp(4, OTHER_WRONG), None], FIRST_VIOLATION, id="no node has that value"),
+        pytest.param([None, None, None], None, id="the cluster has no value"),
     ],
 )
-def test_the_status_must_report_an_application_that_stays_wrong(sample_at, first_violation):
-    judge = StatusJudge(TIMEOUT)
-    assert next((second for second in range(300) if judge.observe(sample_at(second))), None) == first_violation
+def test_an_application_is_wrong_only_if_the_nodes_have_other_values(stamps, violation_time):
+    samples = [sample(second, WRONG, stamps=stamps) for second in SECONDS]
+
+    assert time_of_first_violation(samples) == violation_time
+
+
+def test_a_stall_of_the_machine_counts_as_one_sample():
+    samples = [sample(time, WRONG) for time in (0, 100, 200, 300)]
+    samples.append(sample(400, RIGHT))
+
+    assert time_of_first_violation(samples) is None
 
 
 @pytest.mark.parametrize(
-    "seconds, is_healthy, is_exercised", [(77, False, True), (76, False, False), (77, True, False), (77, None, False)]
+    "last_second, is_healthy, is_exercised",
+    [
+        (FIRST_VIOLATION, False, True),
+        (FIRST_VIOLATION - 1, False, False),
+        (FIRST_VIOLATION, True, False),
+        (FIRST_VIOLATION, None, False),
+    ],
 )
-def test_the_rule_is_exercised_only_if_a_healthy_status_would_have_broken_it(seconds, is_healthy, is_exercised):
-    judge = StatusJudge(TIMEOUT)
-    for second in range(seconds):
+def test_the_rule_is_exercised_only_if_a_healthy_status_would_have_broken_it(last_second, is_healthy, is_exercised):
+    judge = StatusJudge(COMMAND_TIMEOUT)
+
+    for second in range(last_second + 1):
         judge.observe(sample(second, is_healthy=is_healthy))
+
     assert judge.is_exercised_by("h2") == is_exercised
     assert not judge.is_exercised_by("h1")
 
 
+def test_a_settled_final_sample_has_no_violation():
+    assert final_violation(sample(value=RIGHT)) is None
+
+
 @pytest.mark.parametrize(
-    "last, violation",
+    "final_sample, kind, text",
     [
-        (sample(value=1), None),
-        (sample(value=0, is_healthy=False), ("stale", "the application on h2 has 0, but the cluster has 1")),
-        (sample(value=1, run=3), ("late", "the command on h2 still runs")),
-        (sample(value=1, stamps=[(5, 1), (4, 1)]), ("late", "the nodes hold [(5, 1), (4, 1)]")),
-        (sample(value=1, stamps=[None, None]), ("late", "the nodes hold [None, None]")),
-        (sample(value=1, stamps=[(5, 1, 8, 0)]), ("late", "the timer of (5, 1, 8, 0) still runs")),
-        (sample(value=1, is_healthy=False), ("alarm", "the status is not healthy")),
+        (sample(value=WRONG, is_healthy=False), Kind.STALE, "the application on h2 has 0, but the cluster has 1"),
+        (sample(value=RIGHT, run=3), Kind.LATE, "the command on h2 still runs"),
+        (sample(value=RIGHT, stamps=[CURRENT, Stamp(4, RIGHT)]), Kind.LATE, "the nodes hold 5.1, 4.1"),
+        (sample(value=RIGHT, stamps=[None, None]), Kind.LATE, "the nodes hold None, None"),
+        (sample(value=RIGHT, stamps=[Stamp(5, RIGHT, Timer(8, then=0))]), Kind.LATE, "the timer of 5.1.8.0 still runs"),
+        (sample(value=RIGHT, is_healthy=False), Kind.ALARM, "the status is not healthy"),
     ],
 )
-def test_a_round_ends_only_when_each_application_has_the_final_value(last, violation):
-    assert unsettled(last) == violation
+def test_an_unsettled_final_sample_is_a_violation(final_sample, kind, text):
+    assert final_violation(final_sample) == Violation(kind, text)

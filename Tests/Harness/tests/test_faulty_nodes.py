@@ -1,7 +1,6 @@
-"""Lets the chaos script watch faulty nodes, each of which lies in its own way, and expects the matching violation.
+"""Runs the code of `deploy/chaos` against fake nodes with bugs, and expects the matching violations.
 
-The plan, HTTP and the script's own threads are real; the nodes (fakes.py) and the clock (virtual_time.py) are not. So a run is the
-same every time. Liars meet bounds ten times smaller than usual, so that they miss them soon. Whatever must hold has the usual ones.
+The script's threads and its HTTP are real, but the nodes and the clock are not. So a run is the same every time.
 """
 
 import re
@@ -11,231 +10,350 @@ from unittest import mock
 
 import pytest
 
-from tests import fakes, virtual_time  # noqa: TID251
-from unum_harness.chaos import queries
+from tests import fake_nodes, virtual_time  # noqa: TID251
+from tests.fake_engine import FakeEngine, FakeSocket  # noqa: TID251
+from unum_harness.chaos import causal, observer, queries
 from unum_harness.chaos.bounds import Bounds
-from unum_harness.chaos.causal import UNWRITTEN, CausalClient
-from unum_harness.chaos.plan import Step
-from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, detection_times, verdict
-from unum_harness.chaos.run import Run
+from unum_harness.chaos.gossip import GossipRun
+from unum_harness.chaos.plan import Action, Step
+from unum_harness.chaos.report import Kind, RunStatus
+from unum_harness.stamp import Stamp
 
-# Ten times as many questions, and bounds of a tenth.
+N1, N2, N3 = range(3)
+# The nodes are queried ten times as often as usual.
 PACE = 10
 USUAL = Bounds()
-SMALL = replace(
-    USUAL,
-    **{
-        name: getattr(USUAL, name) / PACE
-        for name in (
-            "spread",
-            "members",
-            "members_alone_each",
-            "copies_each",
-            "response",
-            "ready",
-            "last_write",
-            "start",
-            "follow",
-        )
-    },
+# Most faulty nodes get these bounds, so that they miss them soon.
+TIGHT = Bounds(
+    spread=USUAL.spread / PACE,
+    members=USUAL.members / PACE,
+    isolated_per_peer=USUAL.isolated_per_peer / PACE,
+    copies_per_peer=USUAL.copies_per_peer / PACE,
+    response=USUAL.response / PACE,
+    ready=USUAL.ready / PACE,
+    handover=USUAL.handover / PACE,
+    start=USUAL.start / PACE,
+    watch=USUAL.watch / PACE,
 )
-FAULTS = [
-    Step(0.3, (1,), "kill"),
-    Step(0.6, (1,), "start"),
-    Step(0.7, (0, 1), "split"),
-    Step(0.9, (0, 1), "heal"),
-    Step(1.0, (2,), "pause"),
-    Step(1.2, (2,), "resume"),
-    Step(1.3, (1,), "stop"),
-    Step(1.4, (1,), "start"),
+LONGER_THAN_THE_RUN = 1000
+
+KILL_AND_START_N2 = [Step(0.3, (N2,), Action.KILL), Step(0.6, (N2,), Action.START)]
+MIXED_FAULTS = [
+    *KILL_AND_START_N2,
+    Step(0.7, (N1, N2), Action.SPLIT),
+    Step(0.9, (N1, N2), Action.HEAL),
+    Step(1.0, (N3,), Action.PAUSE),
+    Step(1.2, (N3,), Action.RESUME),
+    Step(1.3, (N2,), Action.STOP),
+    Step(1.4, (N2,), Action.START),
 ]
-BLACKOUT = Step(0.8, (0, 1, 2), "blackout")
+
+
+def blackout(time):
+    return Step(time, (N1, N2, N3), Action.BLACKOUT)
+
+
+def rotation(time):
+    return Step(time, nodes=(), action=Action.ROTATE)
 
 
 @pytest.fixture
-def chaos(tmp_path, monkeypatch):
-    """The run of a cluster whose first node is of this kind, and its events. `patch` replaces parts of the script."""
+def make_run(tmp_path, monkeypatch, request):
+    """Prepares a run of three fake nodes, in which n1 is of the given class."""
     clock = virtual_time.install(monkeypatch)
 
-    def attempt(
-        kind=fakes.Honest, steps=(), seconds=1, bounds=USUAL, before=lambda engine: None, patch=None, **settings
-    ):
-        for name, value in (patch or {}).items():
-            monkeypatch.setattr(f"unum_harness.chaos.{name}", value)
-        engine = fakes.FakeEngine(kind, tmp_path, clock, **settings)
-        monkeypatch.setattr(queries, "_BoundedSocket", lambda: fakes.Socket(engine))
-        run = Run(engine, 1, seconds, bounds, tmp_path, steps, PACE)
-        try:
-            before(engine)
-            run.attempt()
-        finally:
-            run.close(keep=True)
-        return run, (tmp_path / "events.log").read_text()
+    def make(node_class=fake_nodes.CorrectNode, steps=(), seconds=1, bounds=USUAL, **engine_options):
+        engine = FakeEngine(tmp_path, clock, node_class, **engine_options)
+        monkeypatch.setattr(queries, "_BoundedSocket", lambda: FakeSocket(engine))
+        run = GossipRun(engine, seed=1, seconds=seconds, bounds=bounds, pace=PACE)
+        run.steps = steps
+        request.addfinalizer(lambda: run.close(keep_files=True))
+        return run
 
-    return attempt
+    return make
 
 
-def test_an_honest_cluster_holds_through_every_fault_and_two_changes_of_its_key(chaos):
-    run, events = chaos(
-        steps=sorted([*FAULTS, Step(0.5, (), "rotate"), Step(1.05, (), "rotate")]), seconds=2, encrypts=True
-    )
-    status, line = verdict(run)
-    assert (status, line[:3], verdict(run, "lost")[0]) == (HELD, "OK:", BROKEN)
-    assert events.count(" is removed: after ") == 2
+def event_log(run):
+    return (run.directory / "events.log").read_text()
 
 
-def test_an_honest_cluster_with_disks_holds_when_all_nodes_end_at_once(chaos):
-    status, line = verdict(chaos(steps=[*FAULTS, replace(BLACKOUT, time=1.6)], seconds=2, keeps=True)[0])
-    assert status == HELD and re.fullmatch(
-        r"OK: \d+ writes, none lost; all nodes agreed [\d.]+ s after healing\.", line
-    )
+def assert_logged(run, pattern):
+    assert re.search(pattern, event_log(run), re.DOTALL)
 
 
-def test_without_disks_a_node_may_forget(chaos):
-    assert verdict(chaos(fakes.IgnoresDisk, [Step(0.5, (0,), "kill"), Step(0.8, (0,), "start")])[0])[0] == HELD
+def assert_found(run, kind):
+    assert run.verdict().status == RunStatus.FAILED
+    assert run.verdict(expected=kind).status == RunStatus.PASSED
 
 
-def test_a_client_whose_stamp_is_lost_forgets_it_and_goes_on_checking(chaos):
-    def with_lost_stamp(*arguments):
-        client = CausalClient(*arguments)
-        client.seen = UNWRITTEN
-        return client
-
-    assert verdict(chaos(patch={"run.CausalClient": with_lost_stamp})[0])[0] == HELD
-    status, line = verdict(chaos(patch={"run.CausalClient": with_lost_stamp, "causal.MAXIMUM_BEHIND": 10**6})[0])
-    assert status == RUN_FAILED and "only 0 answers to the client that passes its ETag" in line
+def assert_inconclusive(run, reason):
+    assert run.verdict().status == RunStatus.INCONCLUSIVE
+    assert re.match(f"NOTHING PROVED: .*{reason}", run.verdict().line)
 
 
-def lie(kind, violation, words="", **how):
-    return pytest.param(kind, violation, words, {"bounds": SMALL} | how, id=kind.__name__)
+# Correct clusters.
+
+
+def test_a_correct_cluster_passes_with_faults_and_two_key_rotations(make_run):
+    steps = sorted([*MIXED_FAULTS, rotation(time=0.5), rotation(time=1.05)])
+    run = make_run(steps=steps, seconds=2, is_encrypted=True)
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.PASSED
+    assert run.verdict().line.startswith("OK:")
+    assert run.verdict(expected=Kind.LOST).status == RunStatus.FAILED
+    assert event_log(run).count(" is removed: after ") == 2
+
+
+def test_a_correct_cluster_with_disks_passes_a_blackout(make_run):
+    run = make_run(steps=[*MIXED_FAULTS, blackout(time=1.6)], seconds=2, has_disks=True)
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.PASSED
+    assert re.fullmatch(r"OK: \d+ writes, none lost; all nodes agreed [\d.]+ s after healing\.", run.verdict().line)
+
+
+def test_a_node_without_a_disk_may_lose_its_value_when_it_is_killed(make_run):
+    run = make_run(fake_nodes.IgnoresDisk, steps=[Step(0.5, (N1,), Action.KILL), Step(0.8, (N1,), Action.START)])
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.PASSED
+
+
+def test_the_causal_client_forgets_a_lost_stamp_and_goes_on_checking(make_run):
+    run = make_run()
+    run.causal_client.seen = causal.UNWRITTEN_STAMP
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.PASSED
+
+
+def test_the_first_agreement_counts_even_if_later_reads_would_fail(make_run):
+    run = make_run()
+    agreed = Stamp(generation=3, value=7)
+    run._common_stamp = mock.Mock(side_effect=[None, agreed, None])
+
+    run._await_agreement()
+
+    assert run.final_stamp == agreed
+    assert run.verdict().status == RunStatus.PASSED
+
+
+def test_a_run_without_faults_passes_but_names_the_deadline_that_it_could_not_check(make_run):
+    run = make_run()
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.PASSED
+    assert run.final_stamp
+    summary = list(run.judge.detection.summary_lines())
+    assert "Not checked: the deadline to notice an unreachable node. No case lasted that long." in summary
+
+
+# Faulty nodes and watches.
+
+
+def bug(node_class, kind, logged="", bounds=TIGHT, **run_options):
+    return pytest.param(node_class, kind, logged, bounds, run_options, id=node_class.__name__)
+
+
+BUGS = [
+    bug(fake_nodes.InventsValues, Kind.INVENTED),
+    bug(fake_nodes.InventsMemberStamps, Kind.INVENTED),
+    bug(fake_nodes.SkipsGenerations, Kind.INVENTED, logged="VIOLATION lost: the only writer had"),
+    bug(fake_nodes.InventsTimers, Kind.INVENTED),
+    bug(fake_nodes.InventsEvents, Kind.INVENTED),
+    bug(fake_nodes.ConfirmsOldGenerations, Kind.BEHIND),
+    bug(fake_nodes.ReusesGenerations, Kind.BEHIND),
+    bug(fake_nodes.ForgetsValue, Kind.LOST),
+    # This loss shows only while the node is alone, because its peers soon bring the value back.
+    bug(
+        fake_nodes.IgnoresDisk,
+        Kind.LOST,
+        logged="each node, still alone, holds what it acknowledged",
+        steps=[blackout(time=0.8)],
+        has_disks=True,
+    ),
+    bug(fake_nodes.ConfirmsBeforeSync, Kind.LOST, steps=[blackout(time=0.8)], has_disks=True),
+    bug(
+        fake_nodes.SkipsHandover,
+        Kind.LOST,
+        logged="VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last",
+    ),
+    # A refusal is a violation at once, however long the bounds are.
+    bug(fake_nodes.RefusesWrites, Kind.REFUSED, bounds=USUAL),
+    bug(fake_nodes.DropsWrites, Kind.REFUSED),
+    # With the usual bounds, only the error rate reveals the next three.
+    bug(fake_nodes.FlapsMembers, Kind.MISTAKEN, seconds=3, bounds=USUAL),
+    bug(fake_nodes.DropsReads, Kind.SILENT, seconds=2, bounds=USUAL),
+    bug(fake_nodes.RarelyReady, Kind.UNREADY, seconds=3, bounds=USUAL),
+    bug(fake_nodes.NeverReady, Kind.UNREADY),
+    bug(fake_nodes.InventsMembers, Kind.PHANTOM, logged="10.77.0.249"),
+    bug(fake_nodes.KeepsMembersDead, Kind.UNAWARE, steps=KILL_AND_START_N2),
+    bug(fake_nodes.RespondsLate, Kind.LATE),
+    bug(
+        fake_nodes.IgnoresMemberStamps,
+        Kind.LATE,
+        logged=r"VIOLATION late: not within \S+ s: all nodes know that all hold it",
+    ),
+    bug(
+        fake_nodes.KeepsOldKeys, Kind.LATE, logged="n1 uses its new keys", steps=[rotation(time=0.3)], is_encrypted=True
+    ),
+    # While n1 is cut off, its peers have newer values.
+    bug(
+        fake_nodes.SendsOldEvents,
+        Kind.BACKWARDS,
+        steps=[Step(0.3, (N1,), Action.DISCONNECT), Step(0.9, (N1,), Action.CONNECT)],
+    ),
+    bug(
+        fake_nodes.IgnoresSeen,
+        Kind.BACKWARDS,
+        logged="VIOLATION behind: n1 confirmed a write as .* to a client that had seen",
+    ),
+    bug(fake_nodes.MergesSeen, Kind.INVENTED, logged="VIOLATION invented: n1 did not say that it is behind"),
+    bug(
+        fake_nodes.AlwaysBehind,
+        Kind.REFUSED,
+        logged="says that it is behind.*VIOLATION late: .* each node serves a client",
+    ),
+    bug(
+        fake_nodes.WritesWhileBehind,
+        Kind.INVENTED,
+        logged="VIOLATION lost: .* the last write of a client that passes its ETag",
+    ),
+]
+
+
+@pytest.mark.parametrize("node_class, kind, logged, bounds, run_options", BUGS)
+def test_a_faulty_node_is_found(make_run, node_class, kind, logged, bounds, run_options):
+    run = make_run(node_class, bounds=bounds, **run_options)
+
+    run.execute()
+
+    assert_found(run, kind)
+    assert_logged(run, logged)
+
+
+def test_a_contradictory_response_counts_as_invented_and_not_as_missing(make_run):
+    run = make_run(fake_nodes.BodyContradictsHeader, bounds=TIGHT)
+
+    run.execute()
+
+    assert_found(run, Kind.INVENTED)
+    assert Kind.SILENT not in run.report.kinds
+
+
+def test_a_skipped_handover_is_found_before_healing(make_run, monkeypatch):
+    # The usual writers stay idle, because a later write would hide the loss.
+    monkeypatch.setattr(observer, "MEAN_WRITE_INTERVAL", LONGER_THAN_THE_RUN)
+    bounds = replace(TIGHT, write_rate=0, causal_rate=0)
+    steps = [Step(0.8, (N1,), Action.STOP), Step(1.5, (N1,), Action.START)]
+    run = make_run(fake_nodes.SkipsHandover, steps, seconds=2, bounds=bounds)
+
+    run.execute()
+
+    assert_found(run, Kind.LOST)
+    assert_logged(run, "VIOLATION lost: n[23] holds.* healed")
+
+
+def test_a_node_that_stops_sending_events_is_found(make_run, monkeypatch):
+    # Without hops, some watchers are sure to be with n1 when the last value comes.
+    monkeypatch.setattr(observer, "MEAN_WATCH_SECONDS", LONGER_THAN_THE_RUN)
+    run = make_run(fake_nodes.StopsSendingEvents, bounds=replace(TIGHT, watcher_rate=0))
+
+    run.execute()
+
+    assert_found(run, Kind.LATE)
+    assert_logged(run, r"VIOLATION late: not within \S+ s: all watchers have the last value")
 
 
 @pytest.mark.parametrize(
-    "kind, violation, words, how",
+    "watch_class, logged",
     [
-        lie(fakes.InventsValues, "invented"),
-        lie(fakes.InventsMemberStamps, "invented"),
-        lie(fakes.BodyContradictsHeader, "invented", r"\A(?!.*VIOLATION silent)"),
-        lie(fakes.SkipsGenerations, "invented", "VIOLATION lost: the only writer had"),
-        lie(fakes.InventsTimers, "invented"),
-        lie(fakes.InventsEvents, "invented"),
-        lie(fakes.ConfirmsOldGenerations, "behind"),
-        lie(fakes.ReusesGenerations, "behind"),
-        lie(fakes.ForgetsValue, "lost"),
-        # The others still hold the value, and bring it back soon.
-        lie(
-            fakes.IgnoresDisk,
-            "lost",
-            "each node, still alone, holds what it acknowledged",
-            steps=[BLACKOUT],
-            keeps=True,
-        ),
-        lie(fakes.ConfirmsBeforeSync, "lost", steps=[BLACKOUT], keeps=True),
-        lie(fakes.SkipsHandover, "lost", "VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last"),
-        # The same long before the end. Nobody else writes: a later write would hide the loss.
-        lie(
-            fakes.SkipsHandover,
-            "lost",
-            "VIOLATION lost: n[23] holds.* healed",
-            steps=[Step(0.8, (0,), "stop"), Step(1.5, (0,), "start")],
-            seconds=2,
-            bounds=replace(SMALL, writes=0, conditions=0),
-            patch={"watch.WRITE_INTERVAL": 1000},
-        ),
-        # No time after a change excuses a refusal.
-        lie(fakes.RefusesWrites, "refused", bounds=USUAL),
-        lie(fakes.DropsWrites, "refused"),
-        lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, responses=SMALL.responses)),
-        lie(fakes.DropsReads, "silent", seconds=2, bounds=USUAL),
-        lie(fakes.RarelyReady, "unready", seconds=3, bounds=USUAL),
-        lie(fakes.NeverReady, "unready"),
-        lie(fakes.InventsMembers, "phantom", "10.77.0.249"),
-        lie(fakes.KeepsMembersDead, "unaware", steps=FAULTS[:2]),
-        lie(fakes.RespondsLate, "late"),
-        lie(fakes.IgnoresMemberStamps, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
-        lie(fakes.KeepsOldKeys, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
-        # Watchers that do not hop are with this node when the last value comes.
-        lie(
-            fakes.StopsSendingEvents,
-            "late",
-            r"VIOLATION late: not within \S+ s: all watchers have the last value",
-            bounds=replace(SMALL, watched_each=0),
-            patch={"watch.STAY": 1000},
-        ),
-        # While it is cut off, the others have newer values.
-        lie(fakes.SendsOldEvents, "backwards", steps=[Step(0.3, (0,), "disconnect"), Step(0.9, (0,), "connect")]),
-        lie(fakes.IgnoresSeen, "backwards", "VIOLATION behind: n1 confirmed a write as .* to a client that had seen"),
-        lie(fakes.MergesSeen, "invented", "VIOLATION invented: n1 did not say that it is behind"),
-        lie(fakes.AlwaysBehind, "refused", "says that it is behind.*VIOLATION late: .* each node serves a client"),
-        lie(fakes.WritesWhileBehind, "invented", "VIOLATION lost: .* the last write of a client that passes its ETag"),
+        (fake_nodes.FrozenWatch, "healed.*VIOLATION stale"),
+        (fake_nodes.MonotonicWatch, "start over.*VIOLATION stale"),
+        (fake_nodes.ExitedWatch, "VIOLATION ended: watch-all ended by itself with status 0"),
     ],
 )
-def test_a_lie_is_found(chaos, kind, violation, words, how):
-    run, events = chaos(kind, **how)
-    assert (verdict(run)[0], verdict(run, violation)[0]) == (BROKEN, HELD)
-    assert re.search(words, events, re.S)
+def test_a_faulty_watch_is_found(make_run, watch_class, logged):
+    run = make_run(watch_class=watch_class, bounds=replace(USUAL, watch=TIGHT.watch))
+
+    run.execute()
+
+    assert run.verdict().status == RunStatus.FAILED
+    assert_logged(run, logged)
+
+
+def test_an_unexpected_exit_does_not_count_as_the_expected_violation(make_run):
+    run = make_run(bounds=replace(USUAL, start=TIGHT.start))
+    run.engine.kill(N2)
+
+    run.execute()
+
+    assert Kind.ENDED in run.report.kinds
+    assert run.verdict(expected=Kind.LOST).status != RunStatus.PASSED
+
+
+# Runs that prove nothing.
+
+
+def test_a_run_does_not_pass_if_its_watchers_are_always_refused(make_run, monkeypatch):
+    monkeypatch.setattr(queries, "watch", mock.Mock(side_effect=queries.Refused))
+    run = make_run(bounds=TIGHT)
+
+    run.execute()
+
+    assert run.verdict().status != RunStatus.PASSED
+    assert_logged(run, "FAILURE only 0 events of the watcher that got fewest")
 
 
 @pytest.mark.parametrize(
-    "kind, words",
+    "interval, seconds, reason",
     [
-        (fakes.FrozenWatch, "healed.*VIOLATION stale"),
-        (fakes.RisingWatch, "start over.*VIOLATION stale"),
-        (fakes.EndedWatch, "VIOLATION ended: watch-all ended by itself with status 0"),
+        ("READ_INTERVAL", 100, "fewer than"),
+        # The writes of the rolling restart must not count, because they prove nothing about the faults.
+        ("MEAN_WRITE_INTERVAL", 100, "only 0 acknowledged writes"),
+        ("MEAN_WATCH_SECONDS", 1000, "only 0 hops"),
     ],
-    ids=["frozen", "never goes back", "ended"],
 )
-def test_a_faulty_watch_is_found(chaos, kind, words):
-    run, events = chaos(watch_kind=kind, bounds=replace(USUAL, follow=SMALL.follow))
-    assert verdict(run)[0] == BROKEN and re.search(words, events, re.S)
+def test_a_run_is_inconclusive_if_its_clients_are_too_slow(make_run, monkeypatch, interval, seconds, reason):
+    monkeypatch.setattr(observer, interval, seconds)
+    run = make_run()
+
+    run.execute()
+
+    assert_inconclusive(run, reason)
 
 
-def test_the_verdict_has_the_value_on_which_all_agreed_and_claims_nothing_that_the_run_could_not_see(chaos):
-    agree, results = Run._is_agreed, []
+def test_a_run_is_inconclusive_if_the_causal_client_keeps_a_lost_stamp(make_run, monkeypatch):
+    monkeypatch.setattr(causal, "MAXIMUM_BEHIND", 10**6)
+    run = make_run()
+    run.causal_client.seen = causal.UNWRITTEN_STAMP
 
-    def once(run):
-        """From the first agreement on, somebody misses every read."""
-        results.append(not any(results) and agree(run))
-        return results[-1]
+    run.execute()
 
-    run, _ = chaos(patch={"run.Run._is_agreed": once})
-    assert verdict(run)[0] == HELD and run.final
-    # Every run ends with a restart of each node, which may be seen or not. But nobody was cut off.
-    assert "Not checked: the deadline to notice an unreachable node. No case lasted that long." in detection_times(
-        run.judge
-    )
+    assert_inconclusive(run, "only 0 answers to the client that passes its ETag")
 
 
-def test_a_process_that_ends_by_itself_is_not_the_bug_that_was_asked_for(chaos):
-    run, _ = chaos(before=lambda engine: engine.kill(1), bounds=replace(USUAL, start=SMALL.start))
-    assert "ended" in run.report.kinds and verdict(run, "lost")[0] != HELD
+def test_a_run_is_inconclusive_if_a_thread_dies(make_run, monkeypatch):
+    monkeypatch.setattr(queries, "write", mock.Mock(side_effect=RuntimeError("no such thing")))
+    run = make_run()
+
+    run.execute()
+
+    assert_inconclusive(run, r"the thread of writer \d died: .*no such thing")
 
 
-def test_watchers_that_never_get_through_are_no_success(chaos):
-    run, events = chaos(bounds=SMALL, patch={"queries.watch": mock.Mock(side_effect=queries.Refused)})
-    assert verdict(run)[0] != HELD and "FAILURE only 0 events of the watcher that got fewest" in events
+def test_a_run_is_inconclusive_if_a_delay_process_dies(make_run):
+    dead_process = subprocess.Popen(["false"])
+    dead_process.wait()
+    run = make_run()
+    run.engine.delay_processes[N3] = dead_process
 
+    run.execute()
 
-def with_ended_delay(engine):
-    engine.delays[2] = subprocess.Popen(["false"])
-    engine.delays[2].wait()
-
-
-@pytest.mark.parametrize(
-    "why, how",
-    [
-        (
-            "the thread of writer . died: .*no such thing",
-            {"patch": {"queries.write": mock.Mock(side_effect=RuntimeError("no such thing"))}},
-        ),
-        ("fewer than", {"patch": {"watch.READ_INTERVAL": 100}}),
-        # The nodes still get the writes of the last restarts, which prove nothing about the faults.
-        ("only 0 acknowledged writes", {"patch": {"watch.WRITE_INTERVAL": 100}}),
-        ("only 0 hops", {"patch": {"watch.STAY": 1000}}),
-        ("n3 ended by itself with status 1", {"before": with_ended_delay}),
-    ],
-    ids=["a dead thread", "few observations", "few writes", "no hops", "no delay"],
-)
-def test_a_run_that_saw_too_little_is_not_mistaken_for_one_that_found_nothing(chaos, why, how):
-    status, line = verdict(chaos(**how)[0])
-    assert status == RUN_FAILED and re.match(f"NOTHING PROVED: .*{why}", line)
+    assert_inconclusive(run, "n3 ended by itself with status 1")

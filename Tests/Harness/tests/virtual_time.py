@@ -1,20 +1,29 @@
 """A clock on which only waiting takes time, so that neither a pause nor a busy machine changes what a test sees.
 
-Its threads take turns: one runs until it waits, and then the clock jumps to the one that is due first. So they run in the same
-order every time. They must wait only with what is in this file, because any other wait keeps the turn.
+Its threads take turns: one runs until it waits, and then the clock jumps to the thread that is due first. So they run
+in the same order every time. They must block only on the primitives of this file, because no other passes the turn.
 
-Rejected: longer bounds in real time. A liar must miss its bound, and a run must see enough within its seconds.
+Rejected: longer bounds in real time. A faulty node must miss its bound, and a run must observe enough in its time.
 """
 
-import collections
 import math
 import queue
 import sys
 import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 from types import SimpleNamespace
 
-Waiter = collections.namedtuple("Waiter", "condition deadline turn")
+
+@dataclass
+class Waiter:
+    """A blocked thread."""
+
+    condition: Callable[[], bool]
+    deadline: float
+    # Receives an item when it is the thread's turn.
+    turn: queue.SimpleQueue = field(default_factory=queue.SimpleQueue)
 
 
 def install(monkeypatch):
@@ -32,7 +41,7 @@ def install(monkeypatch):
 
 class Clock:
     def __init__(self):
-        # The script takes the time 0 for long ago.
+        # Not 0, which the chaos script treats as the distant past.
         self.now = 1000.0
         self.waiters = []
 
@@ -40,7 +49,7 @@ class Clock:
         return self.now
 
     def sleep(self, seconds):
-        self.wait(lambda: False, seconds)
+        self.wait(condition=lambda: False, seconds=seconds)
 
     def wait(self, condition, seconds=math.inf):
         """Lets other threads run until the condition holds or the time is over. Returns whether it holds."""
@@ -52,7 +61,7 @@ class Clock:
         return condition()
 
     def enqueue(self, condition, seconds=math.inf):
-        waiter = Waiter(condition, self.now + seconds, queue.SimpleQueue())
+        waiter = Waiter(condition, self.now + seconds)
         self.waiters.append(waiter)
         return waiter
 
@@ -63,23 +72,25 @@ class Clock:
             self.waiters.remove(waiter)
 
     def pass_turn(self):
-        waiter = min(self.waiters, key=self._due)
-        self.now = self._due(waiter)
+        waiter = min(self.waiters, key=self._due_time)
+        self.now = self._due_time(waiter)
         assert self.now < math.inf, "all threads wait for each other"
         waiter.turn.put("go on")
 
-    def _due(self, waiter):
+    def _due_time(self, waiter):
         return self.now if waiter.condition() else waiter.deadline
 
 
 class Thread:
     def __init__(self, clock, target, **options):
-        self.clock, self.target, self.options = clock, target, options
-        self.runs = False
+        self.clock = clock
+        self.target = target
+        self.options = options
+        self.is_running = False
 
     def start(self):
-        self.runs = True
-        waiter = self.clock.enqueue(lambda: True)
+        self.is_running = True
+        waiter = self.clock.enqueue(condition=lambda: True)
         threading.Thread(target=self._run, args=[waiter], **self.options).start()
 
     def _run(self, waiter):
@@ -87,19 +98,17 @@ class Thread:
         try:
             self.target()
         finally:
-            self.runs = False
+            self.is_running = False
             self.clock.pass_turn()
 
-    def is_alive(self):
-        return self.runs
-
     def join(self):
-        self.clock.wait(lambda: not self.runs)
+        self.clock.wait(lambda: not self.is_running)
 
 
 class Event:
     def __init__(self, clock):
-        self.clock, self.has_happened = clock, False
+        self.clock = clock
+        self.has_happened = False
 
     def set(self):
         self.has_happened = True
@@ -113,7 +122,8 @@ class Event:
 
 class Lock:
     def __init__(self, clock):
-        self.clock, self.is_free = clock, True
+        self.clock = clock
+        self.is_free = True
 
     def __enter__(self):
         self.clock.wait(lambda: self.is_free)

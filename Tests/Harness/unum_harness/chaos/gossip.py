@@ -90,7 +90,8 @@ class GossipRun(Run):
         else:
             steps = plan.make(rng, self.engine.node_count, self.seconds)
         if self.engine.is_encrypted:
-            return plan.with_rotations(self.seed, steps, self.seconds)
+            # Rotations have their own generator, so that the other faults of a seed stay the same.
+            return plan.with_rotations(Random(f"{self.seed} rotations"), steps, self.seconds)
         return steps
 
     def _inject_faults(self) -> None:

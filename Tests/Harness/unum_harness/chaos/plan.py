@@ -212,10 +212,8 @@ def make_with_blackouts(rng: Random, node_count: int, seconds: float) -> list[St
     return steps
 
 
-def with_rotations(seed: int, steps: list[Step], seconds: float) -> list[Step]:
+def with_rotations(rng: Random, steps: list[Step], seconds: float) -> list[Step]:
     """Adds key rotations at random times, regardless of the faults at those times."""
-    # Rotations have their own generator, so that a seed gives the same faults with and without them.
-    rng = Random(f"{seed} rotations")
     part_count = max(1, round(seconds / ROTATION_INTERVAL))
     times = [(part + rng.random()) * seconds / part_count for part in range(part_count)]
     rotations = [Step(time, nodes=(), action=Action.ROTATE) for time in times]

@@ -92,7 +92,7 @@ class VotersRun(Run):
         self.steps = make_plan(Random(f"{seed} faults"), engine.node_count, seconds)
         planned_seconds = math.ceil(self.steps[-1].time)
         if engine.is_encrypted:
-            self.steps = plan.with_rotations(seed, self.steps, planned_seconds)
+            self.steps = plan.with_rotations(Random(f"{seed} rotations"), self.steps, planned_seconds)
         super().__init__(engine, seed, planned_seconds, bounds)
         engine.voter_count = VOTER_COUNT
         self.clients = CounterClients(engine, self.report, seed, has_phases=has_phases)
