@@ -39,8 +39,8 @@ def await_raised(node: Node, name: str, seen_by: Node | None = None, timeout: fl
 
     status = node.cluster_status()
     assert not status["healthy"], status
-    details: dict[str, str] = {alarm["name"]: alarm["detail"] for alarm in status["alarms"]}
-    return details[name]
+    alarms_by_name = {alarm["name"]: alarm for alarm in status["alarms"]}
+    return str(alarms_by_name[name]["detail"])
 
 
 def await_ended(node: Node, name: str, seen_by: Node | None = None) -> None:
