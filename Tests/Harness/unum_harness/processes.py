@@ -59,6 +59,15 @@ def children_of(pid: int | str) -> list[int]:
     return children
 
 
+def kill_with_children(pid: int) -> None:
+    """Kills a process and its direct children, as the process manager Circus does."""
+    # Stop the process first, so that it cannot react to the death of a child.
+    os.kill(pid, signal.SIGSTOP)
+    for child in children_of(pid):
+        os.kill(child, signal.SIGKILL)
+    os.kill(pid, signal.SIGKILL)
+
+
 class Process(subprocess.Popen[Any]):
     """A process that the kernel kills when the thread that started it ends.
 
