@@ -1,87 +1,120 @@
-"""A node with `--expect-watch` has an alarm while a watch of that name does not follow it."""
+"""A node with `--expect-watch NAME` raises an alarm while no watch of that name is connected."""
 
 import pytest
 
 from unum_harness import alarms
+from unum_harness.commands import ExitStatus, write_secret
 from unum_harness.project import PROGRAM
 from unum_harness.tools.strace import strace
-from unum_harness.waiting import until
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
+
+# In seconds. A node gives up on a silent watch after a minute.
+SILENT_WATCH_TIMEOUT = 75
 
 
-def test_a_watch_is_missing_before_its_start_without_a_valid_token_and_after_its_stop(start, spawn, tmp_path):
-    (token := tmp_path / "token").touch(0o600)
-    token.write_text(f"read {'r' * 24}")
-    node = start("--expect-watch", "site", tokens=token.read_text())
-    other = start("--join", node.address)
+def test_a_watch_is_missing_unless_it_runs_with_a_valid_token(start, spawn, tmp_path):
+    old_token = f"read {'r' * 24}"
+    new_token = f"read {'s' * 24}"
+    token_file = write_secret(tmp_path / "token", old_token)
+    node = start("--expect-watch", "site", tokens=old_token)
+    peer = start("--join", node.address)
 
     def await_missing():
-        until(lambda: "watch_missing" in other.ask("GET /status").text)
+        until(lambda: "watch_missing" in peer.ask("GET /status").text)
 
     await_missing()
-    watch = spawn(["watch", node.url, "--name", "site", "--token-file", token, "--file", tmp_path / "value"])
-    alarms.await_healthy(other)
-    node.reload("tokens", f"read {'s' * 24}")
+
+    watch = spawn(f"watch {node.url} --name site --token-file {token_file} --file {tmp_path}/value")
+    alarms.await_healthy(peer)
+
+    node.reload("tokens", new_token)
     await_missing()
-    token.write_text(f"read {'s' * 24}")
-    alarms.await_healthy(other)
+
+    token_file.write_text(new_token)
+    alarms.await_healthy(peer)
+
     watch.terminate()
     await_missing()
 
 
-def test_each_name_needs_a_stream_of_its_own(start, spawn):
+def test_each_expected_name_needs_its_own_stream(start, spawn):
     node = start("--expect-watch", "a,b", "--expect-watch", "c&d")
-    first = node.connect().send("GET /watch?name=a")
-    assert first.head().status == 200
-    for query in "", "?name=a", "?name=other":
-        node.watch(query)
-    first.close()
-    assert node.ask("GET /watch?alive=b", "Sec-Fetch-Site: cross-site").status == 403
-    assert node.ask("GET /watch?name=b", "Sec-Fetch-Site: cross-site").status == 403
-    facts = alarms.await_raised(node, "watch_missing")
-    assert facts == f'the watch "b" is not connected to {node.name}; the watch "c&d" is not connected to {node.name}'
-    for name in "b", "c&d":
-        spawn(["watch", node.url, "--name", name])
+
+    # "a" opens two streams and closes one, so it stays connected. Streams with no name or another name do not count.
+    first_stream = node.connect().send("GET /watch?name=a")
+    assert first_stream.head().status == 200
+    node.watch()
+    node.watch("?name=a")
+    node.watch("?name=other")
+    first_stream.close()
+
+    # A web page on another site cannot pose as "b".
+    for query in ("alive=b", "name=b"):
+        response = node.ask(f"GET /watch?{query}", "Sec-Fetch-Site: cross-site")
+        assert response.status == 403
+
+    detail = alarms.await_raised(node, "watch_missing")
+    assert detail == 'the watch "b" is not connected to n1; the watch "c&d" is not connected to n1'
+
+    spawn(f"watch {node.url} --name b")
+    spawn(f"watch {node.url} --name c&d")
     alarms.await_ended(node, "watch_missing")
 
 
 @pytest.mark.parametrize("name", ["", "a,b", " a", "none"])
 def test_a_name_that_no_node_can_expect_is_refused(spawn, name):
     watch = spawn(["watch", "--name", name])
-    assert watch.wait(20) == 64 and watch.output().startswith("unum: --name")
+
+    assert watch.wait(DEFAULT_TIMEOUT) == ExitStatus.USAGE
+    assert watch.output().startswith("unum: --name")
 
 
 @pytest.mark.slow
 def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spawn):
     node = start("--expect-watch", "paused,slow")
     alarms.await_raised(node, "watch_missing")
-    spawn(["watch", node.url, "--name", "slow", "--timeout", "10m", "--exec", "sleep", "600"])
-    until(lambda: "slow" not in alarms.await_raised(node, "watch_missing"))
-    watch = spawn(["watch", node.url, "--name", "paused"])
+
+    def is_slow_watch_connected():
+        detail = alarms.await_raised(node, "watch_missing")
+        return "slow" not in detail
+
+    # The slow watch connects first, so it would also be the first to time out.
+    spawn(f"watch {node.url} --name slow --timeout 10m --exec sleep 600")
+    until(is_slow_watch_connected)
+    watch = spawn(f"watch {node.url} --name paused")
     alarms.await_healthy(node)
+
     watch.pause()
-    facts = alarms.await_raised(node, "watch_missing", timeout=75)
-    assert facts == f'the watch "paused" is connected to {node.name}, but its heartbeats do not arrive'
+    detail = alarms.await_raised(node, "watch_missing", timeout=SILENT_WATCH_TIMEOUT)
+    assert detail == 'the watch "paused" is connected to n1, but its heartbeats do not arrive'
+
     watch.resume()
     alarms.await_healthy(node)
 
 
 @pytest.mark.slow
-def test_the_stream_of_a_host_that_has_vanished_ends_after_a_minute(network):
-    node, other = network.cluster(2, EXPECT_WATCH="site")
-    host = network.host("10.0.0.9/24")
-    host.spawn([PROGRAM, "watch", "10.0.0.1", "--name", "site", "--exec", "false"])
-    assert '"site on ' in alarms.await_raised(node, "watch_failing")
-    node.host.drop("ip saddr 10.0.0.9")
-    until(lambda: "watch_failing" not in alarms.raised(node), timeout=75)
-    alarms.await_raised(node, "watch_missing", seen_by=other)
+def test_the_stream_of_an_unreachable_host_ends_after_a_minute(network):
+    node, peer = network.cluster(2, EXPECT_WATCH="site")
+    client = network.host("10.0.0.9/24")
+    # The command always fails, so `watch_failing` is raised for as long as the stream lasts.
+    client.spawn([PROGRAM, "watch", node.address, "--name", "site", "--exec", "false"])
+    detail = alarms.await_raised(node, "watch_failing")
+    assert '"site on ' in detail
+
+    node.host.drop(f"ip saddr {client.address}")
+    until(lambda: "watch_failing" not in alarms.raised(node), timeout=SILENT_WATCH_TIMEOUT)
+    alarms.await_raised(node, "watch_missing", seen_by=peer)
+
     network.heal()
-    alarms.await_ended(node, "watch_missing", seen_by=other)
+    alarms.await_ended(node, "watch_missing", seen_by=peer)
 
 
-def test_a_run_that_outlasts_its_timeout_is_an_alarm_before_it_has_ended(start, spawn):
-    """A process on a hung file system cannot be killed. Here the watch's signals do nothing instead."""
+def test_a_run_that_times_out_raises_an_alarm_even_if_it_cannot_be_killed(start, spawn):
+    """A process on a hung file system cannot be killed. To simulate that, strace turns `kill` into a no-op."""
     node = start()
-    without_signals = [*strace("kill", "retval=0"), "-D"]
-    watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", wrapper=without_signals)
+    without_kill = [*strace("kill", "retval=0"), "--daemonize"]
+
+    watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", wrapper=without_kill)
+
     alarms.await_raised(node, "watch_failing")
     assert "trying again" not in watch.output()

@@ -1,872 +1,859 @@
-"""`unum lock` on real processes: its statuses, that no command outlives its lock, and its recipe.
+"""`unum lock` with real processes: its exit statuses, its signals, and that no process outlives the lock.
 
-Lost and late responses are in LeaseTests.swift, where a fake decides what becomes of each write.
+The *supervisor* is the process of `unum lock`. A *run* is its command with all descendants. A *daemon* is an orphan in
+a session of its own. The *watchdog* is a shell that kills the run if the supervisor dies.
+
+LeaseTests.swift tests lost and late responses, with a fake cluster.
 """
 
 import contextlib
-import itertools
-import json
 import os
-import pathlib
-import pty
 import re
 import select
-import shlex
 import signal
-import socket
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import pytest
 
-from unum_harness.commands import (
-    ExitStatus,
-    assert_fails,
-    bash_wrapper,
-    require_tool,
-    run,
-    unum,
-    write_secret,
+from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, run, unum, unum_command, write_secret
+from unum_harness.processes import (
+    STOPPED_STATES,
+    Process,
+    children_of,
+    is_running,
+    kill_with_children,
+    parent_of,
+    state_of,
 )
-from unum_harness.processes import Process, children_of, is_running, parent_of
-from unum_harness.project import PROGRAM, ROOT
+from unum_harness.project import PROGRAM
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-RECIPE = ROOT / "deploy/examples/single-active-service"
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-# It prints the number of a child that only SIGKILL ends, and a line for each SIGTERM.
-STUBBORN = "trap '' TERM; sleep 100 & trap 'echo notice' TERM; echo $!; while :; do wait; done"
-# It starts a daemon, which prints its number.
-DAEMON = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'"
+# The value of a lock that nobody holds.
+FREE = 0
+# A write that makes the lock look held by somebody else.
+HOLD_LOCK = "POST /set/5?for=1h&then=0"
+SIGTERM_STATUS = 128 + signal.SIGTERM
+# The exit status of `timeout` when the time is up.
+TIMED_OUT_STATUS = 124
 
-# It prints all that it can see of its process, but for its family, Unum's variables, and the signals that may be reset.
-PROBE = r"""
-import json, os, pathlib, re, sys
-own = pathlib.Path("/proc/self")
-status = dict(re.findall(r"(\w+):(.*)", (own / "status").read_text()))
-print(json.dumps({
-    "descriptors": {file.name: re.sub(r"\d", "", os.readlink(file)) for file in list((own / "fd").iterdir()) if file.exists()},
-    "arguments": sys.argv, "directory": os.getcwd(), "limits": (own / "limits").read_text(),
-    "variables": sorted(item for item in os.environ.items()
-                        if not re.match(r"UNUM_(FENCING_TOKEN|RUN_\d+|VALUE|GENERATION|PREVIOUS)$", item[0])),
-    "priority": [os.nice(0), os.sched_getscheduler(0), os.popen("ionice").read(), (own / "oom_score_adj").read_text()],
-    "ignores SIGHUP and those of glibc": int(status["SigIgn"], 16) & 0x180000001,
-    "status": [status[key] for key in ("Umask", "Uid", "Gid", "Groups", "CapEff", "NoNewPrivs", "Cpus_allowed")]}), flush=True)
-os._exit(3)
+# Prints the PID of a child that ignores SIGTERM, and then a line for each SIGTERM. Only SIGKILL ends either process.
+SURVIVE_SIGTERM = """
+    trap '' TERM
+    sleep 100 &
+    trap 'echo got SIGTERM' TERM
+    echo $!
+    while true; do wait; done
 """
+PRINT_PID_AND_SLEEP = "sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'"
+# Starts a daemon, and prints the daemon's PID once it has detached.
+START_DAEMON = f"echo $(setsid --fork {PRINT_PID_AND_SLEEP})"
 
 
-@pytest.fixture(scope="module")
-def shared_voter(start_shared):
-    return start_shared("--voters", "a", name="a", disk=True).await_writable()
+class Supervisor(Process):
+    """A running `unum lock`, with pipes to its three streams. Its command shares these streams."""
 
+    def await_command(self):
+        """Waits for a script's `echo started`."""
+        line = self.stdout.readline()
+        assert line == "started\n"
 
-@pytest.fixture
-def voter(shared_voter):
-    """A cluster of one voter, with a free lock."""
-    until(lambda: shared_voter.ask("POST /set/0").status == 200)
-    return shared_voter
+    def read_pid(self):
+        return int(self.stdout.readline())
+
+    def read_pids(self):
+        return [int(word) for word in self.stdout.readline().split()]
+
+    def send_line(self):
+        """Lets a script continue past its `read line`."""
+        self.stdin.write("\n")
+        self.stdin.flush()
+
+    def await_exit(self):
+        return self.wait(DEFAULT_TIMEOUT)
 
 
 @pytest.fixture
 def lock(voter, loopback):
-    """Starts a script under the lock, with pipes for all three streams."""
+    """A function that starts `<outer_wrapper> unum lock <options> -- <wrapper> <shell> -c <script>`."""
 
-    def start(script, *options, wrapper=(), shell="sh"):
-        return loopback.spawn([PROGRAM, "lock", *options, voter.url, "--", *wrapper, shell, "-c", script], **PIPES)
+    def start(script, *options, outer_wrapper=(), wrapper=(), shell="sh"):
+        arguments = ["lock", *options, voter.url, "--", *wrapper, shell, "-c", script]
+        supervisor = Supervisor(unum_command(arguments, outer_wrapper), **PIPES)
+        loopback.sandbox.processes.append(supervisor)
+        return supervisor
 
     return start
 
 
-def kill_with_children(process):
-    """As circus does it. The process is stopped first, so that it cannot notice the end of a child."""
-    os.kill(process, signal.SIGSTOP)
-    for victim in [*children_of(process), process]:
-        os.kill(victim, signal.SIGKILL)
+def lock_value(voter):
+    return voter.linearizable_read().json["value"]
 
 
-def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(lock, voter):
-    tokens = []
-    for end, status in ("exit 0", 0), ("exit 7", 7), ("exit 130", 130), ("kill -9 $$", 137):
-        process = lock(f"read word; echo $word $UNUM_FENCING_TOKEN; {end}")
-        output, errors = process.communicate("hello\n", DEFAULT_TIMEOUT)
-        assert (process.returncode, output.split()[0], errors, voter.linearizable_read().json["value"]) == (
-            status,
-            "hello",
-            "",
-            0,
-        )
-        tokens.append(int(output.split()[1]))
-    assert tokens == sorted(set(tokens))
-    assert (
-        unum(
-            ["lock", voter.url, "--", "sh", "-c", "echo $# $UNUM_FENCING_TOKEN", *"x" * 50_001], UNUM_FENCING_TOKEN="0"
-        ).stdout
-        == f"50000 {tokens[-1] + 2}\n"
-    )
-    assert unum(f"lock {voter.url} -- echo -- --help --for --for").stdout == "-- --help --for --for\n"
+def lock_generation(voter):
+    return voter.linearizable_read().json["generation"]
+
+
+def request_count(node, route, status):
+    return node.metrics().get(f'unum_http_requests_total{{route="{route}",status="{status}"}}', 0)
+
+
+def is_stopped(pid):
+    return state_of(pid) in STOPPED_STATES
+
+
+def await_dead(*pids):
+    until(lambda: not any(is_running(pid) for pid in pids))
+
+
+def fail_if_running(pid):
+    """A script that fails if the process exists and is not a zombie (state Z)."""
+    return f"! grep --no-messages ') [^Z]' /proc/{pid}/stat"
+
+
+# Running the command
+
+
+def test_each_command_gets_stdin_and_a_rising_token_and_its_exit_status_is_passed_on(lock, voter):
+    statuses_by_ending = {"exit 0": 0, "exit 7": 7, "exit 130": 130, "kill -KILL $$": 128 + signal.SIGKILL}
+    previous_token = 0
+
+    for ending, status in statuses_by_ending.items():
+        holder = lock(f"read word; echo $word $UNUM_FENCING_TOKEN; {ending}")
+        stdout, stderr = holder.communicate("hello\n", DEFAULT_TIMEOUT)
+
+        word, token = stdout.split()
+        assert word == "hello"
+        assert int(token) > previous_token
+        assert stderr == ""
+        assert holder.returncode == status
+        assert lock_value(voter) == FREE
+        previous_token = int(token)
+
+
+def test_the_rising_token_replaces_an_inherited_one(voter):
+    print_token = f"lock {voter.url} -- printenv UNUM_FENCING_TOKEN"
+    first_token = int(unum(print_token).stdout)
+
+    result = unum(print_token, UNUM_FENCING_TOKEN="0")
+
+    # A token is a generation. The release and the next acquisition each add one.
+    assert result.stdout == f"{first_token + 2}\n"
+
+
+def test_the_command_gets_arguments_even_if_there_are_50000(voter):
+    count_arguments = bash_wrapper("echo $#")
+    arguments = ["x"] * 50_000
+
+    result = unum(["lock", voter.url, "--", *count_arguments, *arguments])
+
+    assert result.stdout == "50000\n"
+
+
+def test_the_command_gets_arguments_that_look_like_options(voter):
+    result = unum(f"lock {voter.url} -- echo -- --help --for --for")
+
+    assert result.stdout == "-- --help --for --for\n"
+
+
+def test_a_nested_client_does_not_warn_of_the_variables_that_the_lock_sets(voter):
+    result = unum(f"lock {voter.url} -- {PROGRAM} get {voter.url}")
+
+    assert result.returncode == 0
+    assert result.stderr == ""
+
+
+# Not running the command
+
+
+@pytest.mark.parametrize(
+    "arguments", ["", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true", "--at-least 0 -- true"]
+)
+def test_wrong_arguments_are_a_usage_error(voter, arguments):
+    result = unum(f"lock {voter.url} {arguments}")
+
+    assert_fails(result, ExitStatus.USAGE)
+
+
+def test_the_lock_is_unavailable_without_voters(node):
+    result = unum(f"lock {node.url} -- echo ran")
+
+    assert "needs voters" in assert_fails(result, ExitStatus.UNAVAILABLE)
+
+
+def test_the_lock_is_unavailable_without_a_node():
+    result = unum("lock 127.0.0.1:1 -- echo ran")
+
+    assert "nobody listens" in assert_fails(result, ExitStatus.UNAVAILABLE)
+
+
+def test_a_missing_command_leaves_the_lock_free_despite_at_least(voter):
+    result = unum(f"lock --at-least 1h {voter.url} -- missing")
+
+    assert "no such program" in assert_fails(result, ExitStatus.NOT_STARTED)
+    assert lock_value(voter) == FREE
+
+
+@pytest.mark.parametrize("command, separator", [("lock", "--"), ("watch", "--exec")])
+def test_a_missing_command_is_named_although_it_looks_like_a_secret(voter, spawn, command, separator):
+    process = spawn([command, voter.url, separator, "RotateAllTLSCertificates"])
+
+    until(lambda: "RotateAllTLSCertificates" in process.output())
+
+
+@pytest.mark.parametrize("wait_option", ["--no-wait", "--timeout 1s"])
+@pytest.mark.parametrize(
+    "write, quiet_option, reason",
+    [
+        (HOLD_LOCK, "", "holds the lock"),
+        # These values will never become 0, so they are reported even with --quiet.
+        ("POST /set/5", "", "has no timer"),
+        ("POST /set/5", "--quiet", "has no timer"),
+        ("POST /set/5?for=1h&then=6", "", "ends in 6"),
+        ("POST /set/5?for=1h&then=6", "--quiet", "ends in 6"),
+    ],
+)
+def test_a_waiter_that_gives_up_says_why(voter, wait_option, write, quiet_option, reason):
+    voter.ask(write)
+
+    result = unum(f"lock {wait_option} {quiet_option} {voter.url} -- echo ran")
+
+    assert result.returncode == ExitStatus.NOT_ACQUIRED
+    assert result.stdout == ""
+    assert reason in result.stderr
+
+
+@pytest.mark.parametrize("wait_option", ["--no-wait", "--timeout 1s"])
+def test_quiet_prints_nothing_if_the_lock_is_held(voter, wait_option):
+    voter.ask(HOLD_LOCK)
+
+    result = unum(f"lock {wait_option} --quiet {voter.url} -- echo ran")
+
+    assert result.returncode == ExitStatus.NOT_ACQUIRED
+    assert result.stdout == ""
+    assert result.stderr == ""
+
+
+# Waiting for the lock
 
 
 def test_only_a_few_of_many_waiters_race_at_each_release(lock, voter):
-    def lost_races():
-        return voter.metrics().get('unum_http_requests_total{route="set",status="412"}', 0)
+    waiter_count = 40
+    voter.ask(HOLD_LOCK)
+    # With a long lease, a slow attempt is not sent again, so no race is counted twice.
+    waiters = [lock("sleep 0.1", "--for", "100s") for _ in range(waiter_count)]
+    for waiter in waiters:
+        assert "waiting" in waiter.stderr.readline()
+    voter.await_watchers(waiter_count)
+    conflicts_before = request_count(voter, route="set", status=412)
 
-    voter.ask("POST /set/5?for=1h&then=0")
-    # With a long lease, a slow attempt is not sent again, which would count twice.
-    waiters = [lock("sleep 0.1", "--for", "100s") for _ in range(40)]
-    assert all("waiting" in waiter.stderr.readline() for waiter in waiters)
-    voter.await_watchers(40)
-    before = lost_races()
-    voter.write(0)
-    assert [waiter.wait(3 * DEFAULT_TIMEOUT) for waiter in waiters] == [0] * 40
-    # If all raced each time, they would lose 780 races.
-    assert 0 < lost_races() - before < 780 / 2
+    voter.write(FREE)
 
+    for waiter in waiters:
+        assert waiter.wait(3 * DEFAULT_TIMEOUT) == 0
+    conflicts = request_count(voter, route="set", status=412) - conflicts_before
+    conflicts_if_all_raced = sum(range(waiter_count))  # 39 + 38 + … + 0
+    assert 0 < conflicts < conflicts_if_all_raced / 2
 
-def test_each_reason_not_to_run_has_its_status(voter, node):
-    for line in "", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true", "--at-least 0 -- true":
-        assert_fails(unum(f"lock {voter.url} {line}"), ExitStatus.USAGE)
-    assert "needs voters" in assert_fails(unum(f"lock {node.url} -- echo ran"), ExitStatus.UNAVAILABLE)
-    assert "nobody listens" in assert_fails(unum("lock 127.0.0.1:1 -- echo ran"), ExitStatus.UNAVAILABLE)
-    assert "no such program" in assert_fails(unum(f"lock --at-least 1h {voter.url} -- missing"), ExitStatus.NOT_STARTED)
-    assert voter.linearizable_read().json["value"] == 0
-    for write, words in ("5", "has no timer"), ("5?for=1h&then=6", "ends in 6"), ("5?for=1h&then=0", "holds the lock"):
-        voter.ask(f"POST /set/{write}")
-        for option in "--no-wait", "--timeout 1s", "--no-wait --quiet", "--timeout 1s --quiet":
-            done = unum(f"lock {option} {voter.url} -- echo ran")
-            assert (done.returncode, done.stdout) == (ExitStatus.NOT_ACQUIRED, "")
-            assert done.stderr == "" if "quiet" in option and "holds" in words else words in done.stderr
 
+@pytest.mark.parametrize("options", ["", "--cluster unum --for 1h"])
+def test_a_silent_node_is_skipped(voter, silent_address, options):
+    result = unum(f"lock --no-wait {options} {silent_address} {voter.url} -- echo ran")
 
-@pytest.mark.parametrize(
-    "caller",
-    [
-        'UNUM_FENCING_TOKEN_FILE=a UNUM_VALUES=b exec "$@"',
-        'ulimit -Sn 12; umask 077; exec nice -n 7 ionice -c3 taskset 1 "$@"',
-        """exec 3< /dev/zero 5> /dev/null 200< /; ulimit -Sn 100 -Ss 4000; exec env $'WORD=\\xe9' $'\\xff.x=' "$@" $'\\xe9' '' """,
-        'exec 2>&-; exec chrt --batch 0 env --ignore-signal=HUP,CHLD,PIPE --block-signal=TERM "$@"',
-    ],
-    ids=["plain", "priorities", "descriptors and bytes", "signals"],
-)
-def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
-    (tmp_path / "probe.py").write_text(PROBE)
-    # It has no first line for an interpreter, which `execvp` forgives.
-    (tmp_path / "script").write_text(f'exec {sys.executable} probe.py "$@"')
-    (tmp_path / "script").chmod(0o755)
+    assert result.stdout == "ran\n"
 
-    def seen(*wrapper):
-        with Process(
-            [*bash_wrapper(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
-        ) as process:
-            view = json.loads(process.stdout.readline())
-            if "watch" in wrapper:
-                process.terminate()
-            assert process.wait(DEFAULT_TIMEOUT) == 3 or "lock" not in wrapper
-        return view
 
-    for command in [sys.executable, "probe.py"], ["./script"]:
-        expected = seen("flock", "--close", "script", *command)
-        assert seen(PROGRAM, "lock", voter.url, "--", *command) == expected
-        assert seen(PROGRAM, "watch", voter.url, "--exec", *command) == expected
+def test_a_silent_node_is_reported_if_it_is_the_only_one(silent_address):
+    result = unum(f"lock --quiet --timeout 200ms {silent_address} -- echo ran")
 
+    assert result.returncode == ExitStatus.NOT_ACQUIRED
+    assert "have not answered" in result.stderr
 
-@pytest.mark.parametrize("name", ["INT", "QUIT", "TERM", "HUP", "USR1", "USR2"])
-def test_a_signal_goes_where_it_would_without_the_lock(lock, name):
-    # A process takes lower numbers first. So the worker reports SIGWINCH only after any signal that has reached it before.
-    holder = lock(
-        f"""import os, signal
-wanted = {{signal.SIG{name}, signal.SIGWINCH}}
-signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
-worker = os.fork()
-worker and print(flush=True)
-print(signal.sigwait(wanted).name, flush=True)
-worker and (os.kill(worker, signal.SIGWINCH), os.wait())""",
-        shell=sys.executable,
-    )
-    holder.stdout.readline()
-    holder.send_signal(signal.Signals[f"SIG{name}"])
-    assert holder.communicate(timeout=DEFAULT_TIMEOUT)[0].split() == [
-        f"SIG{name}",
-        f"SIG{name}" if name in ("INT", "QUIT") else "SIGWINCH",
-    ]
 
+def test_a_waiter_reports_each_change_in_why_it_waits(start, spawn, tmp_path):
+    secret = "w" * 24
+    tokens = f"write {secret}\nread {'r' * 24}"
+    other_tokens = f"read {'x' * 24}"
+    token_file = write_secret(tmp_path / "tokens", tokens)
+    node = start("--voters", "n1", disk=True, tokens=tokens)
+    node.await_writable(f"Authorization: Bearer {secret}")
 
-@pytest.mark.parametrize("second", [None, signal.SIGTERM, signal.SIGINT])
-def test_after_sigterm_the_lock_is_kept_until_the_group_is_empty_or_another_signal_kills_it(lock, voter, second):
-    holder = lock(
-        "exec 3<&0; (trap '' INT; trap 'echo stopping' TERM; echo; until read end <&3; do :; done; echo clean) & wait"
-    )
-    holder.stdout.readline()
-    holder.terminate()
-    assert holder.stdout.readline() == "stopping\n" and "setsid" not in holder.stderr.readline()
-    assert "another SIGTERM" in holder.stderr.readline() and voter.linearizable_read().json["value"] != 0
-    if second:
-        holder.send_signal(second)
-        holder.wait(DEFAULT_TIMEOUT)
-    assert holder.communicate("\n", DEFAULT_TIMEOUT)[0] == ("" if second else "clean\n")
-    assert (holder.returncode, voter.linearizable_read().json["value"]) == (143, 0)
-
-
-def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(lock):
-    holder = lock("trap 'exit 3' INT; echo; while :; do sleep 0.05; done", "--for", "1h")
-    holder.stdout.readline()
-    impatient, patient = lock("echo ran"), lock("echo ran")
-    assert "waiting" in impatient.stderr.readline() and "waiting" in patient.stderr.readline()
-    impatient.terminate()
-    assert (impatient.wait(DEFAULT_TIMEOUT), impatient.stdout.read(), patient.poll()) == (143, "", None)
-    holder.send_signal(signal.SIGINT)
-    assert (holder.wait(DEFAULT_TIMEOUT), patient.wait(DEFAULT_TIMEOUT), patient.stdout.read()) == (3, 0, "ran\n")
-
-
-@pytest.mark.parametrize("before", [(), ("timeout", "100")], ids=["plain", "with a group of its own"])
-def test_a_killed_supervisor_takes_the_whole_run_along(lock, before):
-    holder = lock(STUBBORN, wrapper=before)
-    child = int(holder.stdout.readline())
-    holder.terminate()
-    assert holder.stdout.readline() == "notice\n" and is_running(child)
-    kill_with_children(holder.pid)
-    until(lambda: not is_running(child))
-
-
-def wrappers(address):
-    """Commands that run their arguments in another process group or session. `su` passes them on to a shell."""
-    return {
-        "su": ["su", "root", "-s", "/bin/sh", "-c", '"$@"; true', "--", "sh"],
-        "timeout": ["timeout", "1000"],
-        "job control": ["bash", "-c", 'set -m; "$@" & wait', "bash"],
-        "watch": [PROGRAM, "watch", "--timeout", "1h", address, "--exec"],
-    }
-
-
-@pytest.mark.parametrize("wrapper", wrappers(""))
-@pytest.mark.parametrize("end", ["lost", "killed", "killed with its children"])
-def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wrapper, end):
-    holder = lock(
-        "trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait",
-        "--for",
-        "3s",
-        wrapper=wrappers(voter.url)[wrapper],
-    )
-    children = [int(holder.stdout.readline()) for _ in range(2)]
-    if end == "lost":
-        voter.ask("POST /set/7")
-        assert holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST and not any(map(is_running, children))
-    else:
-        holder.kill() if end == "killed" else kill_with_children(holder.pid)
-        until(lambda: not any(map(is_running, children)))
-
-
-def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_run(lock):
-    finished = lock(DAEMON, "--keep-daemons")
-    spared = int(finished.stdout.readline())
-    assert finished.wait(DEFAULT_TIMEOUT) == 0
-    holder = lock(f"echo $({DAEMON}); read end")
-    orphan = int(holder.stdout.readline())
-    holder.kill()
-    until(lambda: not is_running(orphan))
-    assert is_running(spared) and "(stopped)" not in pathlib.Path(f"/proc/{spared}/status").read_text()
-    os.kill(spared, signal.SIGKILL)
-
-
-def test_the_watchdog_is_told_of_daemons_without_the_marker_and_of_their_end(lock):
-    holder = lock(f"echo $$; read go; echo $(env -i {DAEMON}) $(env -i {DAEMON}); read end")
-    command = int(holder.stdout.readline())
-    (watchdog,) = children_of(os.getpgid(command))
-    # While the watchdog is stopped, the test reads its pipe. It then puts the last line back.
-    os.kill(watchdog, signal.SIGSTOP)
-    try:
-        until(lambda: "(stopped)" in pathlib.Path(f"/proc/{watchdog}/status").read_text())
-        with open(f"/proc/{watchdog}/fd/0", "r+b", buffering=0) as pipe:
-
-            def line_with(*processes):
-                line = pipe.readline() if select.select([pipe], [], [], 0)[0] else b""
-                return set(map(int, line.split())) == set(processes) and line
-
-            print(file=holder.stdin, flush=True)
-            daemon, ended = map(int, holder.stdout.readline().split())
-            until(lambda: line_with(command, daemon, ended))
-            os.kill(ended, signal.SIGKILL)
-            pipe.write(b"\n" + until(lambda: line_with(command, daemon)))
-    finally:
-        os.kill(watchdog, signal.SIGCONT)
-    holder.kill()
-    until(lambda: not is_running(daemon))
-
-
-def test_a_client_does_not_warn_of_the_variables_that_its_lock_has_set(voter):
-    done = unum(f"lock {voter.url} -- {PROGRAM} get {voter.url}")
-    assert (done.returncode, done.stderr) == (0, "")
-
-
-def test_the_watchdog_stops_the_commands_descendants_and_group_before_it_searches_the_host(voter, loopback, tmp_path):
-    # The search waits for as long as this file exists.
-    (slow := tmp_path / "grep").write_text(f"#!/bin/sh\nwhile [ -e {slow} ]; do sleep 0.05; done")
-    slow.chmod(0o755)
-    script = "echo $$ $(trap '' HUP; sleep 100 > /dev/null & echo $!); setsid sh -c 'sleep 100 & echo $$ $!; wait'"
-    holder = loopback.spawn(
-        [
-            "unshare",
-            "--mount",
-            "sh",
-            "-c",
-            f'mount --bind {slow} /bin/grep && exec "$@"',
-            "sh",
-            PROGRAM,
-            "lock",
-            voter.url,
-            "--",
-            "sh",
-            "-c",
-            script,
-        ],
-        **PIPES,
-    )
-    processes = [int(word) for _ in range(2) for word in holder.stdout.readline().split()]
-    assert len(processes) == 4
-    holder.kill()
-    try:
-        until(lambda: all("(stopped)" in pathlib.Path(f"/proc/{process}/status").read_text() for process in processes))
-    finally:
-        slow.unlink()
-    until(lambda: not any(map(is_running, processes)))
-
-
-def test_the_watchdog_finds_an_orphan_without_the_marker_by_its_session(lock):
-    holder = lock(
-        "echo $(bash -c 'set -m; sleep 100 > /dev/null & echo $!'); read end", wrapper=["env", "-i", "setsid"]
-    )
-    orphan = int(holder.stdout.readline())
-    holder.kill()
-    until(lambda: not is_running(orphan))
-
-
-@pytest.mark.parametrize("status", [0, 1])
-def test_a_daemon_is_ended_before_the_release_and_is_named_with_the_option(lock, status):
-    holder = lock(f"echo $({DAEMON}); exit {status}")
-    daemon = int(holder.stdout.readline())
-    assert (lock(f"! grep -s ') [^Z]' /proc/{daemon}/stat").wait(DEFAULT_TIMEOUT), holder.wait(DEFAULT_TIMEOUT)) == (
-        0,
-        status,
-    )
-    assert re.search(rf"sleep \({daemon}\).*--keep-daemons", holder.stderr.read())
-
-
-@pytest.mark.parametrize(
-    "start, status",
-    [("setsid -f {}", 0), ("(setsid {}; true) &", 0), ("setsid -f {}", 124)],
-    ids=["orphan", "child of a process that is left", "after a timeout"],
-)
-def test_a_daemon_that_refuses_signals_keeps_the_lock_only_if_the_command_was_interrupted(
-    voter, loopback, start, status
-):
-    script = (
-        start.format("setpriv --reuid 65534 sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'")
-        + f"\nread end; exit {status}"
-    )
-    holder = loopback.spawn(
-        ["setpriv", "--bounding-set", "-kill", PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES
-    )
-    daemon = int(holder.stdout.readline())
-    try:
-        print(file=holder.stdin, flush=True)
-        if status == 0:
-            assert holder.wait(DEFAULT_TIMEOUT) == 0 and re.search(
-                rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read()
-            )
-        else:
-            assert "sending SIGTERM" in holder.stderr.readline() and "still running" in holder.stderr.readline()
-        assert (voter.linearizable_read().json["value"] == 0) == (status == 0)
-    finally:
-        os.kill(daemon, signal.SIGKILL)
-    assert holder.wait(DEFAULT_TIMEOUT) == status
-
-
-def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
-    daemon = f"{DAEMON}; read end"
-    finished = lock(daemon, "--keep-daemons")
-    spared = int(finished.stdout.readline())
-    assert finished.communicate("\n", DEFAULT_TIMEOUT)[1] == "" and finished.returncode == 0 and is_running(spared)
-    os.kill(spared, signal.SIGKILL)
-    stopped = lock(daemon, "--keep-daemons")
-    ended = int(stopped.stdout.readline())
-    stopped.terminate()
-    assert stopped.wait(DEFAULT_TIMEOUT) == 143 and not is_running(ended)
-
-
-def test_a_command_that_exits_with_0_at_sigterm_leaves_no_daemon(lock):
-    holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end", "--keep-daemons")
-    daemon = int(holder.stdout.readline())
-    holder.terminate()
-    assert holder.wait(DEFAULT_TIMEOUT) == 0 and not is_running(daemon)
-
-
-def test_a_shell_that_reports_a_signal_in_its_status_leaves_no_daemon(lock):
-    holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?", "--keep-daemons")
-    daemon = int(holder.stdout.readline())
-    holder.communicate("\n", DEFAULT_TIMEOUT)
-    assert holder.returncode == 143 and not is_running(daemon)
-
-
-def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_along(lock):
-    # The child has a group of its own, and its parent has ended.
-    holder = lock("set -m; trap '' TERM; sleep 100 & echo $!", shell="bash")
-    child = int(holder.stdout.readline())
-    assert "sending SIGTERM" in holder.stderr.readline()
-    holder.kill()
-    until(lambda: not is_running(child))
-
-
-def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
-    su = wrappers("")["su"]
-    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", "--keep-daemons", wrapper=["timeout", "1000", *su])
-    job, shell = map(int, holder.stdout.readline().split())
-    timeout = parent_of(parent_of(shell))
-    os.kill(timeout, signal.SIGALRM)
-    assert holder.wait(DEFAULT_TIMEOUT) == 124 and not is_running(job)
-
-
-def test_a_watchdog_spares_a_bystander_with_a_line_break_in_its_name(lock):
-    naming = "open('/proc/self/comm', 'w').write('a\\nb'); print(flush=True); print(input())"
-    with Process([sys.executable, "-c", naming], **PIPES) as bystander:
-        bystander.stdout.readline()
-        holder = lock(STUBBORN)
-        child = int(holder.stdout.readline())
-        holder.kill()
-        until(lambda: not is_running(child))
-        assert bystander.communicate("alive\n", DEFAULT_TIMEOUT)[0] == "alive\n"
-
-
-def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
-    node.ask("POST /set/1")
-    script = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null' | cat; [ $UNUM_VALUE = 1 ] || sleep 100"
-    with Process([PROGRAM, "watch", node.url, "--exec", "sh", "-c", script], stdout=subprocess.PIPE) as watch:
-        first = int(watch.stdout.readline())
-        node.ask("POST /set/2")
-        second = int(watch.stdout.readline())
-        watch.terminate()
-    assert is_running(first) and not is_running(second)
-    os.kill(first, signal.SIGKILL)
-
-
-def test_a_process_that_an_earlier_runs_daemon_starts_is_no_part_of_a_later_run(node, tmp_path):
-    node.ask("POST /set/1")
-    os.mkfifo(tmp_path / "reload")
-    # The daemon's worker loses its parent during the second run, and so becomes a child of the watch.
-    (tmp_path / "daemon").write_text("echo started; read line < reload; echo $(sleep 100 > /dev/null & echo $!)")
-    script = "if [ $UNUM_VALUE = 1 ]; then setsid -f sh daemon; else echo > reload; sleep 100; fi"
-    command = [PROGRAM, "watch", node.url, "--exec", "sh", "-c", script]
-    with Process(command, stdout=subprocess.PIPE, cwd=tmp_path) as watch:
-        watch.stdout.readline()
-        node.ask("POST /set/2")
-        worker = int(watch.stdout.readline())
-        watch.terminate()
-    assert is_running(worker)
-    os.kill(worker, signal.SIGKILL)
-
-
-def test_a_run_leaves_no_zombie_where_the_first_process_reaps_nothing(voter):
-    script = f"""import glob, subprocess
-subprocess.run([{PROGRAM!r}, "lock", {voter.url!r}, "--", "sh", "-c", "true &"], check=True)
-print(glob.glob("/proc/[0-9]*"))"""
-    assert run(["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", script]) == "['/proc/1']"
-
-
-def test_a_holder_that_did_not_run_says_so(lock, voter):
-    holder = lock("echo; sleep 100", "--for", "1s")
-    holder.stdout.readline()
-    holder.pause()
-    until(lambda: voter.linearizable_read().json["value"] == 0)
-    holder.resume()
-    assert (
-        holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST
-        and "this machine slept, or this process was stopped" in holder.stderr.read()
-    )
-
-
-def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
-    voter.ask("POST /set/5")
-    holder = lock(STUBBORN)
-    holder.stderr.readline()
-    pipes = {os.readlink(file) for file in pathlib.Path(f"/proc/{holder.pid}/fd").iterdir()}
-    for file in pathlib.Path("/proc").glob("[0-9]*/fd/0"):
-        with contextlib.suppress(OSError):
-            if os.readlink(file) in pipes and (file.parents[1] / "comm").read_text() == "sh\n":
-                os.kill(watchdog := int(file.parts[2]), signal.SIGKILL)
-    until(lambda: not is_running(watchdog))
-    voter.ask("POST /set/0")
-    child = int(holder.stdout.readline())
-    holder.kill()
-    until(lambda: not is_running(child))
-
-
-def test_what_a_command_leaves_behind_is_ended_before_the_release(lock):
-    holder = lock("sleep 100 & echo $!")
-    child = int(holder.stdout.readline())
-    assert lock(f"! grep -s ') [^Z]' /proc/{child}/stat").wait(DEFAULT_TIMEOUT) == holder.wait(DEFAULT_TIMEOUT) == 0
-
-
-@pytest.mark.slow
-def test_without_responses_the_group_gets_notice_and_is_gone_before_nine_tenths_even_while_it_stops(lock, voter):
-    holder = lock(STUBBORN, "--for", "4s")
-    child = int(holder.stdout.readline())
-    holder.terminate()
-    assert holder.stdout.readline() == "notice\n"
-    first = voter.linearizable_read().json["generation"]
-    until(lambda: voter.linearizable_read().json["generation"] > first)
-    renewed = time.monotonic()
-    voter.process.pause()
-    try:
-        assert holder.stdout.readline() == "notice\n" and is_running(child)
-        until(lambda: not is_running(child))
-        assert time.monotonic() - renewed < 3.6
-        assert holder.wait(DEFAULT_TIMEOUT) == ExitStatus.LOCK_LOST and "not renewed in time" in holder.stderr.read()
-    finally:
-        voter.process.resume()
-
-
-def test_a_holder_whose_value_is_replaced_ends_its_command_and_leaves_the_value(lock, voter):
-    holder = lock("echo; sleep 100", "--for", "5s")
-    holder.stdout.readline()
-    voter.ask("POST /set/7")
-    assert (holder.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (ExitStatus.LOCK_LOST, 7)
-
-
-def test_a_lock_that_is_broken_just_before_the_command_ends_counts_as_lost(lock, voter):
-    holder = lock("echo; read end", "--for", "1h")
-    holder.stdout.readline()
-    voter.ask("POST /set/0")
-    assert "has become 0" in holder.communicate("\n", DEFAULT_TIMEOUT)[1] and holder.returncode == ExitStatus.LOCK_LOST
-
-
-def test_a_silent_node_is_passed_over_and_is_named_as_the_cause_if_it_is_the_only_one(voter):
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        silent = f"127.0.0.1:{server.getsockname()[1]}"
-        for options in "", "--cluster unum --for 1h":
-            assert unum(f"lock --no-wait {options} {silent} {voter.url} -- echo ran").stdout == "ran\n"
-        done = unum(f"lock --quiet --timeout 200ms {silent} -- echo ran")
-        assert done.returncode == ExitStatus.NOT_ACQUIRED and "have not answered" in done.stderr
-
-
-def test_a_waiter_names_each_new_obstacle(start, spawn, tmp_path):
-    tokens, others = f"write {'w' * 24}\nread {'r' * 24}", f"read {'x' * 24}"
-    node = start("--voters", "n1", disk=True, tokens=tokens).await_writable(f"Authorization: Bearer {'w' * 24}")
-    waiter = spawn(f"lock --token-file {write_secret(tmp_path / 'tokens', tokens)} {node.url} -- true")
+    # The value is 42, so the lock is not free.
+    waiter = spawn(f"lock --token-file {token_file} {node.url} -- true")
     until(lambda: waiter.output().endswith("; waiting\n"))
-    for text, ending in (others, "still trying"), (tokens, "waiting"):
-        node.reload("tokens", text)
-        until(lambda ending=ending: waiter.output().endswith(f"; {ending}\n"))
-    node.reload("tokens", others)
+
+    node.reload("tokens", other_tokens)
     until(lambda: waiter.output().endswith("; still trying\n"))
+
+    node.reload("tokens", tokens)
+    until(lambda: waiter.output().endswith("; waiting\n"))
+
+    node.reload("tokens", other_tokens)
+    until(lambda: waiter.output().endswith("; still trying\n"))
+
     node.kill()
     until(lambda: "nobody listens" in waiter.output())
 
 
-@pytest.mark.parametrize("command, separator", [("lock", "--"), ("watch", "--exec")])
-def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, spawn, command, separator):
-    output = spawn([command, voter.url, separator, "RotateAllTLSCertificates"]).output
-    until(lambda: "RotateAllTLSCertificates" in output())
+@contextlib.contextmanager
+def paused(node):
+    node.process.pause()
+    try:
+        yield
+    finally:
+        node.process.resume()
 
 
-def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
+def test_addresses_in_two_clusters_need_a_cluster_name(voter, start, spawn):
     other = start("--cluster", "other", "--voters", "a", "--initial", "0", name="a", disk=True)
     until(lambda: other.linearizable_read().status == 200)
-    assert "with --cluster" in assert_fails(unum(f"lock {other.url} {voter.url} -- echo ran"), ExitStatus.UNAVAILABLE)
-    # A first address that is slow still decides.
-    voter.process.pause()
-    with Process([PROGRAM, "lock", voter.url, other.url, "--", "true"], stderr=subprocess.PIPE, text=True) as slow:
-        until(lambda: other.metrics().get('unum_http_requests_total{route="readyz",status="200"}') == 2)
+
+    ambiguous = unum(f"lock {other.url} {voter.url} -- echo ran")
+    assert "with --cluster" in assert_fails(ambiguous, ExitStatus.UNAVAILABLE)
+
+    # The first address determines the cluster, even if it responds later than the second.
+    with paused(voter):
+        delayed = spawn(f"lock {voter.url} {other.url} -- true")
+        # Each of the two commands so far probes the other node once.
+        until(lambda: request_count(other, route="readyz", status=200) == 2)
+        # Give the command time to take the wrong cluster's lock.
         with contextlib.suppress(subprocess.TimeoutExpired):
-            slow.wait(0.8)
-        voter.process.resume()
-        assert "another cluster than 'unum'" in slow.stderr.read()
-    assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.etag() == "0.0"
+            delayed.wait(timeout=0.8)
+    delayed.wait(DEFAULT_TIMEOUT)
+    assert "another cluster than 'unum'" in delayed.output()
+
+    named = unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran")
+    assert named.stdout == "ran\n"
+    assert other.etag() == "0.0"
 
 
-def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
-    # Its watch gets no response, so only the responses of the voters count.
-    node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=tmp_path / "old")
-    node.host.drop(f"tcp dport 8080 @ih,0,80 0x{b'GET /watch'.hex()}")
-    waiter = node.host.spawn([PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
+def test_a_waiter_takes_the_lock_of_a_cluster_that_restarts_at_a_lower_generation(host, tmp_path):
+    node = host.start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=tmp_path / "old")
+    # Block the waiter's watch, so that it depends on the voter's responses. `@ih` matches bits of the TCP payload.
+    prefix = b"GET /watch"
+    host.drop(f"tcp dport 8080 @ih,0,{8 * len(prefix)} 0x{prefix.hex()}")
+    waiter = host.spawn(unum_command("lock -- true"), stderr=subprocess.PIPE, text=True)
     until(lambda: "waiting" in waiter.stderr.readline())
+
     node.start(INITIAL_VALUE="0", DATA_DIR=tmp_path / "new")
-    assert waiter.wait(15) == 0
+
+    assert waiter.wait(timeout=15) == 0
 
 
-@contextlib.contextmanager
-def at_a_terminal(script):
-    """Runs a script. Yields its shell, and a function that waits for a text and then types."""
-    ours, its = pty.openpty()
-    shell = Process(
-        ["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], stdin=its, stdout=its, stderr=its
-    )
-    seen = bytearray()
+# Signals
 
-    def shows(text):
-        while select.select([ours], [], [], 0)[0]:
-            seen.extend(os.read(ours, 4096))
-        return text in seen
+# A Python script. The command, and then its child, each print the name of the first signal that they receive.
+PRINT_FIRST_SIGNALS = """
+import os, signal
 
-    def expect(text, reply=b""):
-        until(lambda: shows(text))
-        os.write(ours, reply)
-
-    try:
-        yield shell, expect
-    finally:
-        shell.kill()
-        shell.wait()
-        os.close(ours)
-        os.close(its)
+awaited = [signal.{signal_name}, signal.SIGWINCH]
+signal.pthread_sigmask(signal.SIG_BLOCK, awaited)
+child = os.fork()
+if child == 0:
+    print(signal.sigwait(awaited).name, flush=True)
+else:
+    print("started", flush=True)
+    print(signal.sigwait(awaited).name, flush=True)
+    # Wake the child. Lower signal numbers are delivered first, so SIGWINCH cannot overtake the tested signal.
+    os.kill(child, signal.SIGWINCH)
+    os.wait()
+"""
 
 
 @pytest.mark.parametrize(
-    "before, wrapper",
+    "signal_name, childs_first_signal",
     [
-        ("", ""),
-        ("< /dev/null", ""),
-        ("", "timeout --foreground 100"),
-        ("set -m;", "timeout 100"),
-        ("set -m;", "env --ignore-signal=TTIN"),
+        # A terminal sends these signals to the whole process group.
+        ("SIGINT", "SIGINT"),
+        ("SIGQUIT", "SIGQUIT"),
+        # These signals reach only the command.
+        ("SIGTERM", "SIGWINCH"),
+        ("SIGHUP", "SIGWINCH"),
+        ("SIGUSR1", "SIGWINCH"),
+        ("SIGUSR2", "SIGWINCH"),
     ],
 )
-def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, before, wrapper):
-    asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
-    with at_a_terminal(f"{before} {PROGRAM} lock {voter.url} -- {wrapper} sh -c '{asking}'; read a; echo got $a") as (
-        _,
-        expect,
-    ):
-        expect(b"first?", b"one\n")
-        # This reply begins with Ctrl-Z.
-        expect(b"got one", b"\x1atwo\n")
-        expect(b"got two", b"three\n")
-        expect(b"got three")
+def test_a_signal_goes_where_it_would_without_the_lock(lock, signal_name, childs_first_signal):
+    holder = lock(PRINT_FIRST_SIGNALS.format(signal_name=signal_name), shell=sys.executable)
+    holder.await_command()
+
+    holder.send_signal(signal.Signals[signal_name])
+
+    stdout, _ = holder.communicate(timeout=DEFAULT_TIMEOUT)
+    assert stdout.split() == [signal_name, childs_first_signal]
 
 
-@pytest.mark.parametrize("script, first", [("", "true"), ("set -m;", "read a")], ids=["keeps", "gets back"])
-def test_the_rest_of_a_pipeline_has_the_terminal(voter, script, first):
-    line = f"{script} {PROGRAM} lock {voter.url} -- sh -c '{first}; yes' | (read y; read a < /dev/tty; echo got $a)"
-    with at_a_terminal(line) as (_, expect):
-        expect(b"", b"one\none\n")
-        expect(b"got one")
+@pytest.fixture
+def stopping_holder(lock, voter):
+    """A holder whose command has died of SIGTERM. The command's child keeps running until it reads a line."""
+    holder = lock("""
+        exec 3<&0  # A background job does not inherit stdin.
+        (
+          trap '' INT
+          trap 'echo stopping' TERM
+          echo started
+          until read line <&3; do continue; done  # A signal interrupts `read`.
+          echo finished
+        ) &
+        wait
+    """)
+    holder.await_command()
+
+    holder.terminate()
+
+    assert holder.stdout.readline() == "stopping\n"
+    # The supervisor reports the child without advising to detach it, and then says how to end the wait.
+    assert "setsid" not in holder.stderr.readline()
+    assert "another SIGTERM" in holder.stderr.readline()
+    assert lock_value(voter) != FREE
+    return holder
 
 
-@pytest.mark.parametrize("first", ["true", "read a"], ids=["plain", "with the terminal"])
-def test_ctrl_c_ends_the_script_around_it_too(voter, first):
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{first}; echo runs; exec sleep 100'; exit 0") as (
-        shell,
-        expect,
-    ):
-        expect(b"", b"\n")
-        expect(b"runs", b"\x03")
-        assert (shell.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (-signal.SIGINT, 0)
+def test_after_sigterm_the_lock_is_held_until_the_whole_run_has_exited(stopping_holder, voter):
+    stdout, _ = stopping_holder.communicate("\n", DEFAULT_TIMEOUT)
+
+    assert stdout == "finished\n"
+    assert stopping_holder.returncode == SIGTERM_STATUS
+    assert lock_value(voter) == FREE
 
 
-@pytest.mark.parametrize("first, status", [("read a", 130), ("true", 1), ("read a", 0)])
-def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first, status):
-    command = f"""trap "exit {status}" INT; {first}; echo runs; while :; do sleep 0.05; done"""
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{command}'; echo goes on; exit 0") as (shell, expect):
-        expect(b"", b"\n")
-        expect(b"runs", b"\x03")
-        assert (shell.wait(DEFAULT_TIMEOUT), voter.linearizable_read().json["value"]) == (-signal.SIGINT, 0)
+@pytest.mark.parametrize("second_signal", [signal.SIGTERM, signal.SIGINT])
+def test_a_second_signal_kills_the_rest_of_the_run(stopping_holder, voter, second_signal):
+    stopping_holder.send_signal(second_signal)
+
+    assert stopping_holder.await_exit() == SIGTERM_STATUS
+    stdout, _ = stopping_holder.communicate("\n", DEFAULT_TIMEOUT)
+    assert stdout == ""
+    assert lock_value(voter) == FREE
 
 
-def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
-    (script := tmp_path / "script").write_text(
-        f"trap 'exit 0' INT; read a; ({DAEMON}) | cat > {tmp_path}/daemon; echo runs; while :; do sleep 0.05; done"
-    )
-    with at_a_terminal(f"{PROGRAM} lock --keep-daemons {voter.url} -- sh {script}; exit 0") as (shell, expect):
-        expect(b"", b"\n")
-        expect(b"runs", b"\x03")
-        shell.wait(DEFAULT_TIMEOUT)
-        assert not is_running(int((tmp_path / "daemon").read_text()))
+def test_a_signal_cancels_a_waiter_and_makes_a_holder_hand_over(lock):
+    holder = lock("trap 'exit 3' INT; echo started; while true; do sleep 0.05; done", "--for", "1h")
+    holder.await_command()
+    cancelled = lock("echo ran")
+    successor = lock("echo ran")
+    assert "waiting" in cancelled.stderr.readline()
+    assert "waiting" in successor.stderr.readline()
+
+    cancelled.terminate()
+    assert cancelled.await_exit() == SIGTERM_STATUS
+    assert cancelled.stdout.read() == ""
+    assert not successor.has_exited()
+
+    holder.send_signal(signal.SIGINT)
+    assert holder.await_exit() == 3
+    assert successor.await_exit() == 0
+    assert successor.stdout.read() == "ran\n"
 
 
-def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_input_in_the_foreground(voter):
-    line = f"set -m; {PROGRAM} lock {voter.url} -- sh -c 'read a; echo got $a' & read key; fg"
-    with at_a_terminal(line) as (shell, expect):
-        expect(b"is stopped, and keeps the lock", b"\nyes\n")
-        expect(b"got yes")
-        assert shell.wait(DEFAULT_TIMEOUT) == 0
+# Losing the lock
 
 
-def test_a_command_gets_its_input_under_sudo_in_a_pipeline(voter, tmp_path):
-    (rules := tmp_path / "sudoers").write_text("Defaults use_pty, !fqdn\nroot ALL=(ALL) ALL\n")
-    rules.chmod(0o440)
-    (script := tmp_path / "script").write_text(f"""set -m; mount --bind {rules} /etc/sudoers
-        {require_tool("sudo")} {PROGRAM} lock {voter.url} -- sh -c 'echo Sure?; read a; echo got $a' | cat; true""")
-    with at_a_terminal(f"exec unshare --mount bash {script}") as (_, expect):
-        expect(b"Sure?", b"yes\n")
-        expect(b"got yes")
+def test_a_holder_that_was_paused_past_its_lease_says_so(lock, voter):
+    holder = lock("echo started; sleep 100", "--for", "1s")
+    holder.await_command()
 
+    holder.pause()
+    until(lambda: lock_value(voter) == FREE)
+    holder.resume()
 
-def cut(host):
-    host.drop("iifname eth0")
-
-
-@pytest.mark.slow
-def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_when_it_must_be(network, tmp_path):
-    lease = 5
-    # A sync outlasts a round of copies, which is a tenth of the lease. A renewal may wait for two, as the copies of the one before
-    # it get a sync too. So longer syncs would leave the promise, which is for writes that take a fifth of the lease.
-    run(
-        ["cc", "-shared", "-fPIC", "-o", tmp_path / "disk.so", "-xc", "-"],
-        input=f"""#include <unistd.h>
-        int fsync(int file) {{ if (!access("{tmp_path}/slow", F_OK)) usleep({lease * 100_000}); return 0; }}
-        int fdatasync(int file) {{ return fsync(file); }}""",
-    )
-    addresses, servers = (
-        ["10.0.0.1", "10.0.0.2", "10.0.0.3"],
-        [network.host(f"10.0.0.{number}/24") for number in (53, 54)],
-    )
-    zones = [server.serve_names({"nodes": addresses}) for server in servers]
-    nodes = [network.host(f"{address}/24") for address in addresses]
-    for host in nodes:
-        host.resolv_conf.write_text("nameserver 10.0.0.54\n")
-    nodes = [
-        host.start(
-            "--join",
-            "nodes",
-            "--voters",
-            "h3,h4,h5",
-            "--initial",
-            "0",
-            "--data",
-            tmp_path / host.name,
-            LD_PRELOAD=tmp_path / "disk.so",
-        )
-        for host in nodes
-    ]
-    hosts = [network.host(f"10.0.0.{number}/24") for number in range(11, 16)]
-    (file := tmp_path / "turns").touch()
-    # A child writes, and ignores SIGTERM. It goes on until the test asks for a clean end.
-    append = f"echo $UNUM_FENCING_TOKEN $0 $SUPERVISOR >> {file}"
-    script = (
-        f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait; kill $WRAPPER"
-    )
-    for index, (host, wrapper) in enumerate(zip(hosts, [[], *wrappers("nodes").values()])):
-        host.resolv_conf.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
-        command = [
-            "sh",
-            "-c",
-            'export SUPERVISOR=$PPID WRAPPER=$$; exec "$@"',
-            "sh",
-            *wrapper,
-            "sh",
-            "-c",
-            script,
-            str(index),
-        ]
-        line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", *command])
-        host.spawn(["sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
-
-    def lines():
-        return [tuple(map(int, line.split())) for line in file.read_text().split("\n")[:-1]]
-
-    def holder(after=0, timeout=DEFAULT_TIMEOUT):
-        """The token, the host and the supervisor in a new line with a greater token than this."""
-        count = len(lines())
-        return until(lambda: next((line for line in lines()[count:][-1:] if line[0] > after), None), timeout=timeout)
-
-    def await_renewals(count):
-        def generation():
-            stamps = [node.try_stamp() for node in nodes]
-            return max((stamp.generation for stamp in stamps if stamp), default=0)
-
-        last = generation() + count
-        until(lambda: generation() >= last)
-
-    def restart(node):
-        node.start()
-        until(lambda: node.try_ask("GET /get?linearizable").status == 200)
-
-    # A holder keeps its lock through silent name servers, nodes at new addresses, and slow disks.
-    first = holder()
-    servers[0].drop("udp dport 53")
-    await_renewals(9)
-    for host in hosts:
-        host.resolv_conf.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
-    for index, node in enumerate(nodes):
-        addresses[index] = f"10.0.0.{index + 21}"
-        node.kill()
-        node.host.run(f"ip address flush dev eth0; ip address add {addresses[index]}/24 dev eth0")
-        for replace in zones:
-            replace({"nodes": addresses})
-        restart(node)
-        await_renewals(4)
-    (tmp_path / "slow").touch()
-    await_renewals(5)
-    (tmp_path / "slow").unlink()
-    assert holder() == first
-
-    # A free lock is taken within 15 s, after a killed supervisor, a holder that is cut off, and a clean end.
-    for node, kill in zip(nodes, [lambda process: os.kill(process, signal.SIGKILL), kill_with_children]):
-        token, _, supervisor = holder()
-        kill(supervisor)
-        token, index, _ = holder(token, timeout=lease + 15)
-        node.kill()
-        cut(hosts[index])
-        token, _, _ = holder(token, timeout=lease + 15)
-        hosts[index].drop()
-        restart(node)
-        cut(node.host)
-        (tmp_path / "end").touch()
-        holder(token, timeout=15)
-        node.host.drop()
-
-    # The lines of two commands at once would alternate.
-    turns = [turn for turn, _ in itertools.groupby(lines())]
-    tokens = [token for token, _, _ in turns]
-    assert tokens == sorted(set(tokens)) and len(tokens) >= 7
-
-
-def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothing(network, tmp_path):
-    line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "deploy/docs/Locks.md").read_text(), re.M)[1]
-    nodes = network.cluster(
-        3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True
-    )
-    until(lambda: all(node.try_ask("GET /get?linearizable").status == 200 for node in nodes))
-    jobs = []
-    for node in nodes:
-        script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
-        jobs.append(node.host.spawn(["sh", "-c", script], stdout=subprocess.PIPE, text=True))
-    assert sorted((job.communicate(timeout=DEFAULT_TIMEOUT)[0], job.returncode) for job in jobs) == [
-        ("", 75),
-        ("", 75),
-        ("ran\n", 0),
-    ]
-
-
-def test_the_recipes_unit_is_valid(tmp_path):
-    text = (RECIPE / "scheduler.service").read_text().replace("/usr/bin/unum", PROGRAM)
-    (unit := tmp_path / "scheduler.service").write_text(text)
-    run([require_tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
+    assert holder.await_exit() == ExitStatus.LOCK_LOST
+    assert "this machine slept, or this process was stopped" in holder.stderr.read()
 
 
 @pytest.mark.slow
-def test_the_recipes_service_is_active_on_one_machine_and_moves_when_it_is_stopped(network, tmp_path):
-    settings = dict(re.findall(r"^([A-Z_]+)=(.*)", (RECIPE / "README.md").read_text(), re.M))
-    unit = dict(re.findall(r"^(\w+)=(.*)", (RECIPE / "scheduler.service").read_text(), re.M))
-    command = unit["ExecStart"].replace("/usr/bin/unum", PROGRAM).replace("/usr/local/bin", str(RECIPE)).split()
-    names = {f"app{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)}
-    nodes, services = {}, {}
-    for name, (address,) in names.items():
-        host = network.host(f"{address}/24")
-        host.set_names(names)
-        nodes[name] = host.start(name=name, DATA_DIR=tmp_path / name, **settings)
-    for name, node in nodes.items():
-        services[name] = node.host.spawn(["env", unit["Environment"], *command], log=tmp_path / f"{name}.out")
+def test_without_renewals_even_a_stopping_run_is_killed_before_the_lease_ends(lock, voter):
+    lease_seconds = 4
+    holder = lock(SURVIVE_SIGTERM, "--for", f"{lease_seconds}s")
+    child = holder.read_pid()
+    holder.terminate()
+    assert holder.stdout.readline() == "got SIGTERM\n"
+    generation = lock_generation(voter)
+    until(lambda: lock_generation(voter) > generation)
+    renewed_at = time.monotonic()
 
-    def active():
-        return [name for name in services if "Active" in services[name].output()]
+    with paused(voter):
+        # The run gets another SIGTERM first, and SIGKILL later.
+        assert holder.stdout.readline() == "got SIGTERM\n"
+        assert is_running(child)
+        await_dead(child)
 
-    (first,) = until(active)
-    # Two renewals, at other nodes, show that the service does not depend on its own.
-    nodes.pop(first).kill()
-    other = next(iter(nodes.values()))
-    generation = other.stamp().generation
-    until(lambda: other.stamp().generation >= generation + 2)
-    assert active() == [first] and services[first].poll() is None
-    services[first].terminate()
-    assert services.pop(first).wait(DEFAULT_TIMEOUT) == int(unit["SuccessExitStatus"])
-    assert len(until(active)) == 1
+        assert time.monotonic() - renewed_at < 0.9 * lease_seconds
+        assert holder.await_exit() == ExitStatus.LOCK_LOST
+        assert "not renewed in time" in holder.stderr.read()
+
+
+def test_a_holder_whose_value_is_overwritten_ends_its_command_and_leaves_the_new_value(lock, voter):
+    holder = lock("echo started; sleep 100", "--for", "5s")
+    holder.await_command()
+
+    voter.write(7)
+
+    assert holder.await_exit() == ExitStatus.LOCK_LOST
+    assert lock_value(voter) == 7
+
+
+def test_a_lock_that_is_broken_just_before_the_command_exits_counts_as_lost(lock, voter):
+    holder = lock("echo started; read line", "--for", "1h")
+    holder.await_command()
+
+    voter.write(FREE)
+    holder.send_line()
+
+    assert holder.await_exit() == ExitStatus.LOCK_LOST
+    assert "has become 0" in holder.stderr.read()
+
+
+# Descendants in other process groups and sessions
+
+
+@pytest.fixture(params=["su", "timeout", "job control", "watch"])
+def wrapped_holder(request, lock, voter, detaching_wrappers):
+    """A holder whose script runs under a wrapper. The script prints the PIDs of two children that ignore SIGTERM."""
+    script = """
+        trap '' TERM
+        sleep 100 &
+        first_child=$!
+        setsid sleep 100 &
+        echo $first_child $!
+        wait
+    """
+    wrappers = detaching_wrappers(voter.url)
+    return lock(script, "--for", "3s", wrapper=wrappers[request.param])
+
+
+def test_all_descendants_die_if_the_lock_is_lost(wrapped_holder, voter):
+    child, detached_child = wrapped_holder.read_pids()
+
+    voter.write(7)
+
+    assert wrapped_holder.await_exit() == ExitStatus.LOCK_LOST
+    assert not is_running(child)
+    assert not is_running(detached_child)
+
+
+def test_all_descendants_die_if_the_supervisor_is_killed(wrapped_holder):
+    child, detached_child = wrapped_holder.read_pids()
+
+    wrapped_holder.kill()
+
+    await_dead(child, detached_child)
+
+
+def test_all_descendants_die_if_the_supervisor_is_killed_with_its_children(wrapped_holder):
+    child, detached_child = wrapped_holder.read_pids()
+
+    kill_with_children(wrapped_holder.pid)
+
+    await_dead(child, detached_child)
+
+
+# The watchdog
+
+
+@pytest.mark.parametrize("wrapper", [[], ["timeout", "100"]], ids=["plain", "in its own process group"])
+def test_a_run_that_has_survived_sigterm_dies_with_its_killed_supervisor(lock, wrapper):
+    holder = lock(SURVIVE_SIGTERM, wrapper=wrapper)
+    child = holder.read_pid()
+    holder.terminate()
+    assert holder.stdout.readline() == "got SIGTERM\n"
+    assert is_running(child)
+
+    kill_with_children(holder.pid)
+
+    await_dead(child)
+
+
+def test_only_the_daemons_of_its_own_run_die_with_a_killed_supervisor(lock):
+    earlier_holder = lock(START_DAEMON, "--keep-daemons")
+    earlier_daemon = earlier_holder.read_pid()
+    assert earlier_holder.await_exit() == 0
+    holder = lock(f"{START_DAEMON}; read line")
+    daemon = holder.read_pid()
+
+    holder.kill()
+
+    await_dead(daemon)
+    assert is_running(earlier_daemon)
+    assert not is_stopped(earlier_daemon)
+    os.kill(earlier_daemon, signal.SIGKILL)
+
+
+def test_the_watchdog_kills_what_is_left_after_the_command_has_exited(lock):
+    # `set -m` gives the child its own process group.
+    holder = lock("set -m; trap '' TERM; sleep 100 & echo $!", shell="bash")
+    child = holder.read_pid()
+    assert "sending SIGTERM" in holder.stderr.readline()
+
+    holder.kill()
+
+    await_dead(child)
+
+
+@contextlib.contextmanager
+def intercepted_stdin(pid):
+    """Stops a process, and yields the pipe that is its stdin, for reading and writing."""
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        until(lambda: is_stopped(pid))
+        with open(f"/proc/{pid}/fd/0", "r+b", buffering=0) as pipe:
+            yield pipe
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+def await_pid_list(pipe, expected_pids):
+    """Skips lines until one lists exactly these PIDs, and returns that line."""
+
+    def matching_line():
+        readable, _, _ = select.select([pipe], [], [], 0)
+        if not readable:
+            return None
+        line = pipe.readline()
+        pids = {int(word) for word in line.split()}
+        return line if pids == expected_pids else None
+
+    return until(matching_line)
+
+
+def test_the_watchdog_is_told_when_unmarked_daemons_start_and_exit(lock):
+    # `env -i` removes the marker variable, by which the watchdog could find the daemon itself.
+    start_unmarked_daemon = f"env -i setsid --fork {PRINT_PID_AND_SLEEP}"
+    holder = lock(f"""
+        echo $$
+        read line
+        echo $({start_unmarked_daemon}) $({start_unmarked_daemon})
+        read line
+    """)
+    command = holder.read_pid()
+    # The watchdog's parent leads the command's process group.
+    [watchdog] = children_of(os.getpgid(command))
+
+    with intercepted_stdin(watchdog) as pipe:
+        holder.send_line()
+        daemon, short_lived_daemon = holder.read_pids()
+        await_pid_list(pipe, {command, daemon, short_lived_daemon})
+
+        os.kill(short_lived_daemon, signal.SIGKILL)
+        last_line = await_pid_list(pipe, {command, daemon})
+        # Put the line back for the watchdog. The newline ends any line that the watchdog has read in part.
+        pipe.write(b"\n" + last_line)
+
+    holder.kill()
+    await_dead(daemon)
+
+
+def test_the_watchdog_stops_known_processes_before_it_searches_for_others(lock, tmp_path):
+    # The watchdog searches with grep. This replacement hangs until it is deleted.
+    hanging_grep = tmp_path / "grep"
+    hanging_grep.write_text(f"#!/bin/sh\nwhile [ -e {hanging_grep} ]; do sleep 0.05; done")
+    hanging_grep.chmod(0o755)
+    replace_grep = bash_wrapper(f'mount --bind {hanging_grep} /bin/grep && exec "$@"')
+    script = """
+        orphan=$(trap '' HUP; sleep 100 > /dev/null & echo $!)
+        echo $$ $orphan
+        setsid sh -c 'sleep 100 & echo $$ $!; wait'
+    """
+    holder = lock(script, outer_wrapper=["unshare", "--mount", *replace_grep])
+    command, orphan_in_group = holder.read_pids()
+    detached_child, grandchild = holder.read_pids()
+    pids = [command, orphan_in_group, detached_child, grandchild]
+
+    holder.kill()
+
+    try:
+        until(lambda: all(is_stopped(pid) for pid in pids))
+    finally:
+        hanging_grep.unlink()
+    await_dead(*pids)
+
+
+def test_the_watchdog_finds_an_unmarked_orphan_by_its_session(lock):
+    start_orphan_in_own_group = "bash -c 'set -m; sleep 100 > /dev/null & echo $!'"
+    holder = lock(f"echo $({start_orphan_in_own_group}); read line", wrapper=["env", "-i", "setsid"])
+    orphan = holder.read_pid()
+
+    holder.kill()
+
+    await_dead(orphan)
+
+
+def test_the_watchdog_spares_an_unrelated_process_with_a_line_break_in_its_name(lock, loopback):
+    script = r"printf 'a\nb' > /proc/self/comm; echo renamed; read line; echo $line"
+    unrelated = loopback.spawn(["sh", "-c", script], **PIPES)
+    unrelated.stdout.readline()
+    assert Path(f"/proc/{unrelated.pid}/comm").read_text() == "a\nb\n"
+    holder = lock(SURVIVE_SIGTERM)
+    child = holder.read_pid()
+
+    holder.kill()
+    await_dead(child)
+
+    reply, _ = unrelated.communicate("alive\n", DEFAULT_TIMEOUT)
+    assert reply == "alive\n"
+
+
+def shells_reading_from(supervisor):
+    """The PIDs of the shells whose stdin is one of the supervisor's pipes."""
+    open_files = {link.readlink() for link in Path(f"/proc/{supervisor.pid}/fd").iterdir()}
+    pids = []
+    for directory in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):  # The process may have exited.
+            name = (directory / "comm").read_text().strip()
+            stdin = (directory / "fd/0").readlink()
+            if name == "sh" and stdin in open_files:
+                pids.append(int(directory.name))
+    return pids
+
+
+def test_a_watchdog_that_is_killed_during_the_wait_is_replaced(lock, voter):
+    voter.write(5)
+    supervisor = lock(SURVIVE_SIGTERM)
+    assert "waiting" in supervisor.stderr.readline()
+    watchdog_pids = shells_reading_from(supervisor)
+    assert watchdog_pids
+
+    for pid in watchdog_pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    await_dead(*watchdog_pids)
+    voter.write(FREE)
+
+    # Only a new watchdog can kill the child now.
+    child = supervisor.read_pid()
+    supervisor.kill()
+    await_dead(child)
+
+
+# Leftover processes and daemons
+
+
+def test_a_leftover_child_is_ended_before_the_release(lock):
+    holder = lock("sleep 100 & echo $!")
+    child = holder.read_pid()
+
+    successor = lock(fail_if_running(child))
+
+    assert successor.await_exit() == 0
+    assert holder.await_exit() == 0
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_daemon_is_ended_before_the_release_with_a_hint_at_keep_daemons(lock, status):
+    holder = lock(f"{START_DAEMON}; exit {status}")
+    daemon = holder.read_pid()
+
+    successor = lock(fail_if_running(daemon))
+
+    assert successor.await_exit() == 0
+    assert holder.await_exit() == status
+    assert re.search(rf"sleep \({daemon}\).*--keep-daemons", holder.stderr.read())
+
+
+def test_a_run_leaves_no_zombie_even_if_pid_1_reaps_no_orphans(voter):
+    command = unum_command(["lock", voter.url, "--", "sh", "-c", "true &"])
+    init_script = f"""
+import glob, subprocess
+subprocess.run({command!r}, check=True)
+print(*glob.glob("/proc/[0-9]*"))
+"""
+
+    remaining_processes = run(["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", init_script])
+
+    assert remaining_processes == "/proc/1"
+
+
+# A supervisor without CAP_KILL may not signal another user's process.
+WITHOUT_CAP_KILL = ["setpriv", "--bounding-set", "-kill"]
+SLEEP_AS_NOBODY = f"setpriv --reuid 65534 {PRINT_PID_AND_SLEEP}"
+
+
+@pytest.mark.parametrize(
+    "start_daemon",
+    [
+        pytest.param(f"setsid --fork {SLEEP_AS_NOBODY}", id="orphan"),
+        pytest.param(f"(setsid {SLEEP_AS_NOBODY}; true) &", id="child of a leftover process"),
+    ],
+)
+def test_an_unkillable_daemon_does_not_keep_the_lock_after_a_normal_exit(lock, voter, start_daemon):
+    holder = lock(f"{start_daemon}\nread line", outer_wrapper=WITHOUT_CAP_KILL)
+    daemon = holder.read_pid()
+
+    holder.send_line()
+
+    try:
+        assert holder.await_exit() == 0
+        assert re.search(rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read())
+        assert lock_value(voter) == FREE
+    finally:
+        os.kill(daemon, signal.SIGKILL)
+
+
+def test_an_unkillable_daemon_keeps_the_lock_after_a_timeout(lock, voter):
+    script = f"setsid --fork {SLEEP_AS_NOBODY}; read line; exit {TIMED_OUT_STATUS}"
+    holder = lock(script, outer_wrapper=WITHOUT_CAP_KILL)
+    daemon = holder.read_pid()
+
+    holder.send_line()
+
+    try:
+        assert "sending SIGTERM" in holder.stderr.readline()
+        assert "still running" in holder.stderr.readline()
+        assert lock_value(voter) != FREE
+    finally:
+        os.kill(daemon, signal.SIGKILL)
+    assert holder.await_exit() == TIMED_OUT_STATUS
+
+
+def test_keep_daemons_spares_a_daemon_after_a_normal_exit(lock):
+    holder = lock(f"{START_DAEMON}; read line", "--keep-daemons")
+    daemon = holder.read_pid()
+
+    _, stderr = holder.communicate("\n", DEFAULT_TIMEOUT)
+
+    assert holder.returncode == 0
+    assert stderr == ""
+    assert is_running(daemon)
+    os.kill(daemon, signal.SIGKILL)
+
+
+@pytest.mark.parametrize(
+    "trap, status",
+    [pytest.param("", SIGTERM_STATUS, id="command dies"), pytest.param("trap 'exit 0' TERM;", 0, id="command exits")],
+)
+def test_keep_daemons_spares_nothing_after_sigterm(lock, trap, status):
+    holder = lock(f"{trap} {START_DAEMON}; read line", "--keep-daemons")
+    daemon = holder.read_pid()
+
+    holder.terminate()
+
+    assert holder.await_exit() == status
+    assert not is_running(daemon)
+
+
+def test_keep_daemons_spares_nothing_if_the_exit_status_reports_a_signal(lock):
+    holder = lock(f"{START_DAEMON}; read line; sh -c 'kill $$'; exit $?", "--keep-daemons")
+    daemon = holder.read_pid()
+
+    holder.send_line()
+
+    assert holder.await_exit() == SIGTERM_STATUS
+    assert not is_running(daemon)
+
+
+def test_keep_daemons_does_not_spare_the_job_of_an_su_that_has_timed_out(lock, voter, detaching_wrappers):
+    """`su` starts its job in a new session, so the job looks like a daemon once `su` is gone."""
+    su_wrapper = detaching_wrappers(voter.url)["su"]
+    script = "trap '' TERM; echo $$ $PPID; exec sleep 100"
+    holder = lock(script, "--keep-daemons", wrapper=["timeout", "1000", *su_wrapper])
+    job_pid, shell_pid = holder.read_pids()
+    su_pid = parent_of(shell_pid)
+    timeout_pid = parent_of(su_pid)
+
+    os.kill(timeout_pid, signal.SIGALRM)  # This tells `timeout` that the time is up.
+
+    assert holder.await_exit() == TIMED_OUT_STATUS
+    assert not is_running(job_pid)

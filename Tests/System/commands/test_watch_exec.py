@@ -1,539 +1,522 @@
-"""`unum watch --exec` and `--file`."""
+"""`unum watch --exec`: when the command runs, how failures are reported, and what happens to its processes.
+
+A *run* is one execution of the command, with all its descendants.
+"""
 
 import os
-import pathlib
-import queue
-import select
 import signal
 import socket
-import subprocess
 import sys
-import threading
-import types
+from pathlib import Path
 
 import pytest
 
 from unum_harness import alarms
-from unum_harness.processes import Process, children_of, is_running, parent_of
-from unum_harness.project import PROGRAM
-from unum_harness.tools.strace import FOREVER, attached, slow_syncs, strace
-from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
+from unum_harness.commands import ExitStatus
+from unum_harness.processes import children_of, is_running, parent_of
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-# Says what it got, and then ends with the status that the test writes into the pipe `gate`.
-GATED = 'exec 3<> gate; echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"; read status <&3; exit $status'
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to mount and to give files away")
-
-
-class Watch(Process):
-    """A running `unum watch`. It and its command print into one queue of lines."""
-
-    def __init__(self, command, directory):
-        self.directory, self.lines, self.successes = directory, queue.Queue(), queue.Queue()
-        super().__init__(
-            command, {"INHERITED": "yes"}, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        )
-        threading.Thread(target=self.read, daemon=True).start()
-
-    def read(self):
-        for line in self.stdout:
-            (self.successes if " succeeded, for " in line else self.lines).put(line.strip())
-
-    def line(self):
-        return self.lines.get(timeout=DEFAULT_TIMEOUT)
-
-    def traced(self, command):
-        return attached(command, [types.SimpleNamespace(process=self)])
-
-    def end_run(self, status=0):
-        (self.directory / "gate").write_text(f"{status}\n")
-
-    def await_file(self, value):
-        until(lambda: (self.directory / "value").exists() and (self.directory / "value").read_text() == f"{value}\n")
+# Prints the value and the previous value, and then waits for the exit status that `Watch.end_run` sends.
+PRINT_AND_WAIT = """
+    exec 3<> fifo
+    echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"
+    read status <&3
+    exit $status
+"""
+ALARM_RAISED = "Alarm watch_failing:"
+ALARM_ENDED = "Alarm watch_failing has ended"
 
 
-@pytest.fixture
-def watch(node, tmp_path):
-    """Starts a watch of a node that holds 1. `script` is a line for the shell."""
-    os.mkfifo(tmp_path / "gate")
-    node.ask("POST /set/1")
-    started = []
-
-    def start(*options, script=None, wrapper=()):
-        command = ["--exec", "sh", "-c", script] if script else []
-        started.append(Watch([*wrapper, PROGRAM, "watch", node.url, *options, *command], tmp_path))
-        return started[-1]
-
-    yield start
-    for one in started:
-        one.terminate()
-        one.wait(DEFAULT_TIMEOUT)
+def let_time_pass(node, duration):
+    """Waits by means of a long poll, which also checks that the value does not change meanwhile."""
+    response = node.ask(f"GET /get?after={node.etag()}&wait={duration}")
+    assert response.status == 204
 
 
-def write_and_give_time(node, value):
-    """Writes a value that a watch may have to ignore. A watch that wrongly acts on it does so during the long poll."""
-    stamp = node.ask(f"POST /set/{value}").etag
-    assert node.ask(f"GET /get?after={stamp}&wait=300ms").status == 204
+def write_and_settle(node, value):
+    """Writes a value that a watch must ignore, and gives a faulty watch the time to react."""
+    stamp = node.write(value)
+    assert stamp is not None
+    let_time_pass(node, "300ms")
 
 
-def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_has_it(node, watch, tmp_path):
-    script = 'echo "$UNUM_GENERATION.$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value) $INHERITED"'
-    one = watch("--file", "value", script=script)
-    assert one.line() == f"{node.etag()} [] 1 yes"
-    with open(tmp_path / "value") as first:
-        write_and_give_time(node, 1)
-        assert os.path.samestat(os.fstat(first.fileno()), (tmp_path / "value").stat())
-    changed = node.ask("POST /set/-2").etag
-    assert one.line() == f"{changed} [1] -2 yes"
-    assert [one.successes.get(timeout=DEFAULT_TIMEOUT) for _ in "12"] == [
-        f"unum: sh succeeded, for the value {value}" for value in (1, -2)
-    ]
+def await_status(node, phrase):
+    until(lambda: phrase in node.ask("GET /status").text)
 
 
+def await_no_failing_watch(node):
+    until(lambda: "watch_failing" not in alarms.raised(node))
+
+
+# When the command runs
+
+
+def test_the_command_runs_at_the_start_and_after_each_change_of_the_file(node, start_watch, tmp_path):
+    script = 'echo "stamp=$UNUM_GENERATION.$UNUM_VALUE previous=$UNUM_PREVIOUS file=$(cat value) inherited=$INHERITED"'
+    watch = start_watch("--file", "value", script=script, INHERITED="yes")
+    assert watch.next_line() == f"stamp={node.etag()} previous= file=1 inherited=yes"
+
+    # A write of the same value neither runs the command nor replaces the file. An open file's inode cannot be reused.
+    file = tmp_path / "value"
+    with file.open():
+        inode = file.stat().st_ino
+        write_and_settle(node, 1)
+        assert file.stat().st_ino == inode
+
+    stamp = node.write(-2)
+    assert watch.next_line() == f"stamp={stamp} previous=1 file=-2 inherited=yes"
+
+    assert watch.next_success() == "unum: sh succeeded, for the value 1"
+    assert watch.next_success() == "unum: sh succeeded, for the value -2"
+
+
+@pytest.mark.parametrize("bit, mask", [(3, 0b1000), (63, -(2**63))], ids=["bit 3", "sign bit"])
 @pytest.mark.parametrize(
-    "script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"]
+    "options, line_format",
+    [
+        pytest.param([], "{value}", id="printing"),
+        pytest.param(
+            ["--file", "value", "--exec", "sh", "-c", 'echo "$UNUM_VALUE after [$UNUM_PREVIOUS], file $(cat value)"'],
+            "{value} after [{previous}], file {value}",
+            id="file and command",
+        ),
+    ],
 )
-@pytest.mark.parametrize("bit, on", [(3, 8), (63, -(2**63))])
-def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, watch, tmp_path, script, bit, on):
-    one = watch("--bit", str(bit), *(["--file", "value"] if script else []), script=script)
-    assert one.line() == ("0 [] 0" if script else "0")
-    for value, line in (2, None), (on + 2, "1 [0] 1"), (on + 1, None), (1, "0 [1] 0"):
-        write_and_give_time(node, value)
-        if line:
-            assert one.line() == (line if script else line[0])
+def test_a_watch_of_one_bit_sees_only_the_changes_of_that_bit(node, start_watch, bit, mask, options, line_format):
+    watch = start_watch("--bit", bit, *options)
+    assert watch.next_line() == line_format.format(value=0, previous="")
+
+    write_and_settle(node, 0b10)
+    node.write(mask | 0b10)
+    assert watch.next_line() == line_format.format(value=1, previous=0)
+
+    write_and_settle(node, mask | 0b01)
+    node.write(0b01)
+    assert watch.next_line() == line_format.format(value=0, previous=1)
 
 
-def test_a_watch_of_the_whole_value_prints_a_write_that_repeats_the_value(node, watch):
-    one = watch()
-    assert one.line() == "1"
-    node.ask("POST /set/1")
-    assert one.line() == "1"
+@pytest.mark.parametrize("last_value", [4, 1], ids=["new value", "original value"])
+def test_changes_during_a_run_reach_the_file_at_once_and_cause_one_more_run(node, start_watch, last_value):
+    watch = start_watch("--file", "value", script=PRINT_AND_WAIT)
+    assert watch.next_line() == "1 after []"
+
+    for value in (2, 3, last_value):
+        node.write(value)
+        watch.await_file(value)
+    watch.end_run(status=0)
+
+    assert watch.next_line() == f"{last_value} after [1]"
 
 
-def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
-    node.await_watchers(0)
-    one = watch("--file", "value")
-    node.await_watchers(1)
-    one.kill()
-    node.await_watchers(0)
+def test_a_failed_run_is_retried_with_backoff_even_if_the_value_changes_back(node, start_watch):
+    watch = start_watch(script=PRINT_AND_WAIT)
+    assert watch.next_line() == "1 after []"
+    watch.end_run(status=0)
 
-
-@pytest.mark.parametrize("script", [None, GATED], ids=["file", "command"])
-def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"\0unum-test-{os.getpid()}")
-        manager.settimeout(DEFAULT_TIMEOUT)
-        one = watch("--file", "value", script=script, wrapper=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
-        for status, messages in [
-            (3, {b"STATUS=sh failed with status 3, for the value 1"}),
-            (0, {b"READY=1", b"STATUS="}),
-        ] * bool(script):
-            until(lambda: one.line() == "1 after []")
-            assert not select.select([manager], [], [], 0)[0]
-            one.end_run(status)
-            assert {manager.recv(99) for _ in messages} == messages
-        assert script or manager.recv(99) == b"READY=1"
-        assert (tmp_path / "value").read_text() == "1\n"
-
-
-def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
-    one = watch(script=GATED)
-    assert one.line() == "1 after []"
-    until(lambda: "watch_failing" not in alarms.raised(node))
-    one.end_run(3)
-    until(
-        lambda: (
-            f'the watch "sh on {socket.gethostname()}, process {one.pid}" at 127.0.0.1 cannot'
-            in node.ask("GET /status").text
-        )
-    )
-    ends = node.log().count("Alarm watch_failing has ended")
-    until(lambda: one.line() == "1 after []")
-    # The retry runs throughout this long poll.
-    assert node.ask(f"GET /get?after={node.etag()}&wait=2s").status == 204
     node.write(2)
-    one.end_run(4)
-    until(lambda: one.line() == "2 after []")
-    assert "watch_failing" in alarms.raised(node) and node.log().count("Alarm watch_failing has ended") == ends
-    one.end_run()
-    until(lambda: "watch_failing" not in alarms.raised(node))
+    for backoff in ("1 s", "2 s"):
+        assert watch.next_line() == "2 after [1]"
+        watch.end_run(status=3)
+        assert watch.next_line() == f"unum: sh failed with status 3, for the value 2; trying again within {backoff}"
+
+    node.write(1)
+    line = watch.next_line()
+    while line != "1 after [1]":
+        # On a very busy machine, another retry for the value 2 comes first.
+        if line == "2 after [1]":
+            watch.end_run(status=3)
+        line = watch.next_line()
+
+
+def test_a_command_that_disappears_is_retried(node, start_watch, tmp_path):
+    program = tmp_path / "program"
+    program.symlink_to("/bin/echo")
+    watch = start_watch("--exec", "./program", "ran")
+    assert watch.next_line() == "ran"
+
+    program.unlink()
+    node.write(2)
+    assert watch.next_line().startswith("unum: ./program cannot be started (")
+
+    program.symlink_to("/bin/echo")
+    watch.await_line("ran")
+
+
+# Without a command, a watch prints the values.
+
+
+def test_a_printing_watch_also_shows_a_write_of_the_same_value(node, start_watch):
+    watch = start_watch()
+    assert watch.next_line() == "1"
+
+    node.write(1)
+
+    assert watch.next_line() == "1"
+
+
+def test_a_second_node_with_another_initial_value_is_ignored_until_it_gets_a_write(start, spawn):
+    configured = start("--initial", "0")
+    unconfigured = start()
+
+    watch = spawn(f"watch {configured.url} {unconfigured.url}")
+    until(lambda: watch.output().startswith("0\n"))
+
+    unconfigured.await_writable()
+    until(lambda: watch.output().startswith("0\n42\n"))
+    assert unconfigured.etag() == "1.42"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="a PID namespace needs root")
+def test_a_printing_watch_stops_on_sigterm_as_pid_1(start_watch):
+    watch = start_watch(wrapper=["unshare", "--pid", "--fork", "--kill-child"])
+    assert watch.next_line() == "1"
+    [unum_pid] = children_of(watch.process.pid)
+
+    os.kill(unum_pid, signal.SIGTERM)
+
+    assert watch.process.wait(DEFAULT_TIMEOUT) == 0
+
+
+# Reporting failures
+
+
+def test_systemd_is_told_ready_only_after_a_successful_run(start_watch, systemd, tmp_path):
+    watch = start_watch("--file", "value", script=PRINT_AND_WAIT, NOTIFY_SOCKET=systemd.address)
+
+    watch.await_line("1 after []")
+    assert not systemd.has_message()
+    watch.end_run(status=3)
+    assert systemd.receive() == "STATUS=sh failed with status 3, for the value 1"
+
+    watch.await_line("1 after []")
+    assert not systemd.has_message()
+    watch.end_run(status=0)
+    messages = {systemd.receive(), systemd.receive()}
+    assert messages == {"READY=1", "STATUS="}
+    assert (tmp_path / "value").read_text() == "1\n"
+
+
+def test_a_failing_command_keeps_one_alarm_raised_until_a_run_succeeds(node, start_watch):
+    watch = start_watch(script=PRINT_AND_WAIT)
+    watch_name = f"sh on {socket.gethostname()}, process {watch.process.pid}"
+    assert watch.next_line() == "1 after []"
+    await_no_failing_watch(node)
+
+    watch.end_run(status=3)
+    await_status(node, f'the watch "{watch_name}" at 127.0.0.1 cannot')
+    ended_count = node.log().count(ALARM_ENDED)
+
+    # The alarm lasts through a long retry, a new value and a different failure.
+    watch.await_line("1 after []")
+    let_time_pass(node, "2s")
+    node.write(2)
+    watch.end_run(status=4)
+    watch.await_line("2 after []")
+    assert "watch_failing" in alarms.raised(node)
+    assert node.log().count(ALARM_ENDED) == ended_count
+
+    watch.end_run(status=0)
+    await_no_failing_watch(node)
+
+    # The watch still follows the node, on a single stream.
     node.await_watchers(1)
     node.write(3)
-    assert one.line() == "3 after [2]"
+    assert watch.next_line() == "3 after [2]"
 
 
-def test_members_see_a_readers_failing_file_also_on_a_new_stream_until_it_is_mended(start, spawn, tmp_path):
+def test_peers_see_a_failing_watch_across_a_reconnect_until_it_recovers(start, spawn, tmp_path):
     node = start(tokens=f"read {'r' * 24}")
-    other = start("--join", node.address)
-    (tmp_path / "folder").touch()
-    options = ["--token-file", node.directory / "tokens", "--file", tmp_path / "folder/value", "--exec", "true"]
-    output = spawn(["watch", node.url, *options]).output
-    until(lambda: "watch_failing" in other.ask("GET /status").text)
-    # New tokens end the stream, and only the next one can bring the new value.
+    peer = start("--join", node.address)
+    not_a_directory = tmp_path / "folder"
+    not_a_directory.touch()
+    file = not_a_directory / "value"
+
+    def log_shows_raised_alarm():
+        log = node.log()
+        return log.count(ALARM_RAISED) > log.count(ALARM_ENDED)
+
+    watch = spawn(f"watch {node.url} --token-file {node.directory}/tokens --file {file} --exec true")
+    await_status(peer, "watch_failing")
+
+    # New tokens end the stream, so the value 7 can only arrive on a new stream.
     node.reload("tokens", f"read {'s' * 24}")
-    until(lambda: "Reloaded the tokens" in node.log() and other.write(7))
-    until(lambda: "for the value 7" in output())
-    until(lambda: node.log().count("Alarm watch_failing:") > node.log().count("Alarm watch_failing has ended"))
-    (tmp_path / "folder").unlink()
-    alarms.await_healthy(other)
-    assert (tmp_path / "folder/value").read_text() == "7\n"
+    until(lambda: "Reloaded the tokens" in node.log())
+    until(lambda: peer.write(7))
+    until(lambda: "for the value 7" in watch.output())
+    until(log_shows_raised_alarm)
+
+    not_a_directory.unlink()
+    alarms.await_healthy(peer)
+    assert file.read_text() == "7\n"
 
 
-def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
+def test_a_web_page_on_another_site_cannot_report_a_failure(node):
+    response = node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site")
+
+    assert response.status == 403
+
+
+def test_a_failure_report_is_escaped_and_truncated_and_ends_with_its_stream(start):
     node = start()
-    assert node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site").status == 403
-    for query in "", "?failing=a%0A%1B%22" + "x" * 900, "?failing=b":
-        node.watch(query)
-    detail = (
-        r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + f'…" at 127.0.0.1 and 1 more cannot apply the value from {node.name}'
-    )
-    until(lambda: [alarm["detail"] for alarm in node.ask("GET /status?format=json").json["alarms"]] == [detail])
-    node.disconnect()
-    until(lambda: "watch_failing" not in alarms.raised(node))
+    # A newline, an escape character and a quote follow the "a".
+    sent_name = "a%0A%1B%22" + "x" * 900
+    shown_name = r"a\u{A}\u{1B}\"" + "x" * 249 + "…"
+    expected_detail = f'the watch "{shown_name}" at 127.0.0.1 and 1 more cannot apply the value from n1'
 
+    def alarm_details():
+        status = node.ask("GET /status?format=json").json
+        return [alarm["detail"] for alarm in status["alarms"]]
 
-def test_the_end_of_one_failing_watch_leaves_the_report_of_another(start):
-    node = start()
-    first = node.connect().send("GET /watch?failing=a")
-    assert first.head().status == 200
+    node.watch()
+    node.watch(f"?failing={sent_name}")
     node.watch("?failing=b")
-    until(lambda: 'the watch "a" at 127.0.0.1 and 1 more cannot' in node.ask("GET /status").text)
-    first.close()
-    until(lambda: 'the watch "b" at 127.0.0.1 cannot' in node.ask("GET /status").text)
+    until(lambda: alarm_details() == [expected_detail])
+
+    node.disconnect()
+    await_no_failing_watch(node)
 
 
-@pytest.mark.parametrize("last", [4, 1], ids=["new value", "taken back"])
-def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch, last):
-    one = watch("--file", "value", script=GATED)
-    assert one.line() == "1 after []"
-    for value in 2, 3, last:
-        node.ask(f"POST /set/{value}")
-        one.await_file(value)
-    one.end_run()
-    assert one.line() == f"{last} after [1]"
+def test_closing_one_failing_watch_keeps_the_report_of_another(start):
+    node = start()
+    first_stream = node.connect().send("GET /watch?failing=a")
+    assert first_stream.head().status == 200
+    node.watch("?failing=b")
+    await_status(node, 'the watch "a" at 127.0.0.1 and 1 more cannot')
+
+    first_stream.close()
+
+    await_status(node, 'the watch "b" at 127.0.0.1 cannot')
 
 
-def test_a_run_that_fails_is_tried_again_later_and_even_the_previous_value_then_needs_one(node, watch):
-    one = watch(script=GATED)
-    assert one.line() == "1 after []"
-    one.end_run()
-    node.ask("POST /set/2")
-    for pause in 1, 2:
-        assert one.line() == "2 after [1]"
-        one.end_run(3)
-        assert one.line() == f"unum: sh failed with status 3, for the value 2; trying again within {pause} s"
-    node.ask("POST /set/1")
-    # Only on a very busy machine does the third try come first.
-    while (line := one.line()) != "1 after [1]":
-        if line == "2 after [1]":
-            one.end_run(3)
-
-
-def test_a_run_that_takes_too_long_is_killed_with_its_children_even_if_it_ignores_the_signal(watch):
-    one = watch(
-        "--timeout",
-        "1s",
-        script="[ -e tried ] && exec echo again; trap '' TERM; touch tried; sleep 100 & echo $$ $!; wait",
-    )
-    processes = one.line().split()
-    assert one.line() == "unum: killed sh ({}), sleep ({}), still running 5 s after SIGTERM".format(*processes)
-    assert one.line() == "unum: sh took longer than 1 s (--timeout), for the value 1; trying again within 1 s"
-    assert one.line() == "again" and not any(map(is_running, processes))
-
-
-@pytest.mark.parametrize("name", ["TERM", "INT", "HUP", "QUIT"])
-def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
-    stubborn = "sh -c 'trap \"\" TERM INT HUP QUIT; echo $$; exec sleep 100'"
-    one = watch(script=f"trap 'sleep 0.2; echo cleaned up after {name}; exit' {name}; {stubborn} & wait")
-    child = one.line()
-    one.send_signal(signal.Signals[f"SIG{name}"])
-    assert one.line() == f"cleaned up after {name}" and one.wait(DEFAULT_TIMEOUT) == 0
-    until(lambda: not is_running(child))
-    if name != "TERM":
-        assert one.line() == f"unum: sending SIGTERM to sleep ({child}), which sh left running"
-    assert one.line() == f"unum: killed sleep ({child}), still running 5 s after SIGTERM"
-
-
-def test_a_run_that_is_stopped_can_still_clean_up_at_its_timeout(watch):
-    one = watch(
-        "--timeout", "1s", script="[ -e tried ] && exit; trap 'echo cleaned up; exit' TERM; : > tried; kill -STOP $$"
-    )
-    assert one.line() == "cleaned up"
-
-
-def test_what_a_run_leaves_gets_notice_and_time_and_does_not_count_against_the_timeout(node, watch):
-    tidy = "trap 'sleep 0.5; echo cleaned up; exit' TERM; read line <> gate"
-    one = watch("--timeout", "2s", script=f'echo "[$UNUM_PREVIOUS]"; [ $UNUM_VALUE = 2 ] || ({tidy}) &')
-    assert one.line() == "[]"
-    assert one.line().endswith("which sh left running; start it with setsid if it should stay")
-    assert one.line() == "cleaned up"
-    node.ask("POST /set/2")
-    assert one.line() == "[1]"
-
-
-def test_a_daemon_that_makes_its_session_after_the_command_has_ended_stays(node, watch):
-    late = "while kill -0 $$ 2> /dev/null; do :; done; sleep 0.2; exec setsid sleep 100"
-    one = watch(script=f"[ $UNUM_VALUE = 2 ] && exec echo next; ({late}) & echo $!")
-    daemon = one.line()
-    node.ask("POST /set/2")
-    assert one.line() == "next" and is_running(daemon)
-    os.kill(int(daemon), signal.SIGKILL)
-
-
-def test_as_a_subreaper_it_collects_orphans_during_a_run_and_still_gets_the_commands_status(watch):
-    # 36 is PR_SET_CHILD_SUBREAPER, which outlasts exec.
-    subreaper = [
-        sys.executable,
-        "-c",
-        "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])",
-    ]
-    one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", wrapper=subreaper)
-    orphan = pathlib.Path("/proc", one.line())
-    assert one.line() == "1 after []" and parent_of(orphan.name) == one.pid
-    os.kill(int(orphan.name), signal.SIGKILL)
-    until(lambda: not orphan.exists())
-    one.end_run(3)
-    assert one.line().startswith("unum: sh failed with status 3")
-
-
-def test_a_run_that_fails_leaves_no_child_behind(watch):
-    child = watch(script="sleep 100 & echo $!; exit 1").line()
-    until(lambda: not is_running(child))
-
-
-def test_a_node_that_lacks_the_initial_value_does_not_decide_it(start):
-    zero, forgetful = start("--initial", "0"), start()
-    one = Watch([PROGRAM, "watch", zero.url, forgetful.url], None)
-    assert one.line() == "0"
-    forgetful.await_writable()
-    assert one.line() == "42" and forgetful.etag() == "1.42"
-    one.terminate()
-
-
-def test_under_nohup_it_outlives_its_terminal(node, watch):
-    one = watch(script="echo $UNUM_VALUE", wrapper=["nohup"])
-    assert one.line() == "1"
-    one.send_signal(signal.SIGHUP)
-    for value in 2, 3:
-        node.ask(f"POST /set/{value}")
-        assert one.line() == str(value)
-
-
-def test_all_words_after_exec_belong_to_the_command(watch):
-    words = ["--file", "a", "--file", "--help", "-h", "--version", "--", "-5", "", "two words", "--exec=b"]
-    assert watch("--exec", "printf", "%s|" * len(words) + r"\n", *words).line() == "|".join(words) + "|"
-
-
-def test_a_command_that_vanishes_later_is_tried_again(node, watch, tmp_path):
-    (tmp_path / "program").symlink_to("/bin/echo")
-    one = watch("--exec", "./program", "ran")
-    assert one.line() == "ran"
-    (tmp_path / "program").unlink()
-    node.ask("POST /set/2")
-    assert one.line().startswith("unum: ./program cannot be started (")
-    (tmp_path / "program").symlink_to("/bin/echo")
-    until(lambda: one.line() == "ran")
-
-
-def test_readers_always_find_a_whole_value_and_the_last_one_stays(node, watch, tmp_path):
-    one, seen = watch("--file", "value"), set()
-    one.await_file(1)
-    with repeating(lambda: seen.add((tmp_path / "value").read_text())):
-        for value in range(300):
-            node.ask(f"POST /set/{value}")
-        one.await_file(299)
-    assert seen <= {f"{value}\n" for value in range(300)}
-    one.terminate()
-    assert one.wait(DEFAULT_TIMEOUT) == 0 and one.lines.empty()
-    assert sorted(os.listdir(tmp_path)) == ["gate", "value"]
-
-
-def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_before_and_after(node, watch, tmp_path):
-    (tmp_path / "first").mkdir()
-    (tmp_path / "folder").symlink_to("first")
-    one = watch("--file", "folder/value", script='echo "$UNUM_VALUE $(cat folder/value 2> /dev/null)"')
-    assert one.line() == "1 1"
-    (tmp_path / "first").rename(tmp_path / "gone")
-    assert (
-        one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere; trying again"
-    )
-    node.ask("POST /set/2")
-    assert one.line() == "2"
-    (tmp_path / "gone").rename(tmp_path / "first")
-    assert {one.line(), one.line()} == {"unum: --file folder/value: can be written again, and holds 2", "2 2"}
-
-
-@pytest.mark.parametrize("synced", ["value", "."], ids=["file", "directory"])
-def test_a_new_value_is_synced_and_a_failure_of_that_is_reported(node, watch, tmp_path, synced):
-    one = watch("--file", "value")
-    one.await_file(1)
-    with one.traced([*strace("fsync,fdatasync", "error=EIO"), "-P", tmp_path / synced]):
-        node.write(2)
-        assert (
-            one.line()
-            == "unum: --file value: cannot be synced, so a power cut may empty it: Input/output error; check its disk"
-        )
-        one.await_file(2)
-
-
-def test_a_sync_that_hangs_delays_no_value_and_no_run(node, watch):
-    one = watch("--file", "value", script="cat value")
-    assert one.line() == "1"
-    with one.traced(slow_syncs(FOREVER)):
-        for value in 2, 3, 4:
-            node.write(value)
-            assert one.line() == str(value)
-
-
-@pytest.fixture
-def small_disk(tmp_path):
-    """A file system that is easy to fill."""
-    (disk := tmp_path / "disk").mkdir()
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k,nr_inodes=8", "none", disk], check=False).returncode:
-        pytest.skip("it may not mount")
-    yield disk
-    subprocess.run(["umount", "--lazy", disk], check=True)
-
-
-def test_on_a_full_disk_the_file_is_written_in_place(node, watch, small_disk):
-    (small_disk / "value").write_text("0\n")
-    (small_disk / "log").write_bytes(bytes(65536 - os.sysconf("SC_PAGE_SIZE")))
-    one = watch("--file", "disk/value", script="cat disk/value")
-    assert "written in place, and not atomically, because it cannot be replaced (No space left on device)" in one.line()
-    assert one.line() == "1"
-    node.ask("POST /set/2")
-    assert one.line() == "2"
-
-
-@pytest.mark.parametrize("script", [None, "echo ran"], ids=["file", "command"])
-def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_file_once_there_is_room(watch, small_disk, script):
-    for number in range(7):
-        (small_disk / f"log{number}").touch()
-    one = watch("--file", "disk/value", script=script)
-    assert (
-        one.line()
-        == "unum: --file disk/value: cannot be written: No space left on device; make room on its disk; trying again"
-    )
-    assert not script or one.line() == "ran"
-    for log in small_disk.glob("log*"):
-        log.unlink()
-    until(
-        lambda: (
-            sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["value"]
-        )
-    )
-
-
-def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(watch, small_disk):
-    (small_disk / "log").write_bytes(bytes(65536))
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"\0unum-test-{os.getpid()}")
-        one = watch("--file", "disk/value", wrapper=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
-        assert "No space left on device" in one.line()
-        manager.settimeout(DEFAULT_TIMEOUT)
-        assert manager.recv(999).startswith(b"STATUS=--file disk/value: cannot be written")
-        assert not select.select([manager], [], [], 0)[0]
-        (small_disk / "log").unlink()
-        assert {manager.recv(99), manager.recv(99)} == {b"READY=1", b"STATUS="}
-
-
-def test_a_watch_without_a_command_outlives_its_directory(node, watch, tmp_path):
-    (tmp_path / "first").mkdir()
-    (tmp_path / "folder").symlink_to("first")
-    one = watch("--file", "folder/value")
-    until((tmp_path / "folder/value").exists)
-    (tmp_path / "first").rename(tmp_path / "gone")
-    assert one.line().endswith("; trying again")
-    (tmp_path / "gone").rename(tmp_path / "first")
-    assert "can be written again" in one.line()
-
-
-def access(file):
-    return file.stat().st_uid, file.stat().st_gid, file.stat().st_mode & 0o777
-
-
-@needs_root
-def test_the_file_keeps_its_owner_and_mode_and_is_put_right_whatever_happens_to_it(watch, tmp_path):
-    (file := tmp_path / "a/b/value").parent.mkdir(parents=True)
-    file.touch(0o640)
-    os.chown(file, 33, 44)
-    (other := tmp_path / "other").write_text("other")
-    one = watch("--file", file, script="echo ran")
-    assert one.line() == "ran"
-    (link := tmp_path / "link").symlink_to(other)
-    (private := tmp_path / "private").touch(0o600)
-    for damage in (
-        file.unlink,
-        lambda: os.truncate(file, 1),
-        lambda: link.rename(file),
-        lambda: private.rename(file),
-        lambda: (tmp_path / "a").rename(tmp_path / "z"),
-    ):
-        damage()
-        assert one.line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"
-        assert (file.read_text(), access(file), other.read_text()) == ("1\n", (33, 44, 0o640), "other")
-
-
-@needs_root
-def test_a_file_of_the_same_user_keeps_its_group(watch, tmp_path):
-    (file := tmp_path / "value").touch(0o640)
-    os.chown(file, 0, 44)
-    watch("--file", file).await_file(1)
-    assert access(file) == (0, 44, 0o640)
-
-
-@needs_root
-def test_a_watch_that_only_prints_stops_at_sigterm_as_a_containers_first_process(watch):
-    one = watch(wrapper=["unshare", "--pid", "--fork", "--kill-child"])
-    assert one.line() == "1"
-    (first,) = children_of(one.pid)
-    os.kill(first, signal.SIGTERM)
-    assert one.wait(DEFAULT_TIMEOUT) == 0
-
-
-# Root may do anything, except without these.
-ORDINARY = ["setpriv", "--bounding-set=-chown,-dac_override,-fowner"]
-
-
-@needs_root
 @pytest.mark.parametrize(
-    "before, cause",
+    "command, contents, mode, reason",
     [
-        (
-            ["unshare", "--mount", "sh", "-c", 'mount --bind value value && exec "$@"', "sh"],
-            "it is a mount; mount its directory instead",
-        ),
-        (ORDINARY, "it belongs to another user or group"),
+        ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
+        ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
+        ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"),
+        ("./other", "", 0o755, "(there is no such program;"),
     ],
-    ids=["mount", "owner"],
 )
-def test_a_file_that_cannot_be_replaced_is_written_in_place(node, watch, tmp_path, before, cause):
-    (file := tmp_path / "value").write_text("123456789\n")
-    os.chown(file, 33, 0)
-    file.chmod(0o660)
-    one = watch("--file", "value", wrapper=before)
-    assert one.line() == f"unum: --file value: written in place, and not atomically, because {cause}"
-    for value in 12345, 6:
-        node.ask(f"POST /set/{value}")
-        one.await_file(value)
-    assert access(file) == (33, 0, 0o660) and one.lines.empty()
+def test_a_command_that_cannot_start_is_explained_and_raises_the_alarm(
+    node, start_watch, tmp_path, command, contents, mode, reason
+):
+    (tmp_path / "job").touch(mode)
+    (tmp_path / "job").write_text(contents)
+
+    watch = start_watch("--exec", command)
+
+    assert reason in watch.next_line()
+    await_status(node, f'process {watch.process.pid}" at 127.0.0.1 cannot')
 
 
-@needs_root
-def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_explained(watch, tmp_path):
-    (file := tmp_path / "value").touch(0o644)
-    os.chown(file, 33, 33)
-    mounted = watch(
-        "--file", "value", wrapper=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"]
-    )
-    assert "it is a mount that this user may not write to" in mounted.line()
-    mounted.terminate()
-    assert mounted.wait(DEFAULT_TIMEOUT) == 0
-    assert "it now belongs to this user" in watch("--file", "value", wrapper=ORDINARY).line()
-    assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
+# Timeouts and signals
+
+
+def test_a_run_that_times_out_and_ignores_sigterm_is_killed_with_its_children(start_watch):
+    script = """
+        if [ -e tried ]; then echo retried; exit; fi
+        trap '' TERM
+        touch tried
+        sleep 100 &
+        echo $$ $!
+        wait
+    """
+
+    watch = start_watch("--timeout", "1s", script=script)
+
+    shell, child = watch.next_line().split()
+    assert watch.next_line() == f"unum: killed sh ({shell}), sleep ({child}), still running 5 s after SIGTERM"
+    assert watch.next_line() == "unum: sh took longer than 1 s (--timeout), for the value 1; trying again within 1 s"
+    assert watch.next_line() == "retried"
+    assert not is_running(shell)
+    assert not is_running(child)
+
+
+def test_a_suspended_run_can_still_clean_up_when_it_times_out(start_watch):
+    script = """
+        if [ -e tried ]; then exit; fi
+        trap 'echo cleaned up; exit' TERM
+        echo > tried
+        kill -STOP $$
+    """
+
+    watch = start_watch("--timeout", "1s", script=script)
+
+    assert watch.next_line() == "cleaned up"
+
+
+@pytest.mark.parametrize("signal_name", ["TERM", "INT", "HUP", "QUIT"])
+def test_a_stop_signal_reaches_the_command_and_no_process_is_left(start_watch, signal_name):
+    script = f"""
+        trap 'sleep 0.2; echo cleaned up; exit' {signal_name}
+        sh -c 'trap "" TERM INT HUP QUIT; echo $$; exec sleep 100' &
+        wait
+    """
+    watch = start_watch(script=script)
+    child = watch.next_line()
+
+    watch.process.send_signal(signal.Signals[f"SIG{signal_name}"])
+
+    assert watch.next_line() == "cleaned up"
+    assert watch.process.wait(DEFAULT_TIMEOUT) == 0
+    until(lambda: not is_running(child))
+    child_already_got_sigterm = signal_name == "TERM"
+    if not child_already_got_sigterm:
+        assert watch.next_line() == f"unum: sending SIGTERM to sleep ({child}), which sh left running"
+    assert watch.next_line() == f"unum: killed sleep ({child}), still running 5 s after SIGTERM"
+
+
+def test_a_watch_under_nohup_ignores_sighup(node, start_watch):
+    watch = start_watch(script="echo $UNUM_VALUE", wrapper=["nohup"])
+    assert watch.next_line() == "1"
+
+    watch.process.send_signal(signal.SIGHUP)
+
+    for value in (2, 3):
+        node.write(value)
+        assert watch.next_line() == str(value)
+
+
+# Leftover processes and daemons
+
+
+def test_a_leftover_process_gets_time_to_clean_up_that_does_not_count_against_the_timeout(node, start_watch):
+    script = """
+        echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"
+        if [ $UNUM_VALUE = 2 ]; then exit; fi
+        (
+          trap 'sleep 0.5; echo cleaned up; exit' TERM
+          read line <> fifo  # Blocks, because nobody writes.
+        ) &
+    """
+
+    watch = start_watch("--timeout", "2s", script=script)
+
+    assert watch.next_line() == "1 after []"
+    assert watch.next_line().endswith("which sh left running; start it with setsid if it should stay")
+    assert watch.next_line() == "cleaned up"
+    # The first run has counted as a success, so 1 is the previous value.
+    node.write(2)
+    assert watch.next_line() == "2 after [1]"
+
+
+def test_a_failed_run_leaves_no_child_behind(start_watch):
+    watch = start_watch(script="sleep 100 & echo $!; exit 1")
+
+    child = watch.next_line()
+
+    until(lambda: not is_running(child))
+
+
+def test_a_daemon_that_detaches_shortly_after_the_commands_exit_is_spared(node, start_watch):
+    script = """
+        if [ $UNUM_VALUE = 2 ]; then echo second run; exit; fi
+        (
+          while kill -0 $$ 2> /dev/null; do continue; done  # Wait until the main shell has exited.
+          sleep 0.2
+          exec setsid sleep 100
+        ) &
+        echo $!
+    """
+    watch = start_watch(script=script)
+    daemon = int(watch.next_line())
+
+    node.write(2)
+
+    assert watch.next_line() == "second run"
+    assert is_running(daemon)
+    os.kill(daemon, signal.SIGKILL)
+
+
+def test_interrupting_a_run_ends_its_daemon_but_not_an_earlier_runs(node, start_watch):
+    script = """
+        daemon=$(setsid --fork sh -c 'echo $$; exec sleep 100 > /dev/null')
+        echo $daemon
+        if [ $UNUM_VALUE = 2 ]; then sleep 100; fi
+    """
+    watch = start_watch(script=script)
+    first_daemon = int(watch.next_line())
+    node.write(2)
+    second_daemon = int(watch.next_line())
+
+    watch.stop()
+
+    assert is_running(first_daemon)
+    assert not is_running(second_daemon)
+    os.kill(first_daemon, signal.SIGKILL)
+
+
+def test_interrupting_a_run_spares_a_worker_that_an_earlier_daemon_has_started_meanwhile(node, start_watch, tmp_path):
+    # The worker loses its parent at once, so the watch adopts it during the second run.
+    (tmp_path / "daemon.sh").write_text("""
+        echo started
+        read line < fifo
+        worker=$(sleep 100 > /dev/null & echo $!)
+        echo $worker
+    """)
+    script = """
+        if [ $UNUM_VALUE = 1 ]; then
+          setsid --fork sh daemon.sh
+        else
+          echo start a worker > fifo
+          sleep 100
+        fi
+    """
+    watch = start_watch(script=script)
+    assert watch.next_line() == "started"
+    node.write(2)
+    worker = int(watch.next_line())
+
+    watch.stop()
+
+    assert is_running(worker)
+    os.kill(worker, signal.SIGKILL)
+
+
+# A Python script that runs its arguments as a subreaper: a process that adopts orphans, as PID 1 does.
+EXEC_AS_SUBREAPER = """
+import ctypes, os, sys
+
+PR_SET_CHILD_SUBREAPER = 36
+ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1)
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+
+
+def test_a_watch_reaps_orphans_during_a_run_and_still_gets_the_commands_status(start_watch):
+    script = f"""
+        if [ ! -e tried ]; then
+          touch tried
+          (setsid sleep 100 & echo $!)
+        fi
+        {PRINT_AND_WAIT}
+    """
+    watch = start_watch(script=script, wrapper=[sys.executable, "-c", EXEC_AS_SUBREAPER])
+    orphan = int(watch.next_line())
+    assert watch.next_line() == "1 after []"
+    assert parent_of(orphan) == watch.process.pid
+
+    os.kill(orphan, signal.SIGKILL)
+    until(lambda: not Path(f"/proc/{orphan}").exists())
+
+    watch.end_run(status=3)
+    assert watch.next_line().startswith("unum: sh failed with status 3")
+
+
+# The command line
+
+
+def test_all_arguments_after_exec_belong_to_the_command(start_watch):
+    arguments = ["--file", "a", "--file", "--help", "-h", "--version", "--", "-5", "", "two words", "--exec=b"]
+    placeholders = "|".join("%s" for _ in arguments)
+
+    watch = start_watch("--exec", "printf", f"{placeholders}\n", *arguments)
+
+    assert watch.next_line().split("|") == arguments
 
 
 @pytest.mark.parametrize(
-    "options, complaint",
+    "options, message",
     [
         (["--exec"], "--exec"),
         (["--exec", ""], "--exec: names no command"),
@@ -542,30 +525,14 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
         (["--timeout", "5s"], "--timeout 5s: there is no command"),
         (["--timeout", "0", "--exec", "true"], "--timeout 0: "),
         (["--json", "--file", "value"], "--json: "),
-        (["--file", "gate"], "--file gate: is not a regular file"),
+        (["--file", "fifo"], "--file fifo: is not a regular file"),
         (["--file", "."], "--file .: is not a regular file"),
         (["--file", "a", "--file", "b"], "--file: given more than once"),
     ],
 )
-def test_a_mistake_is_one_line(watch, options, complaint):
-    one = watch(*options)
-    assert complaint in one.line() and one.wait(DEFAULT_TIMEOUT) == 64 and one.lines.empty()
+def test_a_usage_error_is_one_line(start_watch, options, message):
+    watch = start_watch(*options)
 
-
-@pytest.mark.parametrize(
-    "name, text, mode, complaint",
-    [
-        ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
-        ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
-        ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"),
-        ("./other", "", 0o755, "(there is no such program;"),
-    ],
-)
-def test_a_script_that_cannot_start_is_told_why_and_raises_the_alarm(
-    node, watch, tmp_path, name, text, mode, complaint
-):
-    (tmp_path / "job").touch(mode)
-    (tmp_path / "job").write_text(text)
-    one = watch("--exec", name)
-    assert complaint in one.line()
-    until(lambda: f'process {one.pid}" at 127.0.0.1 cannot' in node.ask("GET /status").text)
+    assert message in watch.next_line()
+    assert watch.process.wait(DEFAULT_TIMEOUT) == ExitStatus.USAGE
+    assert watch.lines.empty()

@@ -1,147 +1,187 @@
-"""`unum watch --file`, with its defaults, follows its cluster and keeps running, whatever happens to nodes and secrets."""
+"""`unum watch --file` keeps running and follows its cluster, whatever happens to nodes, config files and tokens."""
 
-import select
-import socket
+import contextlib
 
 import pytest
 
 from unum_harness.commands import unum, write_secret
+from unum_harness.tools.notify_socket import NotifySocket
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-TOKENS = f"read {'r' * 24}\n"
-
-
-@pytest.fixture
-def host(network):
-    return network.host("10.0.0.1/24")
+READ_TOKEN = f"read {'r' * 24}\n"
+STATUS_CLEARED = "STATUS="
 
 
 @pytest.fixture
 def file(tmp_path):
-    (tmp_path / "value").touch()
-    return tmp_path / "value"
+    """An empty file for `--file`."""
+    path = tmp_path / "value"
+    path.touch()
+    return path
 
 
 @pytest.fixture
-def manager(host):
-    """Stands in for systemd, at `@manager`."""
-    with host.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind("\0manager")
-        manager.settimeout(2 * DEFAULT_TIMEOUT)
-        yield manager
+def systemd(host):
+    """Receives the notifications of a process on the host."""
+    with contextlib.closing(NotifySocket("@systemd", host.socket, timeout=2 * DEFAULT_TIMEOUT)) as notify_socket:
+        yield notify_socket
 
 
-def test_it_follows_a_cluster_that_starts_over_and_the_next_write(host, spawn, file):
+def await_value(file, value):
+    until(lambda: file.read_text() == f"{value}\n")
+
+
+def add_setting(host, setting):
+    host.run(f"echo {setting} >> /etc/default/unum")
+
+
+def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
     node = host.start("--size", "1")
-    node.write(5), node.write(1)
+    node.write(5)
+    node.write(1)
     watch = spawn(f"watch --file {file}", host.nsenter)
-    until(lambda: file.read_text() == "1\n")
+    await_value(file, 1)
+
+    # The node has no disk, so a restart resets it to the initial value.
     node.start()
-    until(lambda: file.read_text() == "42\n")
+    await_value(file, 42)
     assert "the cluster has lost" in watch.output()
-    assert unum("set 0 --etag", wrapper=host.nsenter).stdout == "1.0\n"
-    until(lambda: file.read_text() == "0\n")
+
+    # The watch accepts generation 1, although it has seen generation 2 before.
+    write = unum("set 0 --etag", wrapper=host.nsenter)
+    assert write.stdout == "1.0\n"
+    await_value(file, 0)
 
 
-def test_without_a_node_it_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file, manager):
-    watch = spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET="@manager")
-    assert manager.recv(999).startswith(b"STATUS=no node answers, still trying: nobody listens")
-    assert manager.recv(999).startswith(b"READY=1\nSTATUS=no node answers")
+def test_a_watch_without_a_node_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file, systemd):
+    watch = spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
+    assert systemd.receive().startswith("STATUS=no node answers, still trying: nobody listens")
+    assert systemd.receive().startswith("READY=1\nSTATUS=no node answers")
+
     host.start()
-    until(lambda: manager.recv(999) == b"STATUS=")
+
+    systemd.await_message(STATUS_CLEARED)
     assert file.read_text() == "42\n"
     until(lambda: watch.output().endswith("the watch follows the cluster again\n"))
 
 
-def test_while_all_is_well_it_stays_with_its_node_and_tells_systemd_nothing_more(host, spawn, file, manager):
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+def test_a_healthy_watch_stays_with_its_node_and_notifies_systemd_only_once(host, spawn, file, systemd):
+    add_setting(host, "CLUSTER_NAME=shop")
     host.start("--cluster", "shop", "--size", "1").await_writable()
-    watch = spawn(f"watch --cluster shop --file {file}", host.nsenter, NOTIFY_SOCKET="@manager")
-    assert manager.recv(999) == b"READY=1"
-    # The node takes this port only at its next start.
-    host.run("echo HTTP_ADDR=:8081 >> /etc/default/unum")
-    # The timer outlasts several searches for the node, and the ten seconds after which a start counts as late.
-    assert unum("set 1 --for 12s --then 7 :8080", wrapper=host.nsenter).returncode == 0
-    until(lambda: file.read_text() == "7\n" or "now using" in watch.output(), timeout=12 + DEFAULT_TIMEOUT)
+    watch = spawn(f"watch --cluster shop --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
+    assert systemd.receive() == "READY=1"
+
+    # The node would use this port only after a restart.
+    add_setting(host, "HTTP_ADDR=:8081")
+    # Let time pass: enough for several reads of the config file, and more than the 10 s that a watch's start may take.
+    seconds = 12
+    timed_write = unum(f"set 1 --for {seconds}s --then 7 :8080", wrapper=host.nsenter)
+    assert timed_write.returncode == 0
+    until(lambda: file.read_text() == "7\n", timeout=seconds + DEFAULT_TIMEOUT)
+
     assert "now using" not in watch.output()
-    assert not select.select([manager], [], [], 0)[0], manager.recv(999)
+    assert not systemd.has_message(), systemd.receive()
 
 
-def test_a_failed_search_for_its_node_leaves_the_status_once_the_node_is_back(host, spawn, file, manager):
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
-    spawn(f"watch --cluster shop --file {file}", host.nsenter, NOTIFY_SOCKET="@manager")
-    until(lambda: b"no node answers" in manager.recv(999))
-    host.run("echo HTTP_ADDR=:0 >> /etc/default/unum")
-    until(lambda: b"with port 0" in manager.recv(999))
+def test_a_config_error_is_cleared_from_the_status_once_the_node_responds(host, spawn, file, systemd):
+    add_setting(host, "CLUSTER_NAME=shop")
+    spawn(f"watch --cluster shop --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
+    until(lambda: "no node answers" in systemd.receive())
+    add_setting(host, "HTTP_ADDR=:0")
+    until(lambda: "with port 0" in systemd.receive())
+
     host.start("--cluster", "shop", "--size", "1")
-    until(lambda: manager.recv(999) == b"STATUS=")
+
+    systemd.await_message(STATUS_CLEARED)
 
 
-def test_a_line_break_in_its_status_is_no_second_message_to_systemd(host, spawn, manager):
+def test_a_line_break_in_the_status_cannot_inject_a_message_to_systemd(host, spawn, systemd):
     host.start("--size", "1")
-    spawn(["watch", "--exec", "/no\nSTOPPING=1\nprogram"], host.nsenter, NOTIFY_SOCKET="@manager")
-    status = manager.recv(999).partition(b"STATUS=")[2]
-    assert b"STOPPING=1" in status and b"\n" not in status
+
+    spawn(["watch", "--exec", "/no\nSTOPPING=1\nprogram"], host.nsenter, NOTIFY_SOCKET=systemd.address)
+
+    _, _, status = systemd.receive().partition("STATUS=")
+    assert "STOPPING=1" in status
+    assert "\n" not in status
 
 
-def test_it_waits_for_its_token_file_and_then_for_the_right_token(start, spawn, file, tmp_path):
-    node = start(tokens=TOKENS)
-    watch = spawn(f"watch {node.url} --token-file {tmp_path}/mine --file {file}")
+def test_a_watch_waits_for_its_token_file_and_then_for_the_right_token(start, spawn, file, tmp_path):
+    node = start(tokens=READ_TOKEN)
+    token_file = tmp_path / "token"
+
+    watch = spawn(f"watch {node.url} --token-file {token_file} --file {file}")
     until(lambda: "cannot be read" in watch.output())
-    write_secret(tmp_path / "mine", f"read {'x' * 24}\n")
+
+    write_secret(token_file, f"read {'x' * 24}\n")
     until(lambda: "refused the token" in watch.output())
-    write_secret(tmp_path / "mine", TOKENS)
-    until(lambda: file.read_text() == "42\n")
+
+    write_secret(token_file, READ_TOKEN)
+    await_value(file, 42)
 
 
-def test_it_finds_the_new_token_and_the_new_port_of_its_node(host, spawn, file):
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+def test_a_watch_finds_a_new_token_and_a_new_port_in_the_config_file(host, spawn, file):
+    add_setting(host, "CLUSTER_NAME=shop")
     node = host.start("--cluster", "shop")
     watch = spawn(f"watch --cluster shop --file {file}", host.nsenter)
-    until(lambda: file.read_text() == "42\n")
+    await_value(file, 42)
+
+    # The node restarts with tokens.
     node.kill()
-    node = host.start("--cluster", "shop", "--initial", "1", tokens=TOKENS)
+    node = host.start("--cluster", "shop", "--initial", "1", tokens=READ_TOKEN)
     until(lambda: "wants a token" in watch.output())
     assert file.read_text() == "42\n"
-    host.run(f"echo TOKEN_FILE={node.directory}/tokens >> /etc/default/unum")
-    until(lambda: file.read_text() == "1\n")
+    add_setting(host, f"TOKEN_FILE={node.directory}/tokens")
+    await_value(file, 1)
+
+    # The node restarts on another port.
     node.kill()
     host.start("--cluster", "shop", "--initial", "2", "--http", ":8081", port=8081)
-    host.run("echo HTTP_ADDR=:8081 >> /etc/default/unum")
-    until(lambda: file.read_text() == "2\n")
+    add_setting(host, "HTTP_ADDR=:8081")
+    await_value(file, 2)
 
 
-def test_at_a_new_port_it_does_not_go_back_for_a_node_that_is_cut_off(host, spawn, file):
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+def test_a_watch_ignores_the_older_value_of_an_isolated_node_on_a_new_port(host, spawn, file):
+    add_setting(host, "CLUSTER_NAME=shop")
     node = host.start("--cluster", "shop")
     node.write(1)
     watch = spawn(f"watch --cluster shop --file {file}", host.nsenter)
-    until(lambda: file.read_text() == "1\n")
+    await_value(file, 1)
+
     node.kill()
     host.start("--cluster", "shop", "--size", "3", "--alone", "--http", ":8081", port=8081)
-    host.run("echo HTTP_ADDR=:8081 >> /etc/default/unum")
+    add_setting(host, "HTTP_ADDR=:8081")
+
     until(lambda: "is cut off" in watch.output())
     assert file.read_text() == "1\n"
 
 
-def test_it_takes_a_new_name_from_the_units_file_only_until_its_first_value(host, spawn, file):
+def test_a_watch_accepts_a_new_cluster_name_only_before_its_first_value(host, spawn, file):
     host.run("echo CLUSTER_NAME=typo > /etc/default/unum")
-    node = host.start("--cluster", "shop")
+    old_node = host.start("--cluster", "shop")
     watch = spawn(f"watch --file {file}", host.nsenter)
     until(lambda: "cluster" in watch.output())
+
+    # The watch has no value yet, so it accepts the corrected name.
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
-    until(lambda: file.read_text() == "42\n")
-    host.start("--cluster", "shop", "--initial", "1", "--bind", ":7947", "--http", ":8081", port=8081).write(2)
-    host.run("cd /etc/default; echo CLUSTER_NAME=other > unum; echo HTTP_ADDR=:8081 > unum@shop")
-    node.kill()
-    until(lambda: file.read_text() == "2\n")
+    await_value(file, 42)
+
+    # Another cluster takes over the config file. The watch follows "shop" to its new config file and port.
+    new_node = host.start("--cluster", "shop", "--initial", "1", "--bind", ":7947", "--http", ":8081", port=8081)
+    new_node.write(2)
+    host.run("echo CLUSTER_NAME=other > /etc/default/unum")
+    host.run("echo HTTP_ADDR=:8081 > /etc/default/unum@shop")
+    old_node.kill()
+    await_value(file, 2)
 
 
-def test_it_keeps_to_its_cluster(host, spawn, file):
-    node = host.start("--cluster", "staging")
+def test_a_watch_refuses_another_cluster_at_the_same_address(host, spawn, file):
+    staging = host.start("--cluster", "staging")
     watch = spawn(f"watch --file {file}", host.nsenter)
-    until(lambda: file.read_text() == "42\n")
-    node.kill()
-    host.start("--cluster", "production").write(7)
+    await_value(file, 42)
+
+    staging.kill()
+    production = host.start("--cluster", "production")
+    production.write(7)
+
     until(lambda: "does not belong to the cluster" in watch.output())
     assert file.read_text() == "42\n"

@@ -31,7 +31,7 @@ ELSEWHERE = {
     r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
     r"docker (build|network|run|compose|service)": "test_containers.py",
     r"kubectl|.* deploy/kubernetes/encrypted/keys|\.ci/kubernetes": "test_kubernetes.py, and the step of CI that runs it",
-    r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
+    r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock_recipes.py",
     r"deploy/chaos": "test_readme.py",
     r"unum status --secrets-dir /etc/unum ": "test_runbooks.py",
     r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
