@@ -3,26 +3,53 @@
 import json
 import os
 import re
+import stat
 
 import pytest
 
-from unum_harness.commands import run, unum
+from unum_harness.commands import ExitStatus, unum
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
 
+# These variables start with UNUM_ and are not settings, but must not cause a warning.
+HARMLESS_VARIABLES = {
+    "UNUM_EMPTY": "",
+    # `unum watch --exec` sets these.
+    "UNUM_VALUE": "1",
+    "UNUM_GENERATION": "1",
+    "UNUM_PREVIOUS": "0",
+    # Kubernetes sets these for the services "unum" and "unum-peers".
+    "UNUM_SERVICE_HOST": "10.0.0.1",
+    "UNUM_SERVICE_PORT_HTTP": "80",
+    "UNUM_PORT": "tcp://10.0.0.1:80",
+    "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1",
+}
 
-@pytest.mark.parametrize("options", [(), ("--http-port", 9000)])
-def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, options):
-    local = network.host("10.0.0.1/24").start("local", "--nodes", 2, *options, port=options[-1] if options else 8080)
-    until(lambda: "Ctrl-C" in local.log())
-    get, members = (line.split()[1:] for line in local.log().splitlines() if line.startswith("  unum "))
-    assert options or get == ["get"]
-    until(lambda: unum(get, wrapper=local.host.nsenter).stdout == "42\n")
-    assert "node1" in run([*local.host.nsenter, PROGRAM, *members])
+
+def json_log_entries(node, containing):
+    return [json.loads(line) for line in node.log().splitlines() if containing in line]
 
 
 @pytest.mark.parametrize(
-    "line, advice",
+    "options, port, get_pattern",
+    [
+        pytest.param([], 8080, "get", id="default port"),
+        pytest.param(["--http-port", 9000], 9000, "get .*:9000", id="other port"),
+    ],
+)
+def test_the_commands_that_a_local_cluster_suggests_work(host, options, port, get_pattern):
+    local = host.start("local", "--nodes", 2, *options, port=port)
+    until(lambda: "Ctrl-C" in local.log())
+
+    get_command, members_command = re.findall(r"^  unum (.*)", local.log(), re.MULTILINE)
+
+    assert re.fullmatch(get_pattern, get_command)
+    until(lambda: unum(get_command, wrapper=host.nsenter).stdout == "42\n")
+    assert "node1" in host.run(f"{PROGRAM} {members_command}")
+
+
+@pytest.mark.parametrize(
+    "arguments, advice",
     [
         ("memebrs", "memebrs: no such command; use one of serve, local, "),
         ("help wacth", "wacth: no such command"),
@@ -46,88 +73,103 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
         ("get https://me:pass/word@a:1/b?token=c", "'https://…@a:1/…' is not the address"),
     ],
 )
-def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
-    done = unum(line)
-    assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
+def test_a_mistyped_word_gets_advice_that_fits_the_command(arguments, advice):
+    result = unum(arguments)
+
+    assert result.returncode == ExitStatus.USAGE, result.stderr
+    assert advice in result.stderr
+    assert result.stderr.count("\n") == 1
 
 
-NO_MISTAKES = {
-    "UNUM_VALUE": "1",
-    "UNUM_GENERATION": "1",
-    "UNUM_PREVIOUS": "0",
-    "UNUM_EMPTY": "",
-    "UNUM_SERVICE_HOST": "10.0.0.1",
-    "UNUM_SERVICE_PORT_HTTP": "80",
-    "UNUM_PORT": "tcp://10.0.0.1:80",
-    "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1",
-}
+def test_a_client_warns_of_unknown_variables_without_printing_their_values(node):
+    unknown = {"UNUM_ADDRESS": "a", "UNUM_CACHE": "b", "UNUM_JSON": "1", "UNUM_TOKEN": "secret"}
+
+    result = unum("get", UNUM_ADDR=node.url, **unknown, **HARMLESS_VARIABLES)
+
+    assert result.returncode == 0
+    assert result.stdout == f"{node.stamp().value}\n"
+    for name, warning in zip(unknown, result.stderr.splitlines(), strict=True):
+        assert warning.startswith(f"unum: {name} ")
+    assert "secret\n" not in result.stderr
+    assert "; clients read UNUM_ADDR, " in result.stderr
 
 
-def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(node):
-    done = unum(
-        "get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES
-    )
-    assert (done.returncode, done.stdout) == (0, f"{node.etag().split('.')[1]}\n")
-    assert [line.split()[1] for line in done.stderr.splitlines()] == [
-        "UNUM_ADDRESS",
-        "UNUM_CACHE",
-        "UNUM_JSON",
-        "UNUM_TOKEN",
-    ]
-    assert "secret\n" not in done.stderr and "; clients read UNUM_ADDR, " in done.stderr
+def test_the_variables_in_the_help_cause_no_warning():
+    help_text = unum("--experimental-dump-help").stdout
+    variables = {name: "x" for name in re.findall(r"UNUM_[A-Z_]+", help_text)}
+    assert len(variables) > 5
+
+    result = unum("keygen", **variables)
+
+    assert "is ignored" not in result.stderr
 
 
-def test_no_variable_that_a_help_names_gets_a_warning():
-    named = set(re.findall(r"UNUM_[A-Z_]+", unum("--experimental-dump-help").stdout))
-    assert len(named) > 5 and "is ignored" not in unum("keygen", **dict.fromkeys(named, "x")).stderr
+def test_a_plain_number_in_unum_port_is_not_mistaken_for_a_kubernetes_variable(node):
+    result = unum(f"get {node.url}", UNUM_PORT="9000")
+
+    assert "UNUM_PORT is ignored" in result.stderr
 
 
-def test_a_port_number_is_not_taken_for_a_variable_of_kubernetes(node):
-    assert "UNUM_PORT is ignored" in unum(f"get {node.url}", UNUM_PORT="9000").stderr
+def test_a_node_logs_unknown_variables_and_suggests_the_right_ones(start):
+    suggestions = {
+        "UNUM_JOIN": "CLUSTER_ADDR",
+        "UNUM_LOG_LEVEL": "LOG_LEVEL",
+        "UNUM_SEEDS": "CLUSTER_ADDR",
+        "UNUM_TOKEN_FILE": "TOKEN_FILE",
+    }
+    unknown = {name: "x" for name in suggestions}
+
+    # UNUM_ADDR is meant for clients, and causes no warning.
+    node = start("--log-format", "json", UNUM_ADDR="x", **unknown, **HARMLESS_VARIABLES)
+
+    warnings = json_log_entries(node, containing="UNUM_")
+    for name, warning in zip(unknown, warnings, strict=True):
+        assert warning["message"].startswith(f"{name} ")
+        assert warning["message"].endswith(f" {suggestions[name]}?")
 
 
-def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
-    variables = NO_MISTAKES | dict.fromkeys(
-        ["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x"
-    )
-    node = start("--log-format", "json", **variables)
-    words = [json.loads(line)["message"].split() for line in node.log().splitlines() if "UNUM_" in line]
-    assert [(line[0], line[-1]) for line in words] == [
-        ("UNUM_JOIN", "CLUSTER_ADDR?"),
-        ("UNUM_LOG_LEVEL", "LOG_LEVEL?"),
-        ("UNUM_SEEDS", "CLUSTER_ADDR?"),
-        ("UNUM_TOKEN_FILE", "TOKEN_FILE?"),
-    ]
-
-
-def test_a_log_line_in_json_has_its_event_and_fields(start):
+def test_a_json_log_line_has_an_event_and_fields(start):
     node = start("--log-format", "json", name="one")
-    (line,) = [json.loads(line) for line in node.log().splitlines() if f"UDP {node.address}, HTTP" in line]
-    assert line.items() >= {"event": "started", "member": "one", "address": node.address}.items()
+
+    [entry] = json_log_entries(node, containing=f"UDP {node.address}, HTTP")
+
+    assert entry["event"] == "started"
+    assert entry["member"] == "one"
+    assert entry["address"] == node.address
 
 
-def test_directories_are_made_as_needed(start, spawn, tmp_path):
-    node = start("--data", tmp_path / "a/b/data").await_writable()
-    assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700
-    spawn(f"watch {node.url} --file {tmp_path}/c/d/value")
-    until((tmp_path / "c/d/value").exists)
+def test_missing_directories_are_created(start, spawn, tmp_path):
+    data_directory = tmp_path / "a/b/data"
+    value_file = tmp_path / "c/d/value"
+
+    node = start("--data", data_directory).await_writable()
+    spawn(f"watch {node.url} --file {value_file}")
+
+    assert stat.S_IMODE(data_directory.stat().st_mode) == 0o700
+    until(value_file.exists)
 
 
 @pytest.mark.parametrize(
-    "line, words",
+    "arguments, message",
     [
         ("--data file/a/b", "file is not a directory"),
         ("--data file", "file is not a directory"),
-        ("--data shut/a/b", "may not enter shut"),
-        ("--data fixed/a/b", "may not write in fixed"),
-        ("--token-file fixed/a/b", "there is no directory fixed/a"),
+        ("--data no-entry/a/b", "may not enter no-entry"),
+        ("--data read-only/a/b", "may not write in read-only"),
+        ("--token-file read-only/a/b", "there is no directory read-only/a"),
         ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory"),
     ],
 )
-def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words):
+def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, arguments, message):
     (tmp_path / "file").touch()
-    (tmp_path / "shut").mkdir(0o600)
-    (tmp_path / "fixed").mkdir(0o500)
-    ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
-    done = unum(line, tmp_path, ordinary, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
-    assert done.returncode != 0 and words in done.stderr, done.stderr
+    (tmp_path / "no-entry").mkdir(mode=0o600)
+    (tmp_path / "read-only").mkdir(mode=0o500)
+    wrapper = []
+    if os.geteuid() == 0:
+        # Drop the capabilities that let root ignore permissions.
+        wrapper = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+
+    result = unum(arguments, tmp_path, wrapper, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
+
+    assert result.returncode != 0, result.stderr
+    assert message in result.stderr

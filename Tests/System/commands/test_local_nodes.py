@@ -1,245 +1,304 @@
-"""A command without an address finds its node, the cluster's name and the secrets in the node's variables or in /etc/default."""
+"""How a command without an address finds the local node, the cluster's name and the secrets.
+
+It reads the node's environment variables, or the config files /etc/default/unum and /etc/default/unum@<cluster>.
+"""
 
 import re
+import subprocess
 
 import pytest
 
 from unum_harness.certificates import AUTHORITY, GOOD
-from unum_harness.commands import assert_fails, unum, write_secret
-from unum_harness.project import PROGRAM
+from unum_harness.commands import ExitStatus, assert_fails, unum, write_secret
+from unum_harness.project import ENVIRONMENT, PROGRAM
 from unum_harness.waiting import until
 
-NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
+AS_NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
+CLOSED_PORT = ":8099"
+READING_COMMANDS = ["members", "history", "trace", "status", "health", "health --voter h1"]
 
 
 @pytest.fixture
-def host(network):
-    """A host with a /run of its own, which any user may enter, and no node yet."""
-    made = network.host("10.0.0.1/24")
-    made.run(f"mount -t tmpfs -o mode=755 tmpfs /run; touch /run/unum; mount --bind {PROGRAM} /run/unum")
-    return made
-
-
-@pytest.fixture
-def clusters(host, tmp_path):
-    """That host with two secured clusters: shop holds 0 on the default port, and rollout holds 10 and has a voter."""
-    host.run("/run/unum keygen /run/shop; /run/unum keygen /run/rollout")
-    host.run(
-        "cat > /etc/default/unum", "#HTTP_ADDR=:1\nCLUSTER_NAME=old\n CLUSTER_NAME = 'shop' \nSECRETS_DIR=/run/shop\n"
-    )
-    host.run("cat > /etc/default/unum@rollout", 'HTTP_ADDR="0.0.0.0:8081"\nSECRETS_DIR=/run/rollout\n')
-    nodes = [
-        host.start("--cluster", "shop", "--initial", "0", "--secrets-dir", "/run/shop"),
-        host.start(
-            "--cluster",
-            "rollout",
-            "--initial",
-            "10",
-            "--secrets-dir",
-            "/run/rollout",
-            "--bind",
-            ":7947",
-            "--http",
-            ":8081",
-            "--voters",
-            "h1",
-            "--data",
-            tmp_path / "data",
-            port=8081,
-        ),
-    ]
-    until(lambda: all(node.is_ready() for node in nodes))
+def host(host):
+    """Gives the host its own /run, with the program at /run/unum, where every user can reach it."""
+    host.run(f"mount -t tmpfs -o mode=755 tmpfs /run; touch /run/unum; mount --bind {PROGRAM} /run/unum")
     return host
 
 
-def ask(host, line, user=(), **variables):
-    # The shell drops the program's own path, which another user may not be able to reach.
-    return unum(line, wrapper=[*host.nsenter, *user, "sh", "-c", 'exec /run/unum "$@"'], **variables)
+@pytest.fixture
+def two_clusters(host):
+    """Runs two clusters with tokens: "shop" holds 0 on port 8080, and "rollout" holds 10 on port 8081."""
+    host.run("/run/unum keygen /run/shop")
+    # The comment, the repeated variable, the spaces and the quotes exercise the parser.
+    write_config(host, "unum", "#HTTP_ADDR=:1", "CLUSTER_NAME=old", " CLUSTER_NAME = 'shop' ", "SECRETS_DIR=/run/shop")
+    shop = host.start("--cluster=shop", "--initial=0", "--secrets-dir=/run/shop")
+
+    host.run("/run/unum keygen /run/rollout")
+    write_config(host, "unum@rollout", 'HTTP_ADDR="0.0.0.0:8081"', "SECRETS_DIR=/run/rollout")
+    options = ["--cluster=rollout", "--initial=10", "--secrets-dir=/run/rollout", "--voters=h1"]
+    rollout = host.start(*options, "--bind=:7947", "--http=:8081", port=8081, disk=True)
+
+    until(lambda: shop.is_ready() and rollout.is_ready())
 
 
-def test_the_name_is_all_that_any_command_needs(clusters, spawn):
-    assert [ask(clusters, f"get --cluster {name}").stdout for name in ("shop", "rollout")] == ["0\n", "10\n"]
-    watch = spawn("watch --cluster rollout", clusters.nsenter)
+def write_config(host, name, *lines):
+    host.run(f"cat > /etc/default/{name}", input="\n".join(lines) + "\n")
+
+
+def unum_on(host, arguments, wrapper=(), **variables):
+    """Like `unum`, but runs the host's /run/unum."""
+    command = [*host.nsenter, *wrapper, "/run/unum", *arguments.split()]
+    return subprocess.run(command, env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=90)
+
+
+# Choosing the node
+
+
+def test_every_command_needs_only_the_cluster_name(host, two_clusters, spawn):
+    assert unum_on(host, "get --cluster shop").stdout == "0\n"
+    assert unum_on(host, "get --cluster rollout").stdout == "10\n"
+
+    watch = spawn("watch --cluster rollout", host.nsenter)
     until(lambda: watch.output() == "10\n")
-    for line in (
-        "add 1",
-        "set 0",
-        "lock -- true",
-        "members",
-        "history",
-        "trace",
-        "status",
-        "health",
-        "health --voter h1",
-    ):
-        command, _, rest = line.partition(" ")
-        done = ask(clusters, f"{command} --cluster rollout {rest}")
-        assert done.returncode == 0, done
-    assert ask(clusters, "get --cluster shop --etag").stdout == "0.0\n"
+
+    for line in ("add 1", "set 0", "lock -- true", *READING_COMMANDS):
+        command, _, arguments = line.partition(" ")
+        result = unum_on(host, f"{command} --cluster rollout {arguments}")
+        assert result.returncode == 0, result
+
+    # No write has gone to the other cluster.
+    assert unum_on(host, "get --cluster shop --etag").stdout == "0.0\n"
 
 
 @pytest.mark.parametrize(
-    "variables",
+    "removed_config, variables",
     [
-        {},
-        {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"},
-        {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"},
+        # The only remaining config file describes "rollout".
+        ("unum", {}),
+        # The variables describe "rollout", and win over the config file of "shop".
+        ("unum@rollout", {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"}),
+        ("unum@rollout", {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"}),
     ],
 )
-def test_a_bare_command_asks_the_node_of_its_variables_or_else_of_the_only_file(clusters, variables):
-    clusters.run("rm /etc/default/unum@rollout" if variables else "rm /etc/default/unum")
-    assert ask(clusters, "get", **variables).stdout == "10\n"
-    for line in (
-        "add 1",
-        "set 0",
-        "lock -- /run/unum get",
-        "members",
-        "history",
-        "trace",
-        "status",
-        "health",
-        "health --voter h1",
-    ):
-        done = ask(clusters, line, **variables)
-        assert done.returncode == 0, done
-    assert ask(clusters, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
+def test_a_bare_command_uses_the_variables_or_else_the_only_config_file(host, two_clusters, removed_config, variables):
+    host.run(f"rm /etc/default/{removed_config}")
+
+    assert unum_on(host, "get", **variables).stdout == "10\n"
+    for command in ("add 1", "set 0", "lock -- /run/unum get", *READING_COMMANDS):
+        result = unum_on(host, command, **variables)
+        assert result.returncode == 0, result
+
+    # No write has gone to the other cluster.
+    assert unum_on(host, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
 
 
-def test_the_file_of_a_named_cluster_wins_over_a_nodes_variables(clusters):
-    """unum-watch@rollout has such a mix of two nodes' variables."""
-    variables = {"CLUSTER_NAME": "rollout", "HTTP_ADDR": ":8099", "SECRETS_DIR": "/run/shop"}
-    assert ask(clusters, "get --cluster rollout", **variables).stdout == "10\n"
-    assert ask(clusters, "health --cluster rollout", **variables).returncode == 0
+def test_the_config_file_of_a_named_cluster_wins_over_the_variables(host, two_clusters):
+    # The unit unum-watch@rollout has such a mix of two nodes' variables.
+    variables = {"CLUSTER_NAME": "rollout", "HTTP_ADDR": CLOSED_PORT, "SECRETS_DIR": "/run/shop"}
+
+    assert unum_on(host, "get --cluster rollout", **variables).stdout == "10\n"
+    assert unum_on(host, "health --cluster rollout", **variables).returncode == 0
 
 
-def test_the_only_file_is_not_used_for_a_cluster_with_another_name(host):
+def test_a_config_file_without_settings_does_not_hide_the_variables(host):
+    write_config(host, "unum", "#CLUSTER_NAME=unum")  # As the package installs it.
+    host.start("--http", ":8081", port=8081)
+
+    assert unum_on(host, "get --cluster unum", HTTP_ADDR=":8081").stdout == "42\n"
+
+
+def test_the_only_config_file_is_not_used_for_another_cluster(host):
     host.start("--cluster", "demo")
-    host.run("echo HTTP_ADDR=:8099 > /etc/default/unum@rollout")
-    assert ask(host, "get --cluster demo").stdout == "42\n"
+    write_config(host, "unum@rollout", f"HTTP_ADDR={CLOSED_PORT}")
+
+    assert unum_on(host, "get --cluster demo").stdout == "42\n"
 
 
-def test_a_bare_command_takes_the_token_if_that_is_the_nodes_only_variable(host):
-    node = host.start(tokens=f"read {'r' * 24}")
-    assert ask(host, "get", TOKEN_FILE=str(node.directory / "tokens")).stdout == "42\n"
-
-
-def test_the_name_comes_from_the_same_place_as_the_port(host):
+def test_the_cluster_name_comes_from_the_same_source_as_the_address(host):
     host.start("--cluster", "demo", "--size", "1").await_writable()
-    host.run("cat > /etc/default/unum", "#CLUSTER_NAME=shop\n ; HTTP_ADDR=:1\n")
-    assert ask(host, "set 1").stdout == "1\n"
-    assert "does not belong to the cluster" in ask(host, "set 2", CLUSTER_NAME="shop").stderr
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
-    assert "does not belong to the cluster" in ask(host, "set 3").stderr
-    assert ask(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=":8099").stdout == "1\n"
-    assert ask(host, "get --cluster demo", HTTP_ADDR=":8099").stdout == "1\n"
-    assert ask(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
+
+    # A file of comments names no cluster, so any cluster is accepted.
+    write_config(host, "unum", "#CLUSTER_NAME=shop", " ; HTTP_ADDR=:1")
+    without_name = unum_on(host, "set 1")
+    assert without_name.stdout == "1\n"
+
+    named_by_variable = unum_on(host, "set 2", CLUSTER_NAME="shop")
+    assert "does not belong to the cluster" in named_by_variable.stderr
+
+    write_config(host, "unum", "CLUSTER_NAME=shop")
+    named_by_file = unum_on(host, "set 3")
+    assert "does not belong to the cluster" in named_by_file.stderr
+
+    # HTTP_ADDR is ignored, because the variables do not describe the cluster "demo".
+    assert unum_on(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=CLOSED_PORT).stdout == "1\n"
+    assert unum_on(host, "get --cluster demo", HTTP_ADDR=CLOSED_PORT).stdout == "1\n"
+
+    # CLUSTER_NAME is ignored, because the address does not come from the node's variables.
+    assert unum_on(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
 
 
-def test_an_error_says_where_the_address_or_the_name_came_from_unless_it_was_typed(host):
-    assert ". The address is the default." in assert_fails(ask(host, "get"), 2)
+def test_with_several_clusters_a_write_must_name_a_cluster_or_an_address(host, two_clusters):
+    for command in ("set 1 --secrets-dir /run/shop", "add 1", "lock -- true"):
+        result = unum_on(host, command)
+        assert "has 2 clusters; add --cluster rollout or --cluster shop" in assert_fails(result, ExitStatus.USAGE)
+
+    # A read goes to the default port, but gets no token from a config file.
+    without_token = unum_on(host, "get")
+    assert "--cluster shop or --cluster rollout" in assert_fails(without_token, ExitStatus.FAILURE)
+    assert unum_on(host, "get --secrets-dir /run/shop").stdout == "0\n"
+
+    address_in_argument = unum_on(host, "set 2 --secrets-dir /run/shop :8080")
+    address_in_variable = unum_on(host, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080")
+    assert address_in_argument.stdout == "2\n"
+    assert address_in_variable.stdout == "3\n"
+
+    # A backup, a watch's config file and a second node of the same cluster do not count as other clusters.
+    host.run("mv /etc/default/unum@rollout /etc/default/unum@rollout.bak")
+    write_config(host, "unum-watch@other", "CLUSTER_NAME=other")
+    host.run("cp /etc/default/unum /etc/default/unum@second")
+    with_one_cluster = unum_on(host, "set 4 --secrets-dir /run/shop")
+    assert with_one_cluster.stdout == "4\n"
+
+
+def test_health_takes_the_usual_addresses_and_needs_no_secrets(host, two_clusters):
+    for address in (":8081", "10.0.0.1", "http://10.0.0.1:8081"):
+        assert unum_on(host, f"health {address}", HTTP_ADDR=CLOSED_PORT).returncode == 0
+    assert unum_on(host, f"health {CLOSED_PORT}").returncode == ExitStatus.FAILURE
+
+    # Unlike other commands, it ignores UNUM_ADDR.
+    assert unum_on(host, "health", UNUM_ADDR=CLOSED_PORT).returncode == 0
+
+    for wrong_token_file in ("/missing", "/run/rollout/tokens"):
+        assert unum_on(host, "health", TOKEN_FILE=wrong_token_file).returncode == 0
+
+
+# Errors
+
+
+def test_an_error_says_where_the_address_came_from_unless_it_was_an_argument(host):
+    from_default = unum_on(host, "get")
+    assert ". The address is the default." in assert_fails(from_default, ExitStatus.NO_RESPONSE)
+
+    # None of the following commands may fall back to this node on the default port.
     host.start("--cluster", "demo", "--size", "1").await_writable()
-    host.run("echo HTTP_ADDR=:8099 > /etc/default/unum")
-    assert "/etc/default/unum" in assert_fails(ask(host, "get"), 2)
-    assert "from UNUM_ADDR" in assert_fails(ask(host, "get", UNUM_ADDR=":8099"), 2)
-    assert "from UNUM_ADDR" not in assert_fails(ask(host, "get :8099", UNUM_ADDR=":8099"), 2)
-    for line in "set 1 --force", "status", "lock -- true", "watch", "health":
-        done = ask(host, line, CLUSTER_NAME="foreign")
-        assert "CLUSTER_NAME=foreign" in done.stdout + done.stderr, done
+    write_config(host, "unum", f"HTTP_ADDR={CLOSED_PORT}")
+    from_file = unum_on(host, "get")
+    from_variable = unum_on(host, "get", UNUM_ADDR=CLOSED_PORT)
+    from_argument = unum_on(host, f"get {CLOSED_PORT}", UNUM_ADDR=CLOSED_PORT)
+    assert "/etc/default/unum" in assert_fails(from_file, ExitStatus.NO_RESPONSE)
+    assert "from UNUM_ADDR" in assert_fails(from_variable, ExitStatus.NO_RESPONSE)
+    assert "from UNUM_ADDR" not in assert_fails(from_argument, ExitStatus.NO_RESPONSE)
+
+    # Errors also say where a wrong cluster name came from.
+    for command in ("set 1 --force", "status", "lock -- true", "watch", "health"):
+        result = unum_on(host, command, CLUSTER_NAME="foreign")
+        assert "CLUSTER_NAME=foreign" in result.stdout + result.stderr, result
 
 
-def test_health_takes_the_usual_addresses_and_needs_no_secrets(clusters):
-    for address in ":8081", "10.0.0.1", "http://10.0.0.1:8081":
-        assert ask(clusters, f"health {address}", HTTP_ADDR=":8099").returncode == 0
-    assert ask(clusters, "health :8099").returncode == 1
-    assert ask(clusters, "health", UNUM_ADDR=":8099").returncode == 0
-    for file in "/missing", "/run/rollout/tokens":
-        assert ask(clusters, "health", TOKEN_FILE=file).returncode == 0
-
-
-def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clusters):
-    for option, variables in [
-        ("--secrets-dir /run/shop", {}),
-        ("--token-file /run/shop/tokens", {}),
-        ("", {"UNUM_SECRETS_DIR": "/run/shop"}),
-        ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"}),
-    ]:
-        assert "refused the token" in assert_fails(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
-    assert "wants a token" in assert_fails(ask(clusters, "get --cluster rollout :8081"), 1)
-    assert "wants a token" in assert_fails(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
-    assert ":8099" in assert_fails(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
-    clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
-    assert "refused the token" in assert_fails(ask(clusters, "get --cluster rollout"), 1)
-
-
-def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(clusters):
-    for line in "set 1 --secrets-dir /run/shop", "add 1", "lock -- true":
-        assert "has 2 clusters; add --cluster rollout or --cluster shop" in assert_fails(ask(clusters, line), 64)
-    assert "--cluster shop or --cluster rollout" in assert_fails(ask(clusters, "get"), 1)
-    assert ask(clusters, "get --secrets-dir /run/shop").stdout == "0\n"
-    assert ask(clusters, "set 2 --secrets-dir /run/shop :8080").stdout == "2\n"
-    assert ask(clusters, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080").stdout == "3\n"
-    # Neither a backup nor a watch nor a second node of the same cluster is another cluster.
-    clusters.run(
-        "cd /etc/default; mv unum@rollout unum@rollout.bak; echo CLUSTER_NAME=other > unum-watch@other; cp unum unum@second"
-    )
-    assert ask(clusters, "set 4 --secrets-dir /run/shop").stdout == "4\n"
-
-
-def test_a_user_who_may_not_read_the_tokens_is_told_whose_they_are_if_the_node_wants_one(clusters):
-    clusters.run("chgrp daemon /run/rollout")
-    for line, status in ("get --cluster rollout", 1), ("lock --cluster rollout -- true", 69):
-        assert "/run/rollout/tokens is only for the user root and the group daemon" in assert_fails(
-            ask(clusters, line, NOBODY), status
-        )
-    clusters.run("sed -i /^read/d /run/rollout/tokens")
-    until(lambda: ask(clusters, "get --cluster rollout", NOBODY).stdout == "10\n")
-
-
-def test_a_file_that_is_wrong_or_unreadable_is_named_and_disturbs_no_other_cluster(host):
+def test_an_invalid_or_unreadable_config_file_is_named_and_affects_only_its_cluster(host):
     host.start("--cluster", "other")
-    host.run("cd /etc/default; echo HTTP_ADDR=nonsense > unum@wrong; install -m 600 /dev/null unum@closed")
-    assert "/etc/default/unum@wrong: HTTP_ADDR=nonsense" in assert_fails(ask(host, "get --cluster wrong"), 64)
-    assert "may not use /etc/default/unum@closed" in assert_fails(ask(host, "get --cluster closed", NOBODY), 64)
-    assert ask(host, "get --cluster other", NOBODY).stdout == "42\n"
+    write_config(host, "unum@invalid", "HTTP_ADDR=nonsense")
+    host.run("install -m 600 /dev/null /etc/default/unum@private")
+
+    invalid = unum_on(host, "get --cluster invalid")
+    unreadable = unum_on(host, "get --cluster private", AS_NOBODY)
+
+    assert "/etc/default/unum@invalid: HTTP_ADDR=nonsense" in assert_fails(invalid, ExitStatus.USAGE)
+    assert "may not use /etc/default/unum@private" in assert_fails(unreadable, ExitStatus.USAGE)
+    assert unum_on(host, "get --cluster other", AS_NOBODY).stdout == "42\n"
+
+    # The main config file is the exception, because it could describe any cluster.
     host.run("install -m 600 /dev/null /etc/default/unum")
-    assert "may not use /etc/default/unum" in ask(host, "get --cluster other", NOBODY).stderr
+    assert "may not use /etc/default/unum" in unum_on(host, "get --cluster other", AS_NOBODY).stderr
 
 
-def test_a_certificate_does_not_keep_a_command_from_the_plain_port_at_the_hosts_own_address(host):
+# Tokens
+
+
+def test_a_bare_command_uses_token_file_even_if_no_other_variable_is_set(host):
+    node = host.start(tokens=f"read {'r' * 24}")
+
+    assert unum_on(host, "get", TOKEN_FILE=node.directory / "tokens").stdout == "42\n"
+
+
+def test_an_explicit_token_or_address_wins_over_the_config_file(host, two_clusters):
+    def error_of_get(options="", status=ExitStatus.FAILURE, **variables):
+        result = unum_on(host, f"get --cluster rollout {options}", **variables)
+        return assert_fails(result, status)
+
+    # "rollout" refuses the token of "shop", which shows that the command has sent that token.
+    assert "refused the token" in error_of_get("--secrets-dir /run/shop")
+    assert "refused the token" in error_of_get("--token-file /run/shop/tokens")
+    assert "refused the token" in error_of_get(UNUM_SECRETS_DIR="/run/shop")
+    assert "refused the token" in error_of_get(UNUM_TOKEN_FILE="/run/shop/tokens")
+
+    # An explicit address is used, but does not get the local node's token.
+    assert "wants a token" in error_of_get(":8081")
+    assert "wants a token" in error_of_get(UNUM_ADDR=":8081")
+    assert CLOSED_PORT in error_of_get(UNUM_ADDR=CLOSED_PORT, status=ExitStatus.NO_RESPONSE)
+
+    # Within a config file, TOKEN_FILE wins over SECRETS_DIR.
+    host.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
+    assert "refused the token" in error_of_get()
+
+
+def test_unreadable_tokens_are_an_error_only_if_the_node_wants_a_token(host, two_clusters):
+    host.run("chgrp daemon /run/rollout")
+
+    get = unum_on(host, "get --cluster rollout", AS_NOBODY)
+    lock = unum_on(host, "lock --cluster rollout -- true", AS_NOBODY)
+
+    explanation = "/run/rollout/tokens is only for the user root and the group daemon"
+    assert explanation in assert_fails(get, ExitStatus.FAILURE)
+    assert explanation in assert_fails(lock, ExitStatus.UNAVAILABLE)
+
+    # A node without read tokens lets everybody read.
+    host.run("sed -i /^read/d /run/rollout/tokens")
+    until(lambda: unum_on(host, "get --cluster rollout", AS_NOBODY).stdout == "10\n")
+
+
+# Certificates
+
+
+def test_a_ca_file_does_not_forbid_plain_http_to_the_hosts_own_address(host):
     host.run("/run/unum keygen /run/secrets")
     host.start("--cluster", "own", "--secrets-dir", "/run/secrets")
-    host.run(
-        "touch /run/secrets/ca.crt; cat > /etc/default/unum@own", "HTTP_ADDR=10.0.0.1:8080\nSECRETS_DIR=/run/secrets\n"
-    )
-    until(lambda: ask(host, "get --cluster own").stdout == "42\n")
+    write_config(host, "unum@own", f"HTTP_ADDR={host.address}:8080", "SECRETS_DIR=/run/secrets")
+
+    host.run("touch /run/secrets/ca.crt")
+
+    until(lambda: unum_on(host, "get --cluster own").stdout == "42\n")
 
 
-def test_advice_about_tls_proposes_no_port(host):
-    made = host.run("/run/unum keygen /run/secrets; touch /run/secrets/ca.crt")
-    assert not re.search(r":\d", made)
-    assert re.findall(r":\d+", assert_fails(ask(host, "get --secrets-dir /run/secrets 192.0.2.1:8082"), 64)) == [
-        ":8082"
-    ]
+def test_advice_about_tls_does_not_guess_a_port(host):
+    def ports_in(text):
+        return re.findall(r":(\d+)", text)
+
+    keygen_output = host.run("/run/unum keygen /run/secrets")
+    assert ports_in(keygen_output) == []
+
+    host.run("touch /run/secrets/ca.crt")
+    result = unum_on(host, "get --secrets-dir /run/secrets 192.0.2.1:8082")
+    error = assert_fails(result, ExitStatus.USAGE)
+    assert ports_in(error) == ["8082"]
 
 
-def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_ones_stop_no_write(network, tmp_path):
-    unum(f"keygen {tmp_path}/secrets")
-    for name, text in ("ca.crt", AUTHORITY.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
-        write_secret(tmp_path / "secrets" / name, text)
-    far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
-    nodes = [
-        each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1")
-        for each in (far, near)
-    ]
-    near.run("cat > /etc/default/unum", f"SECRETS_DIR={tmp_path}/secrets\nHTTPS_ADDR=:8443\n")
-    until(lambda: all(node.is_ready() for node in nodes))
-    far.run(f"{PROGRAM} set 5 --secrets-dir {tmp_path}/secrets")
-    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", wrapper=near.nsenter).stdout)
-    (tmp_path / "secrets/ca.crt").write_text("broken")
-    assert unum("set 6 --cluster unum", wrapper=near.nsenter).stdout == "6\n"
+def test_history_uses_the_nodes_ca_file_but_a_write_does_not_need_it(network, tmp_path):
+    secrets = tmp_path / "secrets"
+    unum(f"keygen {secrets}")
+    write_secret(secrets / "ca.crt", AUTHORITY.chain)
+    write_secret(secrets / "tls.crt", GOOD.chain)
+    write_secret(secrets / "tls.key", GOOD.key_text())
+    options = ["--secrets-dir", secrets, "--https", ":8443", "--join", "10.0.0.1"]
+    remote = network.host("10.0.0.1/24").start(*options)
+    local = network.host("10.0.0.2/24").start(*options)
+    write_config(local.host, "unum", f"SECRETS_DIR={secrets}", "HTTPS_ADDR=:8443")
+    until(lambda: remote.is_ready() and local.is_ready())
 
+    # Only the remote node knows the writer, so `history` has to ask that node over HTTPS.
+    remote.host.run(f"{PROGRAM} set 5 --secrets-dir {secrets}")
+    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", wrapper=local.host.nsenter).stdout)
 
-def test_the_packages_empty_file_does_not_hide_a_node_that_variables_describe(host):
-    host.run("echo '#CLUSTER_NAME=unum' > /etc/default/unum")
-    host.start("--http", ":8081", port=8081)
-    assert ask(host, "get --cluster unum", HTTP_ADDR=":8081").stdout == "42\n"
+    (secrets / "ca.crt").write_text("broken")
+    write = unum("set 6 --cluster unum", wrapper=local.host.nsenter)
+    assert write.stdout == "6\n"

@@ -1,4 +1,4 @@
-"""Which node a command uses, when one of those that it can reach is cut off from the others."""
+"""Which node a command uses if some are cut off from their cluster, are silent, or have moved."""
 
 import contextlib
 import socket
@@ -8,119 +8,174 @@ import pytest
 
 from unum_harness.certificates import AUTHORITY, Certificate, tls_options
 from unum_harness.cluster import is_formed
-from unum_harness.commands import run, unum
-from unum_harness.project import ENVIRONMENT, PROGRAM
+from unum_harness.commands import ExitStatus, Outcome, outcome, unum
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+NODE_ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+WITH_TIMEOUT = ["timeout", DEFAULT_TIMEOUT]
+STALE_VALUE = 5
+CURRENT_VALUE = 6
+# The end of a watch's output once it has left an isolated node.
+WATCH_RECOVERED = f"\n{CURRENT_VALUE}\nunum: the watch follows the cluster again\n"
 
 
-def cut_off(network, node, others):
-    """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
-    until(lambda: others[0].try_ask("POST /set/5?wait=3").status == 200)
-    network.partition([node], others)
-    until(lambda: node.ask("GET /readyz").headers["unum-state"] == "alone", timeout=60)
-    until(lambda: others[0].try_ask("POST /set/6?wait=2").status == 200)
+class LoadBalancer:
+    """A TCP proxy on 127.0.0.1:8080. It forwards each new connection to the node that is its `backend` then."""
 
+    def __init__(self, backend):
+        self.backend = backend
+        self._listener = socket.create_server(("127.0.0.1", 8080))
+        threading.Thread(target=self._accept_connections, daemon=True).start()
 
-def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, spawn, tmp_path):
-    certificate = Certificate("peers", issuer=AUTHORITY)
-    alone, *others = network.cluster(
-        3, "--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text())
-    )
-    client = network.host("10.0.0.9/24")
-    client.set_names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
-
-    def ask(*arguments):
-        done = unum(arguments, wrapper=["timeout", str(DEFAULT_TIMEOUT), *client.nsenter])
-        assert done.returncode == 0, done.stderr
-        return done.stdout.strip(), done.stderr
-
-    watched = spawn("watch peers", client.nsenter).output
-    moved = spawn("watch moving", client.nsenter).output
-    until(lambda: watched() and moved())
-    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1)
-    cut_off(network, alone, others)
-
-    # Names come in random order, so one try would prove little.
-    for addresses in [ADDRESSES] + [["peers"], ["--ca-file", tmp_path / "root.pem", "https://peers:8443"]] * 4:
-        assert ask("get", *addresses) == ask("set", "6", *addresses) == ("6", "")
-    assert alone.value() == "5" and "Value 6" in ask("members", *ADDRESSES)[0]
-    for command in ["get"], ["members"], ["set", "5"]:
-        assert "10.0.0.1:8080 is cut off" in ask(*command, "10.0.0.1", "10.0.0.9")[1]
-    until(lambda: watched().endswith("6\n") and "cut off" in moved())
-    assert "cut off" not in watched()
-    client.set_names({"moving": ADDRESSES})
-    until(lambda: moved().endswith("\n6\nunum: the watch follows the cluster again\n"))
-
-
-def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, spawn):
-    alone, *others = nodes = network.cluster(3)
-    client, target = network.join("10.0.0.9/24"), ADDRESSES[:1]
-
-    def copy(source, sink):
-        with contextlib.suppress(OSError), source:
-            while data := source.recv(65536):
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
-
-    def balance():
+    def _accept_connections(self):
         with contextlib.suppress(OSError):
             while True:
-                ends = listener.accept()[0], socket.create_connection((target[0], 8080))
-                for pair in ends, ends[::-1]:
-                    threading.Thread(target=copy, args=pair, daemon=True).start()
+                client, _ = self._listener.accept()
+                server = socket.create_connection((self.backend.address, self.backend.port))
+                threading.Thread(target=self._forward, args=(client, server), daemon=True).start()
+                threading.Thread(target=self._forward, args=(server, client), daemon=True).start()
 
-    with socket.create_server(("127.0.0.1", 8080)) as listener:
-        threading.Thread(target=balance, daemon=True).start()
-        watched = spawn("watch", client.nsenter).output
-        until(lambda: watched() and is_formed(nodes))
-        cut_off(network, alone, others)
-        until(lambda: "cut off" in watched())
-        target[0] = ADDRESSES[1]
-        until(lambda: watched().endswith("\n6\nunum: the watch follows the cluster again\n"))
-        listener.shutdown(socket.SHUT_RDWR)
+    @staticmethod
+    def _forward(source, destination):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                destination.sendall(data)
+            destination.shutdown(socket.SHUT_WR)
+
+    def close(self):
+        self._listener.shutdown(socket.SHUT_RDWR)  # This interrupts `accept`.
+        self._listener.close()
 
 
-def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, spawn):
-    old, new = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
+def isolate(network, node, peers):
+    """Cuts a node off from its peers, but not from clients. It keeps `STALE_VALUE`, and they get `CURRENT_VALUE`."""
+    until(lambda: peers[0].try_ask(f"POST /set/{STALE_VALUE}?wait=3").status == 200)
+    network.partition([node], peers)
+    until(lambda: node.ask("GET /readyz").headers["unum-state"] == "alone", timeout=60)
+    until(lambda: peers[0].try_ask(f"POST /set/{CURRENT_VALUE}?wait=2").status == 200)
+
+
+def unum_on(host, arguments):
+    return unum(arguments, wrapper=WITH_TIMEOUT + host.nsenter)
+
+
+def assert_avoids_isolated_node(client, addresses):
+    for command in ("get", f"set {CURRENT_VALUE}"):
+        result = unum_on(client, f"{command} {addresses}")
+        assert outcome(result) == Outcome(status=0, stdout=str(CURRENT_VALUE), stderr="")
+
+
+def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn, tmp_path):
+    certificate = Certificate("peers", issuer=AUTHORITY)
+    tls = tls_options(tmp_path, certificate.chain, certificate.key_text())
+    cluster = network.cluster(3, "--https", "0.0.0.0", *tls)
+    isolated, *peers = cluster
     client = network.host("10.0.0.9/24")
-    client.set_names({"moving": ["10.0.0.1"]})
-    watched = spawn("watch moving", client.nsenter).output
-    until(watched)
+    client.set_names({"peers": NODE_ADDRESSES, "single": [isolated.address]})
+
+    watch_of_all = spawn("watch peers", client.nsenter)
+    watch_of_one = spawn("watch single", client.nsenter)
+    until(lambda: watch_of_all.output() and watch_of_one.output())
+    # There are three streams, because a watch follows two nodes if it can.
+    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in cluster) == 3)
+
+    isolate(network, isolated, peers)
+
+    # Commands that have a choice avoid the isolated node.
+    all_addresses = " ".join(NODE_ADDRESSES)
+    assert_avoids_isolated_node(client, all_addresses)
+    # A name's addresses come in random order, so one try would prove little.
+    for _ in range(4):
+        assert_avoids_isolated_node(client, "peers")
+        assert_avoids_isolated_node(client, f"--ca-file {tmp_path}/root.pem https://peers:8443")
+    assert isolated.value() == str(STALE_VALUE)
+    members = unum_on(client, f"members {all_addresses}")
+    assert members.returncode == 0, members.stderr
+    assert f"Value {CURRENT_VALUE}" in members.stdout
+
+    # Commands that have no choice use it, and warn. No node runs at the client's address.
+    for command in ("get", "members", f"set {STALE_VALUE}"):
+        result = unum_on(client, f"{command} {isolated.address} {client.address}")
+        assert result.returncode == 0, result.stderr
+        assert f"{isolated.address}:8080 is cut off" in result.stderr
+
+    # The same holds for watches.
+    until(lambda: watch_of_all.output().endswith(f"{CURRENT_VALUE}\n") and "cut off" in watch_of_one.output())
+    assert "cut off" not in watch_of_all.output()
+
+    # A watch leaves the isolated node as soon as it has a choice.
+    client.set_names({"single": NODE_ADDRESSES})
+    until(lambda: watch_of_one.output().endswith(WATCH_RECOVERED))
+
+
+def test_a_watch_leaves_an_isolated_node_behind_a_load_balancer(network, spawn):
+    cluster = network.cluster(3)
+    isolated, *peers = cluster
+    client = network.join("10.0.0.9/24")
+
+    with contextlib.closing(LoadBalancer(backend=isolated)) as balancer:
+        watch = spawn("watch", client.nsenter)
+        until(lambda: watch.output() and is_formed(cluster))
+
+        isolate(network, isolated, peers)
+        until(lambda: "cut off" in watch.output())
+
+        balancer.backend = peers[0]
+        until(lambda: watch.output().endswith(WATCH_RECOVERED))
+
+
+def test_a_watch_follows_a_host_name_to_its_new_address(network, spawn):
+    old = network.host("10.0.0.1/24").start()
+    new = network.host("10.0.0.2/24").start()
+    client = network.host("10.0.0.9/24")
+    client.set_names({"moving": [old.address]})
+    watch = spawn("watch moving", client.nsenter)
+    until(watch.output)
+
     new.write(7)
-    client.set_names({"moving": ["10.0.0.2"]})
+    client.set_names({"moving": [new.address]})
     old.kill()
-    until(lambda: "\n7\n" in watched())
+
+    until(lambda: "\n7\n" in watch.output())
 
 
-def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        value = run(
-            [PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], timeout=DEFAULT_TIMEOUT, env=ENVIRONMENT
-        )
-    assert value == node.ask("GET /get").text
+def test_a_read_skips_a_silent_node(node, silent_address):
+    result = unum(f"get {silent_address} {node.url}", wrapper=WITH_TIMEOUT)
+
+    assert result.returncode == 0, result.stderr
+    assert result.stdout == f"{node.value()}\n"
 
 
-def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is_named_as_the_cause(network):
+def test_a_command_works_despite_a_dead_name_server(network):
     node = network.host("10.0.0.1/24").start()
-    node.host.serve_names({name: ["10.0.0.1"] for name in ("one", "two")})
+    node.host.serve_names({"one": [node.address], "two": [node.address]})
     client = network.host("10.0.0.9/24")
-    network.host("10.0.0.53/24").drop("udp dport 53")
+    dead_server = network.host("10.0.0.53/24")
+    dead_server.drop("udp dport 53")
 
     def get(*addresses):
-        done = unum(["get", *addresses], wrapper=["timeout", str(DEFAULT_TIMEOUT), *client.nsenter])
-        return done.stdout + done.stderr
+        result = unum_on(client, ["get", *addresses])
+        return result.stdout + result.stderr
 
-    client.resolv_conf.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.1\noptions timeout:3\n")
-    assert get("10.0.0.9", "one:1", "two") == "42\n" and "cannot look up the name of three:8080" in get("three")
-    client.resolv_conf.write_text("nameserver 10.0.0.53\noptions timeout:30\n")
-    assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
+    # Each lookup takes 3 s, until the second name server is asked. Only the last address leads to a node.
+    client.resolv_conf.write_text(f"nameserver {dead_server.address}\nnameserver {node.address}\noptions timeout:3\n")
+    assert get(client.address, "one:1", "two") == "42\n"
+    assert "cannot look up the name of three:8080" in get("three")
+
+    # Now lookups hang. A command that also has an IP address does not wait for them.
+    client.resolv_conf.write_text(f"nameserver {dead_server.address}\noptions timeout:30\n")
+    assert get(node.address, "one") == "42\n"
+    assert get("one", node.address) == "42\n"
 
 
 @pytest.mark.parametrize(
     "command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"]
 )
-def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
-    before, done = node.etag(), unum(f"{command} --cluster other {node.url}")
-    assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.etag() == before
+def test_each_command_refuses_a_node_of_another_cluster(node, command):
+    stamp_before = node.stamp()
+
+    result = unum(f"{command} --cluster other {node.url}")
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert "does not belong to the cluster" in result.stderr
+    assert node.stamp() == stamp_before

@@ -7,52 +7,60 @@ import subprocess
 
 import pytest
 
-from unum_harness.commands import assert_fails, bash_wrapper, require_tool, unum, write_secret
+from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, require_tool, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
 from unum_harness.waiting import until
 
-TWICE = "given more than once; give it only once"
+GIVEN_TWICE = "given more than once; give it only once"
 
 
 @pytest.mark.parametrize(
-    "line, words",
+    "arguments",
     [
-        *(
-            (line, "")
-            for line in (
-                "serve --http x",
-                "--name",
-                "--join ''",
-                "--name 'two\nlines' --bind 'x\ny'",
-                "local --nodes 0",
-                "local --nodes 101",
-                "local --nodes many",
-                "local --http-port 65536",
-                "local --log-format xml",
-                "set x",
-                "set",
-                "get 'a b'",
-                "set 5 --wait most",
-                "set 5 --wait=-3",
-                "set 5 --wait 0",
-                "trace --last soon",
-            )
-        ),
-        *(("--port 8080", ours) for ours in ("--http :<port>", "--bind :<port>", "--join <host>")),
+        "serve --http x",
+        "--name",
+        "--join ''",
+        "--name 'two\nlines' --bind 'x\ny'",
+        "local --nodes 0",
+        "local --nodes 101",
+        "local --nodes many",
+        "local --http-port 65536",
+        "local --log-format xml",
+        "set x",
+        "set",
+        "get 'a b'",
+        "set 5 --wait most",
+        "set 5 --wait=-3",
+        "set 5 --wait 0",
+        "trace --last soon",
+    ],
+)
+def test_an_invalid_value_is_a_usage_error(arguments):
+    result = unum(shlex.split(arguments))
+
+    assert_fails(result, ExitStatus.USAGE)
+
+
+@pytest.mark.parametrize(
+    "arguments, advice",
+    [
+        ("--port 8080", "--http :<port>"),
+        ("--port 8080", "--bind :<port>"),
+        ("--port 8080", "--join <host>"),
         ("serve --seeds a", "--join <host[:port],…>"),
         ("--cluster-addr a", "--join <host[:port],…>"),
         ("local --port 1", "--http-port <port>"),
         ("--jion a", "Did you mean '--join'? (see unum help serve)"),
         ("--loglevel info", "Did you mean '--log-level'?"),
-        ("--name a --name b", f"--name: {TWICE}"),
-        ("serve --size=3 --size 3", f"--size: {TWICE}"),
-        ("--alone --alone", f"--alone: {TWICE}"),
-        ("--log-level info --name a --log-level=debug", TWICE),
-        ("local --nodes 2 --nodes=3", TWICE),
-        ("get --json --json", TWICE),
-        ("set -5 --wait all --wait 1", TWICE),
-        ("watch --json --json", TWICE),
-        ("health --http=:1 --http=:2", TWICE),
+        ("--name a --name b", f"--name: {GIVEN_TWICE}"),
+        ("serve --size=3 --size 3", f"--size: {GIVEN_TWICE}"),
+        ("--alone --alone", f"--alone: {GIVEN_TWICE}"),
+        ("--log-level info --name a --log-level=debug", GIVEN_TWICE),
+        ("local --nodes 2 --nodes=3", GIVEN_TWICE),
+        ("get --json --json", GIVEN_TWICE),
+        ("set -5 --wait all --wait 1", GIVEN_TWICE),
+        ("watch --json --json", GIVEN_TWICE),
+        ("health --http=:1 --http=:2", GIVEN_TWICE),
         ("--join none --join a", "'none' cannot be used with hosts"),
         ("--notify=a,None", "'none' cannot be used with hosts"),
         ("--join a --join ''", "names no host"),
@@ -72,133 +80,217 @@ TWICE = "given more than once; give it only once"
         ("--name a --voters a,b,c", "--data"),
         ("local --voters a,b,c", "give 1, 3 or 5"),
         ("local --voters 2", "give 1, 3 or 5"),
-        ("local --voters 3 --voters 1", TWICE),
+        ("local --voters 3 --voters 1", GIVEN_TWICE),
         ("local --nodes 2 --voters 3", "more voters than nodes"),
         ("--name a --voters a,b,a", "--voters"),
     ],
 )
-def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
-    assert words in assert_fails(unum(shlex.split(line)), 64)
+def test_a_usage_error_says_what_to_do(arguments, advice):
+    result = unum(shlex.split(arguments))
 
-
-def test_the_version_option_prints_the_version_and_nothing_else():
-    done = unum("--version")
-    assert (done.returncode, done.stderr) == (0, "") and re.fullmatch(r"\d+\.\d+\.\d+\n", done.stdout)
+    assert advice in assert_fails(result, ExitStatus.USAGE)
 
 
 def test_a_wrong_variable_is_named_with_its_value():
-    assert "CLUSTER_ADDR=10.0.0.300: " in assert_fails(unum("", CLUSTER_ADDR="10.0.0.300"), 64)
+    result = unum([], CLUSTER_ADDR="10.0.0.300")
+
+    assert "CLUSTER_ADDR=10.0.0.300: " in assert_fails(result, ExitStatus.USAGE)
 
 
-def test_the_value_of_every_option_is_read():
-    flags = re.findall(r"^  (--[a-z-]+) <", unum("serve --help").stdout, re.M)
-    assert len(flags) > 15
-    for flag in flags:
-        assert assert_fails(unum([flag, "\1"]), 64).startswith(f"unum: {flag} ")
+def test_every_option_validates_its_value():
+    control_character = "\x01"
+    help_text = unum("serve --help").stdout
+    options_with_values = re.findall(r"^  (--[a-z-]+) <", help_text, re.MULTILINE)
+    assert len(options_with_values) > 15
+
+    for option in options_with_values:
+        result = unum([option, control_character])
+        error = assert_fails(result, ExitStatus.USAGE)
+        assert error.startswith(f"unum: {option} ")
 
 
 @pytest.mark.parametrize(
-    "option, change, words",
+    "option, setup, message",
     [
         ("--token-file", "rm secret", "cannot be read (No such file or directory)"),
         ("--token-file", "chmod 644 secret", "every user of this machine may read or change it"),
         ("--token-file", "rm secret; mkfifo -m 600 secret", "is not a regular file"),
         ("--token-file", "echo write short > secret", "the token in line 1 has 5 characters"),
-        ("--key-file", '"$1" keygen > secret; chmod 644 secret', "may read or change it; run chmod o= on it, and make"),
+        (
+            "--key-file",
+            f"{PROGRAM} keygen > secret; chmod 644 secret",
+            "may read or change it; run chmod o= on it, and make",
+        ),
     ],
+    ids=["missing", "public tokens", "named pipe", "short token", "public key"],
 )
-def test_a_wrong_file_of_secrets_is_refused(tmp_path, option, change, words):
+def test_a_bad_secret_file_is_refused_without_showing_the_secret(tmp_path, option, setup, message):
     write_secret(tmp_path / "secret", "write abcdefghijklmnopqrstuvwxyz\n")
-    line = assert_fails(unum(f"{option} secret", tmp_path, bash_wrapper(f'{change}; exec "$@"')), 64)
-    assert words in line and "abcdefghijkl" not in line
+
+    result = unum(f"{option} secret", tmp_path, bash_wrapper(f'{setup}; exec "$@"'))
+
+    error = assert_fails(result, ExitStatus.USAGE)
+    assert message in error
+    assert "abcdefghijkl" not in error
 
 
-def test_a_port_in_use_is_one_line_that_names_its_option(node):
-    for line in f"--bind {node.address} --http 127.0.0.1:0", f"--http 127.0.0.1:{node.port} --bind 127.0.0.1:0":
-        said = assert_fails(unum(line), 1)
-        assert all(word in said for word in line.split()[:2])
-    assert "--http-port" in assert_fails(unum(f"local --nodes 1 --http-port {node.port}"), 1)
+def test_a_gossip_port_in_use_is_reported_with_its_option(node):
+    result = unum(f"--bind {node.address} --http 127.0.0.1:0")
+
+    error = assert_fails(result, ExitStatus.FAILURE)
+    assert "--bind" in error
+    assert node.address in error
 
 
-def test_repeated_lists_add_up(start):
-    seed, *peers = start(), start(), start()
-    node = start("--join", seed.address, "--join=127.0.0.1:1", *(f"--notify=127.0.0.1:{peer.port}" for peer in peers))
-    until(lambda: seed.ask("POST /set/5").status == 200)
-    until(lambda: {other.etag() for other in (node, *peers)} == {"1.5"})
+def test_an_http_port_in_use_is_reported_with_its_option(node):
+    result = unum(f"--http 127.0.0.1:{node.port} --bind 127.0.0.1:0")
+
+    error = assert_fails(result, ExitStatus.FAILURE)
+    assert "--http" in error
+    assert f"127.0.0.1:{node.port}" in error
 
 
-@pytest.mark.parametrize("command, level", [("serve", "info"), ("local", "warning")])
-def test_the_help_names_the_commands_own_log_level(command, level):
-    assert re.search(rf"LOG_LEVEL;\s+default:\s+{level}\]", unum(f"{command} --help").stdout)
+def test_a_local_clusters_port_in_use_is_reported_with_its_option(node):
+    result = unum(f"local --nodes 1 --http-port {node.port}")
+
+    assert "--http-port" in assert_fails(result, ExitStatus.FAILURE)
 
 
-@pytest.mark.parametrize("line", ["--help", "help", "-h"])
-def test_the_help_lists_every_command(line):
-    done = unum(line, COLUMNS="80")
-    assert (done.returncode, done.stderr) == (0, "")
-    commands = {
-        command["commandName"]
-        for command in json.loads(unum("--experimental-dump-help").stdout)["command"]["subcommands"]
-    }
-    assert all(f"\n  {name} " in done.stdout for name in commands - {"help"})
+def test_repeated_list_options_accumulate(start):
+    seed = start()
+    notified = [start(), start()]
+    notify_options = [f"--notify=127.0.0.1:{target.port}" for target in notified]
+    node = start("--join", seed.address, "--join=127.0.0.1:1", *notify_options)
 
+    until(lambda: seed.write(5))
 
-def test_the_help_of_serve_has_every_option_in_a_titled_group():
-    groups, rest = unum("serve --help").stdout.split("\nOPTIONS:\n")
-    assert "[CLUSTER_ADDR;" in groups and set(re.findall(r"--[a-z-]+", rest)) <= {"--help", "--version"}
+    receivers = [node, *notified]
+    until(lambda: all(receiver.etag() == "1.5" for receiver in receivers))
 
 
 @pytest.mark.parametrize(
-    "redirection, reason", [("> /dev/full", "No space left on device"), ("<&- >&-", "Bad file descriptor")]
+    "redirection, reason",
+    [
+        pytest.param("> /dev/full", "No space left on device", id="full"),
+        pytest.param("<&- >&-", "Bad file descriptor", id="closed"),
+    ],
 )
 def test_output_that_cannot_be_written_is_a_failure(redirection, reason):
-    assert f"standard output: cannot be written: {reason}" in assert_fails(
-        unum("keygen", wrapper=bash_wrapper(f'exec "$@" {redirection}')), 1
-    )
+    result = unum("keygen", wrapper=bash_wrapper(f'exec "$@" {redirection}'))
+
+    assert f"standard output: cannot be written: {reason}" in assert_fails(result, ExitStatus.FAILURE)
 
 
-def test_a_reader_of_the_help_that_went_away_is_no_crash(tmp_path):
-    assert (
-        unum("--help", tmp_path, bash_wrapper('mkfifo pipe && exec 3<> pipe 4> pipe 3<&- && exec "$@" >&4')).returncode
-        == 0
-    )
+# The version, the help and the manual page
 
 
-def test_the_manual_page_has_every_command_and_option_in_the_present_words():
-    page = (ROOT / "deploy/packaging/unum.1").read_text().replace("\n", " ").replace("\\%", "")
-    texts = [json.loads(text) for text in re.findall(r'"abstract" : (".*")', unum("--experimental-dump-help").stdout)]
-    assert len(texts) > 50 and not [text for text in texts if text not in page], "run deploy/packaging/manual"
+def test_the_version_option_prints_only_the_version():
+    result = unum("--version")
+
+    assert result.returncode == 0
+    assert re.fullmatch(r"\d+\.\d+\.\d+\n", result.stdout)
+    assert result.stderr == ""
 
 
-# Each script gets the program and some lines, and prints what Tab makes of each line's last word.
-SHELLS = {
-    "bash": r"""
-        . <("$0" --generate-completion-script bash)
-        for COMP_LINE; do
-          COMPREPLY=() COMP_POINT=${#COMP_LINE}
-          read -ra COMP_WORDS <<< "$COMP_LINE"
-          COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
-          _unum unum "${COMP_WORDS[COMP_CWORD]}" "${COMP_WORDS[COMP_CWORD - 1]}"
-          echo "${COMPREPLY[@]}"
-        done""",
-    # Only a shell with a terminal completes. In it, a function shows the last word that the program would get.
-    "zsh": r"""
-        export UNUM=$0
-        zmodload zsh/zpty
-        zpty shell zsh -f -i
-        zpty -w shell 'PS1= && autoload -U compinit && compinit -D -u && . <($UNUM --generate-completion-script zsh)'
-        zpty -w shell 'unum() { print -r "<$@[-1]>" } && print READY | tr A-Z a-z'
-        zpty -r shell shown '*ready*'
-        for line; do
-          zpty -w shell "$line"$'\t'
-          zpty -r shell shown '*<*>*'
-          print -r -- "${${shown##*<}%%>*}"
-        done""",
-    "fish": r"""
-        $argv[1] --generate-completion-script fish | source
-        for line in $argv[2..]
-          string join -- ' ' (complete --do-complete $line | string replace --regex '\t.*' '')
-        end""",
+@pytest.mark.parametrize("command, level", [("serve", "info"), ("local", "warning")])
+def test_the_help_shows_each_commands_default_log_level(command, level):
+    help_text = unum(f"{command} --help").stdout
+
+    assert re.search(rf"LOG_LEVEL;\s+default:\s+{level}\]", help_text)
+
+
+@pytest.mark.parametrize("argument", ["--help", "help", "-h"])
+def test_the_help_lists_every_command(argument):
+    dump = json.loads(unum("--experimental-dump-help").stdout)
+    names = {command["commandName"] for command in dump["command"]["subcommands"]}
+
+    result = unum(argument, COLUMNS="80")
+
+    assert result.returncode == 0
+    assert result.stderr == ""
+    for name in names - {"help"}:
+        assert f"\n  {name} " in result.stdout
+
+
+def test_the_help_of_serve_has_every_option_in_a_titled_group():
+    help_text = unum("serve --help").stdout
+
+    titled_groups, default_group = help_text.split("\nOPTIONS:\n")
+    ungrouped_options = set(re.findall(r"--[a-z-]+", default_group))
+    assert "[CLUSTER_ADDR;" in titled_groups
+    assert ungrouped_options <= {"--help", "--version"}
+
+
+def test_the_help_does_not_crash_on_a_broken_pipe(tmp_path):
+    into_broken_pipe = bash_wrapper("""
+        set -e
+        mkfifo pipe
+        exec 3<> pipe 4> pipe
+        exec 3<&-  # Close the pipe's only reader.
+        exec "$@" >&4
+    """)
+
+    result = unum("--help", tmp_path, into_broken_pipe)
+
+    assert result.returncode == 0
+
+
+def test_the_manual_page_has_the_current_help_of_every_command_and_option():
+    no_hyphenation_mark = "\\%"
+    roff = (ROOT / "deploy/packaging/unum.1").read_text()
+    page = roff.replace("\n", " ").replace(no_hyphenation_mark, "")
+    dump = unum("--experimental-dump-help").stdout
+    abstracts = [json.loads(quoted) for quoted in re.findall(r'"abstract" : (".*")', dump)]
+    assert len(abstracts) > 50
+
+    missing = [abstract for abstract in abstracts if abstract not in page]
+
+    assert missing == [], "run deploy/packaging/manual"
+
+
+# Completion. Each script's arguments are the program and some command lines. It prints each line's completed last word.
+
+BASH_SCRIPT = r"""
+    source <("$0" --generate-completion-script bash)
+    for COMP_LINE in "$@"; do
+      # Call the completion function as bash would.
+      COMPREPLY=()
+      COMP_POINT=${#COMP_LINE}
+      read -ra COMP_WORDS <<< "$COMP_LINE"
+      COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
+      _unum unum "${COMP_WORDS[COMP_CWORD]}" "${COMP_WORDS[COMP_CWORD - 1]}"
+      echo "${COMPREPLY[@]}"
+    done
+"""
+ZSH_SCRIPT = r"""
+    # zsh only completes at a terminal, so start a second shell in a pty. `zpty -w` types, and `zpty -r` reads.
+    export UNUM=$0
+    zmodload zsh/zpty
+    zpty shell zsh -f -i
+    zpty -w shell 'PS1= && autoload -U compinit && compinit -D -u && . <($UNUM --generate-completion-script zsh)'
+    # Replace the program with a function that prints its last argument in angle brackets.
+    zpty -w shell 'unum() { print -r "<$@[-1]>" } && print READY | tr A-Z a-z'
+    # Only the output has "ready" in lower case, so the echo of the typed line does not match.
+    zpty -r shell output '*ready*'
+    for line in "$@"; do
+      zpty -w shell "$line"$'\t'
+      zpty -r shell output '*<*>*'
+      after_bracket=${output##*<}
+      print -r -- "${after_bracket%%>*}"
+    done
+"""
+FISH_SCRIPT = r"""
+    $argv[1] --generate-completion-script fish | source
+    for line in $argv[2..]
+      # Drop the description that follows each completion.
+      set words (complete --do-complete $line | string replace --regex '\t.*' '')
+      string join -- ' ' $words
+    end
+"""
+SHELL_ARGUMENTS = {
+    "bash": ["-c", BASH_SCRIPT],
+    "zsh": ["-c", ZSH_SCRIPT],
+    "fish": ["--no-config", "-c", FISH_SCRIPT],
 }
 COMPLETIONS = {
     "unum me": "members",
@@ -219,17 +311,12 @@ COMPLETIONS = {
 }
 
 
-@pytest.mark.parametrize("name", SHELLS)
-def test_a_shell_completes(name):
-    command = [
-        require_tool(name),
-        *(["--no-config"] if name == "fish" else []),
-        "-c",
-        SHELLS[name],
-        PROGRAM,
-        *COMPLETIONS,
-    ]
-    done = subprocess.run(
-        command, env=ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}, capture_output=True, text=True, timeout=120
-    )
-    assert [word.rstrip("/") for word in done.stdout.splitlines()] == list(COMPLETIONS.values()), done.stderr
+@pytest.mark.parametrize("shell", SHELL_ARGUMENTS)
+def test_a_shell_completes_commands_options_and_values(shell):
+    command = [require_tool(shell), *SHELL_ARGUMENTS[shell], PROGRAM, *COMPLETIONS.keys()]
+    environment = ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}
+
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120)
+
+    completed_words = [word.rstrip("/") for word in result.stdout.splitlines()]
+    assert completed_words == list(COMPLETIONS.values()), result.stderr

@@ -1,276 +1,392 @@
-"""A node as a process of its machine: signals, standard error, open files, memory, and the service manager."""
+"""A node as a Unix process: signals, standard error, systemd, open files and memory."""
 
 import contextlib
 import os
-import pathlib
 import pty
 import re
 import resource
 import signal
-import socket
 import time
+from pathlib import Path
 
 import pytest
 
 from unum_harness.client import request
-from unum_harness.commands import bash_wrapper, run, unum
+from unum_harness.commands import ExitStatus, bash_wrapper, unum, unum_command
 from unum_harness.hosts.loopback import ANY_PORTS
-from unum_harness.project import PROGRAM
+from unum_harness.tools.notify_socket import NotifySocket
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
+SIGINT_STATUS = 128 + signal.SIGINT
+SIGTERM_STATUS = 128 + signal.SIGTERM
+MIB = 2**20
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_node_ignores_sigpipe_and_sighup_and_stops_in_order_at_other_signals(start, number):
-    node = start(wrapper=["setsid"])
+
+# Signals
+
+
+@pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGINT])
+def test_a_node_ignores_sigpipe_and_sighup_and_stops_gracefully_on_other_signals(start, stop_signal):
+    node = start(wrapper=["setsid"])  # A node with a terminal would stop on SIGHUP.
     until(lambda: "Ready: " in node.log())
+
     node.process.send_signal(signal.SIGPIPE)
     node.process.send_signal(signal.SIGHUP)
     until(lambda: "SIGHUP: ignored, because there is nothing to reload\n" in node.log())
-    node.process.send_signal(number)
-    assert node.process.wait(5) == 0 and f"Stopping: {number.name}\n" in node.log()
+
+    node.process.send_signal(stop_signal)
+    assert node.process.wait(timeout=5) == 0
+    assert f"Stopping: {stop_signal.name}\n" in node.log()
 
 
-def test_the_same_signal_twice_at_once_counts_as_one(start):
-    """`timeout` sends one to the process and one to its group. A busy machine may keep them apart now and then."""
+def test_a_signal_that_is_repeated_at_once_counts_as_one(start):
+    """`timeout` sends SIGTERM twice: to the process, and to its group."""
 
-    def stops_in_order():
+    def stops_gracefully():
         node = start("--drain", "1")
         node.process.terminate()
         until(lambda: "Stopping" in node.log())
         node.process.terminate()
-        return node.process.wait(10) == 0
+        return node.process.wait(timeout=10) == 0
 
-    until(stops_in_order)
+    # Retry, because a busy machine may delay the second signal too much.
+    until(stops_gracefully)
 
 
-def test_a_node_that_drains_serves_on_until_a_second_signal(start):
+def test_a_draining_node_serves_on_until_a_second_signal(start):
     node = start("--drain", "600").await_writable()
+
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").text == "not ready: leaving the cluster\n")
-    assert node.ask("POST /set/7").text == node.ask("GET /get").text != ""
+    write = node.ask("POST /set/7")
+    assert write.text == "7"
+    assert node.ask("GET /get").text == "7"
+
     node.process.send_signal(signal.SIGINT)
-    assert node.process.wait(5) == 130 and node.log().endswith("unum: SIGINT again: ending at once\n")
+    assert node.process.wait(timeout=5) == SIGINT_STATUS
+    assert node.log().endswith("unum: SIGINT again: ending at once\n")
 
 
-def test_a_drain_may_last_longer_than_a_stop_without_it(start):
+def test_a_drain_may_outlast_the_usual_time_limit_of_a_stop(start):
     node = start("--drain", "7")
     until(node.is_ready)
-    begun = time.monotonic()
-    assert node.stop() == 0 and time.monotonic() - begun >= 7
+
+    started_at = time.monotonic()
+    status = node.stop()
+
+    assert status == 0
+    assert time.monotonic() - started_at >= 7
     assert "Leaving: not ready any more, but serving for another 7 s\n" in node.log()
 
 
 @pytest.mark.parametrize("redirection", ["", "< /dev/null"])
 def test_a_node_leaves_when_its_terminal_closes(start, redirection):
-    stays = start()
-    ours, its = pty.openpty()
-    # The first terminal that the leader of a session opens becomes its own.
-    goes = start(
-        "--join",
-        stays.address,
-        wrapper=["setsid", *bash_wrapper(f'exec <> {os.ttyname(its)}; exec "$@" {redirection}')],
-    )
-    until(lambda: stays.statuses().get("n2") == "alive")
-    os.close(ours)
-    assert goes.process.wait(DEFAULT_TIMEOUT) == 0
-    until(lambda: stays.statuses()["n2"] == "left")
+    peer = start()
+    master, slave = pty.openpty()
+    # The first terminal that a session leader opens becomes its controlling terminal.
+    open_terminal = bash_wrapper(f'exec <> {os.ttyname(slave)}; exec "$@" {redirection}')
+    node = start("--join", peer.address, wrapper=["setsid", *open_terminal])
+    until(lambda: peer.statuses().get(node.name) == "alive")
+
+    os.close(master)
+
+    assert node.process.wait(DEFAULT_TIMEOUT) == 0
+    until(lambda: peer.statuses()[node.name] == "left")
 
 
-def test_a_preloaded_library_that_adds_a_variable_hides_no_argument(node, tmp_path):
-    run(
-        ["cc", "-shared", "-fPIC", "-o", tmp_path / "agent.so", "-xc", "-"],
-        input="""#include <stdlib.h>
-        __attribute__((constructor)) static void announce(void) { setenv("AGENT_OPTIONS", "on", 0); }""",
-    )
-    for line in (
+def test_a_local_cluster_shares_a_value_and_stops_cleanly(spawn):
+    local = spawn("local --nodes 3 --http-port 0")
+    until(lambda: "Ctrl-C" in local.output())
+    urls = re.findall(r"(http:\S+)  gossip", local.output())
+    assert len(urls) == 3
+
+    write = unum(f"set 7 {urls[0]}")
+    assert write.returncode == 0
+    until(lambda: all(unum(f"get {url}").stdout == "7\n" for url in urls))
+
+    local.send_signal(signal.SIGINT)
+    assert local.wait(timeout=5) == 0
+    assert " error " not in local.output()
+
+
+# Arguments
+
+
+@pytest.fixture(scope="module")
+def setenv_library(compile_library):
+    """A library that calls `setenv` before `main`. That moves the environment, next to which Swift seeks arguments."""
+    return compile_library("""
+        #include <stdlib.h>
+        __attribute__((constructor)) static void add_variable(void) { setenv("AGENT_OPTIONS", "on", 0); }
+    """)
+
+
+def test_a_preloaded_library_that_sets_a_variable_hides_no_argument(node, setenv_library):
+    command_lines = [
         ["--version"],
         ["help", "get"],
         ["get", node.url],
         ["get", "--cluster", "", node.url],
         ["get", "--no-such-option"],
-    ):
-        plain, preloaded = unum(line), unum(line, LD_PRELOAD=str(tmp_path / "agent.so"))
-        assert (preloaded.returncode, preloaded.stdout, preloaded.stderr) == (
-            plain.returncode,
-            plain.stdout,
-            plain.stderr,
-        )
-    script = "echo $# $AGENT_OPTIONS; kill $PPID"
-    assert (
-        unum(
-            ["watch", node.url, "--exec", "sh", "-c", script, "sh", "", "x" * 100_000, ""],
-            LD_PRELOAD=str(tmp_path / "agent.so"),
-        ).stdout
-        == "3 on\n"
-    )
+    ]
+    for arguments in command_lines:
+        plain = unum(arguments)
+        preloaded = unum(arguments, LD_PRELOAD=setenv_library)
+
+        assert preloaded.returncode == plain.returncode
+        assert preloaded.stdout == plain.stdout
+        assert preloaded.stderr == plain.stderr
 
 
-def test_a_local_cluster_shares_a_value_and_ends_cleanly(spawn):
-    local = spawn("local --nodes 3 --http-port 0")
-    until(lambda: "Ctrl-C" in local.output())
-    urls = re.findall(r"(http:\S+)  gossip", local.output())
-    assert unum(f"set 7 {urls[0]}").returncode == 0
-    until(lambda: [unum(f"get {url}").stdout for url in urls] == ["7\n"] * 3)
-    local.send_signal(signal.SIGINT)
-    assert local.wait(5) == 0 and " error " not in local.output()
+def test_empty_and_long_arguments_survive_a_preloaded_library(node, setenv_library):
+    count_arguments_and_stop_watch = bash_wrapper("echo $# $AGENT_OPTIONS; kill $PPID")
+    arguments = ["", "x" * 100_000, ""]
+
+    result = unum(["watch", node.url, "--exec", *count_arguments_and_stop_watch, *arguments], LD_PRELOAD=setenv_library)
+
+    assert result.stdout == "3 on\n"
 
 
-@pytest.mark.parametrize("is_blocking", [True, False])
+# The log
+
+
+@pytest.fixture(params=["blocking", "non-blocking"])
+def full_pipe(request):
+    """The write end of a full pipe that nobody reads."""
+    reader, writer = os.pipe2(os.O_NONBLOCK)
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            os.write(writer, b"x" * 4096)
+    os.set_blocking(writer, request.param == "blocking")
+    yield writer
+    os.close(writer)
+    os.close(reader)
+
+
 @pytest.mark.parametrize(
-    "line, signals, statuses",
+    "arguments, signals, allowed_statuses",
     [
         ("serve", [signal.SIGTERM], {0}),
-        ("--drain 600", [signal.SIGTERM, signal.SIGINT], {130, 143}),
-        ("--bind x", [], {64}),
+        ("--drain 600", [signal.SIGTERM, signal.SIGINT], {SIGINT_STATUS, SIGTERM_STATUS}),
         ("local --nodes 2 --log-level info", [signal.SIGTERM], {0}),
-        ("local --nodes 2 --log-level info", [signal.SIGTERM] * 2, {0, 143}),
+        ("local --nodes 2 --log-level info", [signal.SIGTERM, signal.SIGTERM], {0, SIGTERM_STATUS}),
     ],
 )
-def test_a_process_ends_although_nobody_reads_its_log(network, is_blocking, line, signals, statuses):
-    reader, writer = os.pipe2(os.O_NONBLOCK)
-    with open(reader), open(writer):
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                os.write(writer, b"x" * 4096)
-        os.set_blocking(writer, is_blocking)
-        host = network.host("10.0.0.1/24")
-        process = host.spawn([PROGRAM, *line.split()], stderr=writer)
-        until(lambda: not signals or unum("get", wrapper=host.nsenter).returncode == 0)
-        for number in signals:
-            process.send_signal(number)
-        assert process.wait(10) in statuses
+def test_a_node_stops_although_nobody_reads_its_log(host, full_pipe, arguments, signals, allowed_statuses):
+    process = host.spawn(unum_command(arguments), stderr=full_pipe)
+    until(lambda: unum("get", wrapper=host.nsenter).returncode == 0)
+
+    for stop_signal in signals:
+        process.send_signal(stop_signal)
+
+    assert process.wait(timeout=10) in allowed_statuses
 
 
-def test_lines_of_the_log_that_get_lost_are_counted(start):
-    node = start("--report-interval", "1", wrapper=bash_wrapper('exec "$@" 2> >(read -r line; echo "$line")'))
-    until(lambda: node.metrics()["unum_log_lines_dropped_total"])
+def test_a_usage_error_exits_although_nobody_reads_it(loopback, full_pipe):
+    process = loopback.spawn(unum_command("--bind x"), stderr=full_pipe)
+
+    assert process.wait(timeout=10) == ExitStatus.USAGE
 
 
-OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
+def test_dropped_log_lines_are_counted(start):
+    close_log_after_first_line = bash_wrapper('exec "$@" 2> >(read -r line; echo "$line")')
+
+    node = start("--report-interval", "1", wrapper=close_log_after_first_line)
+
+    until(lambda: node.metrics()["unum_log_lines_dropped_total"] > 0)
+
+
+# If stderr goes to the journal, systemd sets JOURNAL_STREAM to the device and the inode of stderr.
+STDERR_ID = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
+STARTS_WITH_TIMESTAMP = r"\d.*"
 
 
 @pytest.mark.parametrize(
-    "stream, options, form",
+    "journal_stream, options, line_pattern",
     [
-        (OWN_STREAM, "", r"<6>info .*|<5>notice .*|<4>warning .*"),
-        (OWN_STREAM, "--log-format json", "{.*"),
-        (OWN_STREAM, "--size x", "<3>unum: .*"),
-        ("1:2", "", r"\d.*"),
-        ("", "", r"\d.*"),
-        ("x", "", r"\d.*"),
+        pytest.param(STDERR_ID, "", r"<6>info .*|<5>notice .*|<4>warning .*", id="journal"),
+        pytest.param(STDERR_ID, "--log-format json", "{.*", id="JSON in the journal"),
+        pytest.param(STDERR_ID, "--size x", "<3>unum: .*", id="usage error in the journal"),
+        pytest.param("1:2", "", STARTS_WITH_TIMESTAMP, id="another stream"),
+        pytest.param("", "", STARTS_WITH_TIMESTAMP, id="empty"),
+        pytest.param("x", "", STARTS_WITH_TIMESTAMP, id="invalid"),
     ],
 )
-def test_only_the_journal_gets_priorities(spawn, stream, options, form):
-    node = spawn(f"{ANY_PORTS} {options}", bash_wrapper(f'JOURNAL_STREAM={stream} exec "$@"'))
-    until(lambda: "Ready: " in node.output() or node.poll())
-    node.terminate()
-    node.wait(DEFAULT_TIMEOUT)
-    assert node.output() and all(re.fullmatch(form, line) for line in node.output().splitlines())
+def test_only_the_journal_gets_syslog_priorities(spawn, journal_stream, options, line_pattern):
+    process = spawn(f"{ANY_PORTS} {options}", bash_wrapper(f'JOURNAL_STREAM={journal_stream} exec "$@"'))
+    until(lambda: "Ready: " in process.output() or process.poll() == ExitStatus.USAGE)
+    process.terminate()
+    process.wait(DEFAULT_TIMEOUT)
+
+    lines = process.output().splitlines()
+    assert lines
+    for line in lines:
+        assert re.fullmatch(line_pattern, line)
 
 
-@pytest.mark.parametrize("prefix", ["", "@"])
-def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tmp_path, prefix):
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"{prefix}{tmp_path}/s".replace("@", "\0"))
-        manager.settimeout(DEFAULT_TIMEOUT)
-        node = start("--drain", "1", NOTIFY_SOCKET=f"{prefix}{tmp_path}/s", WATCHDOG_USEC=200_000)
+WRITE_TOKEN = f"write {'w' * 24}\n"
 
-        def hears(text):
-            until(lambda: manager.recv(4096).decode().replace("\n", " ") == text)
 
-        hears("READY=1 STATUS=Value 42, generation 0; 1 of 1 members active")
-        assert node.ask("GET /readyz").status == node.ask("POST /set/5").status == 200
-        other = start("--join", node.address)
-        hears("STATUS=Value 5, generation 1; 2 of 2 members active")
-        other.kill()
-        until(lambda: b"1 of 1 members active; down or unreachable: n2" in manager.recv(4096))
-        hears(
+def exposure_warnings(host, gossip_ip, http_ip, tokens):
+    """Starts a node, and returns what it logs about ports that anyone can use."""
+    node = host.start("--bind", gossip_ip, "--http", f"{http_ip}:8080", "--join", "none", tokens=tokens)
+    until(lambda: " Ready: " in node.log())
+    return re.findall("Anyone who can reach (.*)", node.log())
+
+
+@pytest.mark.parametrize(
+    "gossip_ip, http_ip, tokens, advice",
+    [
+        ("0.0.0.0", "0.0.0.0", None, "UDP.* or HTTP.* require a key and a token"),
+        ("127.0.0.1", "0.0.0.0", None, "HTTP.* require a token"),
+        ("0.0.0.0", "127.0.0.1", None, "UDP.* require a key"),
+        ("0.0.0.0", "0.0.0.0", WRITE_TOKEN, "UDP.* require a key"),
+    ],
+)
+def test_a_node_warns_once_of_unprotected_ports(host, gossip_ip, http_ip, tokens, advice):
+    [warning] = exposure_warnings(host, gossip_ip, http_ip, tokens)
+
+    assert re.match(rf"{advice}, or keep.*; see --(key|token)-file", warning)
+
+
+@pytest.mark.parametrize("http_ip, tokens", [("0.0.0.0", WRITE_TOKEN), ("127.0.0.1", None)])
+def test_a_node_does_not_warn_of_local_or_protected_ports(host, http_ip, tokens):
+    warnings = exposure_warnings(host, gossip_ip="127.0.0.1", http_ip=http_ip, tokens=tokens)
+
+    assert warnings == []
+
+
+# systemd
+
+
+@pytest.mark.parametrize("prefix", ["", "@"], ids=["socket file", "abstract socket"])
+def test_systemd_is_notified_of_the_start_each_change_and_the_stop(start, tmp_path, prefix):
+    with contextlib.closing(NotifySocket(f"{prefix}{tmp_path}/s")) as systemd:
+        node = start("--drain", "1", NOTIFY_SOCKET=systemd.address, WATCHDOG_USEC=200_000)
+        systemd.await_message("READY=1\nSTATUS=Value 42, generation 0; 1 of 1 members active")
+        assert node.is_ready()
+
+        write = node.ask("POST /set/5")
+        assert write.status == 200
+        peer = start("--join", node.address)
+        systemd.await_message("STATUS=Value 5, generation 1; 2 of 2 members active")
+
+        peer.kill()
+        until(lambda: "1 of 1 members active; down or unreachable: n2" in systemd.receive())
+        systemd.await_message(
             "STATUS=Value 5, generation 1; 1 of 1 members active. "
-            f"Alarm cut_off: {node.name} cannot reach n2, so its value may be out of date"
+            "Alarm cut_off: n1 cannot reach n2, so its value may be out of date"
         )
+
+        # The node asks for its drain time plus 10 s, and keeps pinging the watchdog while it drains.
         node.process.terminate()
-        hears("STOPPING=1 STATUS= EXTEND_TIMEOUT_USEC=11000000")
-        hears("WATCHDOG=1")
+        systemd.await_message("STOPPING=1\nSTATUS=\nEXTEND_TIMEOUT_USEC=11000000")
+        systemd.await_message("WATCHDOG=1")
 
 
-def test_the_service_manager_hears_why_a_node_is_not_ready(start, tmp_path):
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"\0{tmp_path}/s")
-        manager.settimeout(DEFAULT_TIMEOUT)
-        start("--size", "3", NOTIFY_SOCKET=f"@{tmp_path}/s")
-        until(lambda: b"STATUS=No value yet; 1 of 3 members active. Not ready: " in manager.recv(4096))
+def test_systemd_is_told_why_a_node_is_not_ready(start, systemd):
+    start("--size", "3", NOTIFY_SOCKET=systemd.address)
+
+    until(lambda: "STATUS=No value yet; 1 of 3 members active. Not ready: " in systemd.receive())
 
 
-def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
+def test_a_node_runs_although_the_notify_socket_does_not_exist(start):
     node = start(NOTIFY_SOCKET="/nowhere/socket").await_writable()
+
     until(lambda: "Cannot tell the service manager at /nowhere/socket: No such file or directory\n" in node.log())
 
 
-@pytest.mark.parametrize(
-    "bind, http, has_tokens, advice",
-    [
-        ("0.0.0.0", "0.0.0.0", False, "UDP.* or HTTP.* require a key and a token"),
-        ("127.0.0.1", "0.0.0.0", False, "HTTP.* require a token"),
-        ("0.0.0.0", "127.0.0.1", False, "UDP.* require a key"),
-        ("0.0.0.0", "0.0.0.0", True, "UDP.* require a key"),
-        ("127.0.0.1", "0.0.0.0", True, None),
-        ("127.0.0.1", "127.0.0.1", False, None),
-    ],
-)
-def test_the_start_says_what_keys_and_tokens_do_not_cover(network, bind, http, has_tokens, advice):
-    tokens = f"write {'w' * 24}\n" if has_tokens else None
-    node = network.host("10.0.0.1/24").start("--bind", bind, "--http", f"{http}:8080", "--join", "none", tokens=tokens)
-    until(lambda: " Ready: " in node.log())
-    said = re.findall("Anyone who can reach (.*)", node.log())
-    assert len(said) == bool(advice) and all(
-        re.match(rf"{advice}, or keep.*; see --(key|token)-file", line) for line in said
-    )
+# Open files and memory
 
 
-def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):
-    assert resource.prlimit(start(file_limit="20:300").process.pid, resource.RLIMIT_NOFILE) == (300, 300)
-    for line in "serve", "local --nodes 2":
-        for files in 12, 20, 63:
-            done = unum(line, wrapper=["prlimit", f"--nofile={files}"])
-            assert (
-                done.returncode == 1
-                and f"may open {files} files, and a node needs at least 64; raise the limit" in done.stderr
-            )
+def test_a_node_raises_its_soft_file_limit_to_the_hard_limit(start):
+    node = start(file_limit="20:300")
+
+    soft_limit, hard_limit = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+
+    assert soft_limit == hard_limit == 300
 
 
-def test_a_node_without_a_free_file_idles_until_it_has_one(start):
+@pytest.mark.parametrize("command", ["serve", "local --nodes 2"])
+@pytest.mark.parametrize("limit", [12, 20, 63])
+def test_a_node_needs_64_files(command, limit):
+    result = unum(command, wrapper=["prlimit", f"--nofile={limit}"])
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert f"may open {limit} files, and a node needs at least 64; raise the limit" in result.stderr
+
+
+@contextlib.contextmanager
+def out_of_files(process):
+    """Lowers the process's soft limit while the context lasts, so that the process cannot open any file."""
+    standard_stream_count = 3
+    soft_limit, hard_limit = resource.prlimit(process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(process.pid, resource.RLIMIT_NOFILE, (standard_stream_count, hard_limit))
+    yield
+    resource.prlimit(process.pid, resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
+
+
+def test_a_node_that_is_out_of_files_does_not_spin_and_recovers(start):
     node = start()
-    limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-    client, before = node.connect().send("GET /get"), node.process.cpu_seconds()
-    time.sleep(2)
-    assert node.process.cpu_seconds() - before < 0.2
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
-    assert client.response().status == 200
+
+    with out_of_files(node.process):
+        connection = node.connect().send("GET /get")
+        cpu_seconds_before = node.process.cpu_seconds()
+        time.sleep(2)
+        cpu_seconds_used = node.process.cpu_seconds() - cpu_seconds_before
+
+    assert cpu_seconds_used < 0.2
+    assert connection.response().status == 200
 
 
-def test_a_crowd_shuts_out_no_probe_and_its_memory_is_released(start):
+def test_a_flood_of_connections_blocks_no_probe_and_its_memory_is_released(start):
     node = start().await_writable()
-    before = node.process.memory_mib("VmRSS")
-    for number in range(1500):
+    idle_mib = node.process.memory_mib("VmRSS")
+    unfinished_request = request("GET /get", "X: " + "x" * 15_000).removesuffix(b"\r\n\r\n")
+    sources = range(2, 10)
+    minimum_growth_mib = 14  # Two thirds of the bytes that are sent.
+
+    def peak_growth_mib():
+        return node.process.memory_mib("VmHWM") - idle_mib
+
+    def current_growth_mib():
+        return node.process.memory_mib("VmRSS") - idle_mib
+
+    for index in range(1500):
+        source = sources[index % len(sources)]
         with contextlib.suppress(OSError):
-            node.connect(source=2 + number % 8).write(request("GET /get", "X: " + "x" * 15000)[:-4])
-    assert all(node.ask(f"GET {path}").status == 200 for path in ("/livez", "/readyz", "/get"))
-    until(lambda: node.process.memory_mib() > before + 14)
+            node.connect(source=source).write(unfinished_request)
+
+    for path in ("/livez", "/readyz", "/get"):
+        assert node.ask(f"GET {path}").status == 200
+    until(lambda: peak_growth_mib() > minimum_growth_mib)
+
     node.disconnect()
-    until(lambda: node.process.memory_mib("VmRSS") < (before + node.process.memory_mib()) / 2, timeout=120)
+    until(lambda: current_growth_mib() < peak_growth_mib() / 2, timeout=120)
 
 
-def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
+def test_a_raised_share_of_connections_lets_one_client_evict_another(start):
     node = start("--connections-per-client", "1000", file_limit=300)
-    first = node.connect(source=2)
-    first.ask("GET /livez")
-    [node.connect(source=3) for _ in range(200)][-1].ask("GET /livez")
-    assert first.read_to_end() == b""
+    oldest = node.connect(source=2)
+    oldest.ask("GET /livez")
+
+    # Another client fills the node. The response shows that the node has accepted all these connections.
+    flood = [node.connect(source=3) for _ in range(200)]
+    flood[-1].ask("GET /livez")
+
+    assert oldest.read_to_end() == b""
+
+
+def has_extra_arenas(process):
+    """Each extra malloc arena reserves 64 MiB, most of which stays inaccessible ("---p")."""
+    maps = Path(f"/proc/{process.pid}/maps").read_text()
+    inaccessible_ranges = re.findall(r"^(\w+)-(\w+) ---p", maps, re.MULTILINE)
+    sizes = [int(end, base=16) - int(start, base=16) for start, end in inaccessible_ranges]
+    return any(size > 32 * MIB for size in sizes)
 
 
 @pytest.mark.parametrize(
-    "variables, has_more",
+    "variables, expects_extra_arenas",
     [
         ({}, False),
         ({"GLIBC_TUNABLES": "glibc.malloc.tcache_count=7"}, False),
@@ -279,9 +395,7 @@ def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
     ],
     ids=str,
 )
-def test_all_threads_share_one_memory_arena_unless_the_operator_wants_more(start, variables, has_more):
+def test_all_threads_share_one_malloc_arena_unless_more_are_configured(start, variables, expects_extra_arenas):
     node = start(**variables).await_writable()
-    # Each further arena reserves an aligned block of 64 MiB, and most of that block stays inaccessible.
-    block, maps = 64 << 20, pathlib.Path(f"/proc/{node.process.pid}/maps").read_text()
-    reserved = [(int(first, 16), int(end, 16)) for first, end in re.findall(r"(?m)^(\w+)-(\w+) ---p", maps)]
-    assert any(end - first > block // 2 for first, end in reserved) == has_more, maps
+
+    assert has_extra_arenas(node.process) == expects_extra_arenas

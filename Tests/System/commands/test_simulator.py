@@ -1,19 +1,22 @@
-"""`unum-sim` as a process. Its figures are tested in Swift, and the documents run its ordinary commands."""
+"""How `unum-sim` fails. The Swift tests check its results, and the tests of the documents run its usual commands."""
 
 import subprocess
 
 import pytest
 
+from unum_harness.commands import ExitStatus
 from unum_harness.project import SIMULATOR
 
 
 @pytest.mark.parametrize(
-    "line, status, words",
+    "arguments, status, message",
     [
-        ("trials --count 1 --count=2", 64, "--count: given more than once"),
-        ("trials --count 1 --seconds 1 > /dev/full", 1, "No space left on device"),
+        ("trials --count 1 --count=2", ExitStatus.USAGE, "--count: given more than once"),
+        ("trials --count 1 --seconds 1 > /dev/full", ExitStatus.FAILURE, "No space left on device"),
     ],
 )
-def test_a_failure_has_its_status_and_reason(line, status, words):
-    done = subprocess.run(["sh", "-c", f'exec "$0" {line}', SIMULATOR], capture_output=True, text=True, timeout=60)
-    assert done.returncode == status and words in done.stderr, done.stderr
+def test_a_failure_has_an_exit_status_and_a_message(arguments, status, message):
+    result = subprocess.run(f"exec '{SIMULATOR}' {arguments}", shell=True, capture_output=True, text=True, timeout=60)
+
+    assert result.returncode == status, result.stderr
+    assert message in result.stderr

@@ -4,209 +4,326 @@ import json
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON
-from unum_harness.commands import Outcome, assert_fails, outcome, unum, write_secret
+from unum_harness.commands import ExitStatus, Outcome, assert_fails, outcome, unum, write_secret
 from unum_harness.tools import clock
 from unum_harness.waiting import until
 
+READ_TOKEN = f"read {'r' * 24}\n"
+
 
 @pytest.fixture
-def three(start):
-    """Three nodes of a cluster of size 2, which all hold 5."""
-    first = start("--size", "2")
-    nodes = [first, *(start("--size", "2", "--join", first.address) for _ in range(2))]
-    until(lambda: first.ask("POST /set/5?wait=3").status == 200)
-    return nodes
+def oversized_cluster(start):
+    """Three nodes with `--size 2`, which all hold 5."""
+    n1 = start("--size", "2")
+    n2 = start("--size", "2", "--join", n1.address)
+    n3 = start("--size", "2", "--join", n1.address)
+    until(lambda: n1.ask("POST /set/5?wait=3").status == 200)
+    return [n1, n2, n3]
 
 
-def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count(start):
-    first = start("--size", "2", "--alone").await_writable()
-    done = unum(["status", first.url])
-    assert done.returncode == 1 and ": on 1 of 2 nodes." in done.stdout
-    start("--size", "2", "--join", first.address)
-    until(lambda: unum(["status", first.url]).returncode == 0)
-    text = unum(["status", first.url]).stdout
-    assert text == first.ask("GET /status").text and text.startswith("Cluster unum is healthy.\n")
-    assert first.ask("POST /set/7?for=1h").status == 200
-    ours, its = json.loads(unum(["status", "--json", first.url]).stdout), first.ask("GET /status", ACCEPT_JSON).json
-    assert ours.keys() == its.keys() and ours["stamp"] == its["stamp"] and ours["left_ms"] > 0
-    assert ours["summary"] == "on 2 of 2 nodes"
+def unum_status(*nodes, **variables):
+    urls = [node.url for node in nodes]
+    return unum(["status", *urls], **variables)
 
 
-def test_a_node_that_is_not_ready_says_why_once_and_shows_no_value(start):
+def status_text(node):
+    return node.ask("GET /status").text
+
+
+def await_status(node, *phrases):
+    """Waits until one response of /status has all the phrases, and returns its text."""
+
+    def matching_text():
+        text = status_text(node)
+        return text if all(phrase in text for phrase in phrases) else None
+
+    return until(matching_text)
+
+
+def test_the_command_succeeds_once_the_cluster_is_complete_and_agrees_with_the_route(start):
+    node = start("--size", "2", "--alone").await_writable()
+    incomplete = unum_status(node)
+    assert incomplete.returncode == ExitStatus.FAILURE
+    assert ": on 1 of 2 nodes." in incomplete.stdout
+
+    start("--size", "2", "--join", node.address)
+    until(lambda: unum_status(node).returncode == 0)
+    complete = unum_status(node)
+    assert complete.stdout == status_text(node)
+    assert complete.stdout.startswith("Cluster unum is healthy.\n")
+
+    # Their JSON agrees too, including the fields of a timed write.
+    timed_write = node.ask("POST /set/7?for=1h")
+    assert timed_write.status == 200
+    from_command = json.loads(unum(f"status --json {node.url}").stdout)
+    from_route = node.cluster_status()
+    assert from_command.keys() == from_route.keys()
+    assert from_command["stamp"] == from_route["stamp"]
+    assert from_command["left_ms"] > 0
+    assert from_command["summary"] == "on 2 of 2 nodes"
+
+
+def test_a_node_that_is_not_ready_gives_one_reason_and_shows_no_value(start):
     node = start("--size", "3")
-    done = unum(["status", node.url])
-    assert done.returncode == 1 and "NOT healthy.\nNot ready: " in done.stdout and "Value" not in done.stdout
-    until(lambda: "NOT healthy.\nAlarm cut_off: " in node.ask("GET /status").text)
+
+    result = unum_status(node)
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert "NOT healthy.\nNot ready: " in result.stdout
+    assert "Value" not in result.stdout
+    # Later, an alarm replaces that reason.
+    await_status(node, "NOT healthy.\nAlarm cut_off: ")
 
 
-def test_a_node_that_hangs_costs_only_a_probe(start):
+def test_status_gives_up_on_a_hung_node_after_five_seconds(start):
     node = start()
     node.process.pause()
-    assert "timed out after 5" in assert_fails(unum(["status", node.url]), 2)
+
+    result = unum_status(node)
+
+    assert "timed out after 5" in assert_fails(result, ExitStatus.NO_RESPONSE)
 
 
-def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
-    node = three[0]
-    assert outcome(unum(f"set 6 --wait all {node.url}")) == Outcome(0, "6", "")
-    three[2].kill()
-    until(lambda: len(node.alive_addresses()) == 2 and node.statuses()["n3"] == "dead")
-    done = unum(f"set 7 --wait all {node.url}")
-    assert (done.returncode, done.stdout) == (0, "7\n") and "dead members may lack the write: n3;" in done.stderr
-    status = node.ask("GET /status", ACCEPT_JSON).json
-    assert status["healthy"] and status["summary"] == "on 2 of 2 nodes; down or unreachable: n3"
-    assert [member["value"] for member in status["members"]] == [7, 7, None]
+def test_a_pending_status_request_survives_a_half_close_and_a_shutdown(oversized_cluster):
+    n1, n2, n3 = oversized_cluster
 
-
-def test_a_waiting_status_outlasts_a_half_close_and_gets_its_response_in_a_stop(three):
-    node = three[0]
-    three[2].process.pause()
-    text = node.connect().send("GET /status").half_close().response().text
+    # The client half-closes while n1 waits for n3.
+    n3.process.pause()
+    connection = n1.connect().send("GET /status").half_close()
+    text = connection.response().text
     assert "n3 did not answer n1." in text or "unreachable: n3." in text
-    three[1].process.pause()
-    assert node.ask("POST /set/6").status == 200
-    connection = node.connect().send("GET /livez").send("GET /status")
+
+    # n1 shuts down while it waits for n2. The response to /livez shows that n1 is reading the connection.
+    n2.process.pause()
+    write = n1.ask("POST /set/6")
+    assert write.status == 200
+    connection = n1.connect().send("GET /livez").send("GET /status")
     assert connection.response().status == 200
-    assert node.stop() == 0 and connection.response().status in (200, 503)
+    exit_status = n1.stop()
+    assert exit_status == 0
+    assert connection.response().status in (200, 503)
 
 
-@pytest.mark.parametrize("size, status", [("1", 0), ("3", 1)])
-def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_path, size, status):
-    tokens = f"read {'r' * 24}"
-    node = start("--size", size, tokens=tokens, keys=unum("keygen").stdout + unum("keygen").stdout)
-    line, file = f"health --http 127.0.0.1:{node.port}", str(write_secret(tmp_path / "token", tokens))
-    until(lambda: "key_change_unfinished" in node.log() and unum(line).returncode == status)
-    for done in unum(f"{line} --token-file {file}"), unum(line, UNUM_TOKEN_FILE=file):
-        assert done.returncode == status and f"\nAlarm key_change_unfinished: {node.name} accepts" in done.stdout
-    for done in (
-        unum(line),
-        unum(line, UNUM_TOKEN_FILE="/missing"),
-        unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"),
-    ):
-        assert (done.returncode, done.stdout.count("\n"), done.stderr) == (status, 1, "")
+@pytest.mark.parametrize("size, exit_status", [("1", 0), ("3", ExitStatus.FAILURE)], ids=["ready", "not ready"])
+def test_health_shows_alarms_only_with_a_token_and_they_do_not_change_its_exit_status(
+    start, tmp_path, size, exit_status
+):
+    two_keys = unum("keygen").stdout + unum("keygen").stdout
+    node = start("--size", size, tokens=READ_TOKEN, keys=two_keys)
+    token_file = write_secret(tmp_path / "token", READ_TOKEN)
+    health = f"health --http 127.0.0.1:{node.port}"
+    until(lambda: "key_change_unfinished" in node.log() and unum(health).returncode == exit_status)
 
+    with_option = unum(f"{health} --token-file {token_file}")
+    with_variable = unum(health, UNUM_TOKEN_FILE=token_file)
+    for result in (with_option, with_variable):
+        assert result.returncode == exit_status
+        assert "\nAlarm key_change_unfinished: n1 accepts" in result.stdout
 
-def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
-    node = start()
-    other = start("--join", node.address)
-    until(lambda: len(node.alive_addresses()) == 2)
-    other.kill()
-    until(lambda: len(node.alive_addresses()) == 1)
-    text = node.ask("GET /status").text
-    assert "NOT healthy" in text and "n1 is cut off, so its value may be out of date" in text
-
-
-def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
-    nodes = list(network.cluster(4))
-    until(lambda: all(len(node.alive_addresses()) == 4 for node in nodes))
-    network.partition(nodes[:2], nodes[2:])
-    for node in nodes[0], nodes[2]:
-        until(lambda: list(node.statuses().values()).count("dead") == 2)
-        text = node.ask("GET /status").text
-        assert "NOT healthy" in text and "If gone for good, set --size (CLUSTER_SIZE) to 2" in text
-        assert "healthy" not in node.ask("GET /members").text
-
-
-def test_more_members_than_the_size_are_only_a_note(three):
-    text = until(lambda: "is healthy.\n" in (text := three[0].ask("GET /status").text) and text)
-    assert "\nNote: 3 members are active, which is more than the size." in text
-
-
-def test_while_members_are_missing_it_names_those_that_left_too_and_the_latest_first(three, start):
-    node = three[0]
-    three[1].kill()
-    until(lambda: node.statuses()["n2"] == "dead")
-    three[2].stop()
-    until(lambda: "n3, n2 are down or unreachable" in node.ask("GET /status").text)
-    start("--size", "2", "--join", node.address)
-    until(lambda: node.ask("GET /status", ACCEPT_JSON).json["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
-
-
-@pytest.mark.parametrize("options, words", [(["--alone"], "cut off"), ([], "not ready")])
-def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, options, words):
-    good, stray = start().await_writable(), start("--size", "3", *options)
-    for order in (good, stray), (stray, good):
-        done = unum(["status", *(node.url for node in order)])
-        assert done.returncode == 1
-        assert f"NOT healthy.\nThe node at {stray.url} is {words}." in done.stdout
-
-
-def test_it_fails_beside_a_ready_node_that_is_no_member(start):
-    first, stray = start().await_writable(), start().await_writable()
-    second = start("--join", first.address)
-    until(lambda: unum(["status", first.url, second.url]).returncode == 0)
-    done = unum(["status", first.url, second.url, stray.url])
-    assert done.returncode == 1 and f"{stray.url} is not an active member at {first.url}. Compare" in done.stdout
-
-
-def test_it_fails_beside_a_node_that_refuses_the_token(start, tmp_path):
-    tokens = f"read {'r' * 24}\n"
-    good, stray = start(tokens=tokens), start(tokens=f"read {'x' * 24}\n")
-    until(lambda: good.is_ready() and stray.is_ready())
-    done = unum(["status", good.url, stray.url], UNUM_TOKEN_FILE=write_secret(tmp_path / "mine", tokens))
-    assert done.returncode == 1 and f"{stray.url} refused the token, so its membership cannot be checked" in done.stdout
-
-
-def test_it_names_every_stray_node(start):
-    good, strays = start().await_writable(), [start("--size", "3") for _ in range(2)]
-    text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout
-    assert all(f"The node at {stray.url} is not ready." in text for stray in strays)
-
-
-def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(start):
-    first = start("--size", "3", name="w")
-    others = [start("--size", "3", "--join", first.address, name="w") for _ in range(2)]
-    until(lambda: first.ask("GET /status", ACCEPT_JSON).json["healthy"])
-    others[1].stop()
-    words = "on 2 of 3 nodes", "\nw is down or unreachable. Start it"
-    until(lambda: all(word in first.ask("GET /status").text for word in words))
-
-
-def test_after_a_power_cut_it_names_the_address_of_the_node_that_did_not_return(start, tmp_path):
-    data = tmp_path / "survivor"
-    first = start("--size", "2", "--alone", "--data", str(data))
-    other = start("--size", "2", "--join", first.address)
-    address = other.address
-    until(lambda: (data / "members").exists() and address in (data / "members").read_text())
-    first.kill()
-    other.kill()
-    first.start()
-    until(lambda: address in unum(["status", first.url]).stdout)
-
-
-def test_it_warns_of_a_named_node_that_does_not_respond(start):
-    done = unum(["status", start().url, "127.0.0.1:1"])
-    assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")
-
-
-def test_a_cluster_of_one_warns_of_silent_seeds_and_is_healthy(start):
-    node = start("--size", "1", "--join", "127.0.0.1:9")
-    until(lambda: "no seed has answered (127.0.0.1:9)" in node.log())
-    assert unum(["status", node.url]).returncode == 0
-    assert node.log().count("no seed has answered") == 1
-
-
-def test_a_node_that_drains_is_still_healthy(start):
-    node = start("--drain", "600").await_writable()
-    node.process.terminate()
-    until(lambda: node.ask("GET /readyz").status == 503)
-    assert node.ask("GET /status", ACCEPT_JSON).json["healthy"]
-    node.kill()
+    without_token = unum(health)
+    with_missing_file = unum(health, UNUM_TOKEN_FILE="/missing")
+    with_token_for_another_node = unum(health, UNUM_TOKEN_FILE=token_file, UNUM_ADDR="elsewhere")
+    for result in (without_token, with_missing_file, with_token_for_another_node):
+        assert result.returncode == exit_status
+        assert result.stdout.count("\n") == 1
+        assert result.stderr == ""
 
 
 def test_the_origin_of_a_value_is_the_member_that_brought_it(start):
-    node = start().await_writable()
-    other = start("--join", node.address)
-    until(lambda: other.etag() == node.etag() and other.write(7))
-    until(lambda: node.ask("GET /members", ACCEPT_JSON).json["node"].get("origin") == "brought by n2")
+    n1 = start().await_writable()
+    n2 = start("--join", n1.address)
+    until(lambda: n2.stamp() == n1.stamp())
+
+    def origin_on_n1():
+        membership = n1.ask("GET /members", ACCEPT_JSON).json
+        return membership["node"].get("origin")
+
+    until(lambda: n2.write(7))
+
+    until(lambda: origin_on_n1() == "brought by n2")
+
+
+# Missing members
+
+
+def test_a_dead_surplus_member_is_named_but_the_cluster_stays_healthy(oversized_cluster):
+    n1, _, n3 = oversized_cluster
+    write_before = unum(f"set 6 --wait all {n1.url}")
+    assert outcome(write_before) == Outcome(status=0, stdout="6", stderr="")
+
+    n3.kill()
+    until(lambda: n1.statuses() == {"n1": "alive", "n2": "alive", "n3": "dead"})
+
+    write_after = unum(f"set 7 --wait all {n1.url}")
+    assert write_after.returncode == 0
+    assert write_after.stdout == "7\n"
+    assert "dead members may lack the write: n3;" in write_after.stderr
+
+    status = n1.cluster_status()
+    assert status["healthy"]
+    assert status["summary"] == "on 2 of 2 nodes; down or unreachable: n3"
+    assert [member["value"] for member in status["members"]] == [7, 7, None]
+
+
+def test_a_node_that_has_lost_all_peers_is_unhealthy_even_before_its_alarm(start):
+    node = start()
+    peer = start("--join", node.address)
+    until(lambda: len(node.alive_addresses()) == 2)
+
+    peer.kill()
+    until(lambda: len(node.alive_addresses()) == 1)
+
+    text = status_text(node)
+    assert "NOT healthy" in text
+    assert "n1 is cut off, so its value may be out of date" in text
+
+
+def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
+    def dead_members(node):
+        return [member for member in node.members() if member["status"] == "dead"]
+
+    one, two, three, four = network.cluster(4)
+
+    network.partition([one, two], [three, four])
+
+    for node in (one, three):
+        until(lambda: len(dead_members(node)) == 2)
+        text = status_text(node)
+        assert "NOT healthy" in text
+        assert "If gone for good, set --size (CLUSTER_SIZE) to 2" in text
+        assert "healthy" not in node.ask("GET /members").text
+
+
+def test_a_member_that_left_is_named_only_while_the_cluster_is_too_small(oversized_cluster, start):
+    n1, n2, n3 = oversized_cluster
+    n2.kill()
+    until(lambda: n1.statuses()["n2"] == "dead")
+
+    n3.stop()
+    # The most recent loss comes first.
+    await_status(n1, "n3, n2 are down or unreachable")
+
+    start("--size", "2", "--join", n1.address)
+    until(lambda: n1.cluster_status()["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
+
+
+def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
+    first = start("--size", "3", name="w")
+    start("--size", "3", "--join", first.address, name="w")
+    third = start("--size", "3", "--join", first.address, name="w")
+    alarms.await_healthy(first)
+
+    third.stop()
+
+    await_status(first, "on 2 of 3 nodes", "\nw is down or unreachable. Start it")
+
+
+def test_after_a_power_cut_status_shows_the_address_of_the_missing_node(start):
+    node = start("--size", "2", "--alone", disk=True)
+    peer = start("--size", "2", "--join", node.address)
+    members_file = node.directory / "data/members"
+    until(lambda: members_file.exists() and peer.address in members_file.read_text())
+
+    node.kill()
+    peer.kill()
+    node.start()
+
+    until(lambda: peer.address in unum_status(node).stdout)
+
+
+# Stray nodes: the command gets their addresses, but they have not joined the cluster.
+
+
+@pytest.mark.parametrize("options, state", [(["--alone"], "cut off"), ([], "not ready")])
+def test_status_fails_for_a_stray_node_in_either_order_of_addresses(start, options, state):
+    healthy = start().await_writable()
+    stray = start("--size", "3", *options)
+
+    stray_last = unum_status(healthy, stray)
+    stray_first = unum_status(stray, healthy)
+
+    for result in (stray_last, stray_first):
+        assert result.returncode == ExitStatus.FAILURE
+        assert f"NOT healthy.\nThe node at {stray.url} is {state}." in result.stdout
+
+
+def test_status_fails_for_a_stray_node_that_is_ready(start):
+    first = start().await_writable()
+    stray = start().await_writable()
+    second = start("--join", first.address)
+    until(lambda: unum_status(first, second).returncode == 0)
+
+    result = unum_status(first, second, stray)
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert f"{stray.url} is not an active member at {first.url}. Compare" in result.stdout
+
+
+def test_status_fails_for_a_stray_node_that_refuses_the_token(start, tmp_path):
+    token_file = write_secret(tmp_path / "token", READ_TOKEN)
+    healthy = start(tokens=READ_TOKEN)
+    stray = start(tokens=f"read {'x' * 24}\n")
+    until(lambda: healthy.is_ready() and stray.is_ready())
+
+    result = unum_status(healthy, stray, UNUM_TOKEN_FILE=token_file)
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert f"{stray.url} refused the token, so its membership cannot be checked" in result.stdout
+
+
+def test_status_names_every_stray_node(start):
+    healthy = start().await_writable()
+    strays = [start("--size", "3"), start("--size", "3")]
+
+    result = unum_status(healthy, *strays)
+
+    for stray in strays:
+        assert f"The node at {stray.url} is not ready." in result.stdout
+
+
+# Notes and warnings, which leave the cluster healthy
+
+
+def test_more_members_than_the_size_are_only_a_note(oversized_cluster):
+    text = await_status(oversized_cluster[0], "is healthy.\n")
+
+    assert "\nNote: 3 members are active, which is more than the size." in text
+
+
+def test_an_address_that_does_not_respond_is_only_a_warning(start):
+    node = start()
+
+    result = unum(f"status {node.url} 127.0.0.1:1")
+
+    assert result.returncode == 0
+    assert result.stderr == "unum: warning: nobody listens at 127.0.0.1:1\n"
+
+
+def test_a_cluster_of_one_warns_once_of_silent_seeds_and_is_healthy(start):
+    node = start("--size", "1", "--join", "127.0.0.1:9")
+    until(lambda: "no seed has answered (127.0.0.1:9)" in node.log())
+
+    assert unum_status(node).returncode == 0
+    assert node.log().count("no seed has answered") == 1
+
+
+def test_a_draining_node_is_still_healthy(start):
+    node = start("--drain", "600").await_writable()
+
+    node.process.terminate()
+    until(lambda: node.ask("GET /readyz").status == 503)
+
+    assert node.cluster_status()["healthy"]
 
 
 @pytest.mark.skipif(not clock.library(), reason="it needs libfaketime")
 def test_a_clock_that_is_days_ahead_is_a_note(start, tmp_path):
     node = start()
-    start(
-        "--join",
-        node.address,
-        **clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "faketime.so"), FAKETIME="+3d"),
-    )
-    until(lambda: "\nNote: A member's clock is or was days ahead" in node.ask("GET /status").text)
+    library = clock.copy_library(tmp_path / "faketime.so")
+    three_days_ahead = clock.variables(LD_PRELOAD=library, FAKETIME="+3d")
+
+    start("--join", node.address, **three_days_ahead)
+
+    await_status(node, "\nNote: A member's clock is or was days ahead")
