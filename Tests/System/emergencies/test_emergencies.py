@@ -1,16 +1,16 @@
-"""What an operator reads in six emergencies. Each test writes a transcript, which must equal the text file of its name.
+"""What an operator sees in six emergencies. Each test records a transcript, and compares it with a text file.
 
-UNUM_REWRITE=1 rewrites the files. So that this works after any change of wording, the tests wait only for facts.
+UNUM_REWRITE=1 rewrites the files. The tests never wait for a message's wording, so that works after any rewording.
 """
 
+import dataclasses
 import os
-import pathlib
 import re
+from pathlib import Path
 
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import ACCEPT_JSON
 from unum_harness.cluster import Cluster
 from unum_harness.commands import require_tool, run, try_run
 from unum_harness.project import ENVIRONMENT, PROGRAM
@@ -20,126 +20,182 @@ from unum_harness.waiting import until
 pytestmark = pytest.mark.slow
 
 ADDRESSES = {"node1": "10.0.0.1", "node2": "10.0.0.2", "node3": "10.0.0.3"}
-# Seconds to wait for a fact. On a busy machine, nodes take several times as long to declare a member dead.
-PATIENCE = 90
+ALL_NAMES = "node1,node2,node3"
+# In seconds. On a busy machine, nodes take several times as long to declare a member dead.
+TIMEOUT = 90
+# The parts of an output that differ from run to run.
+PATTERNS_BY_PLACEHOLDER = {
+    "<clock>": r"\b\d{13}\b",
+    "<key>": r"\b[0-9a-f]{16}\b",
+    "<time>": r"\b\d[\d.]* (m?s|seconds?)\b",
+}
+# On node3, these alarms name the peer that has reported the problem, which may be either one.
+ALARMS_THAT_NAME_ANY_PEER = {"seed_incompatible", "address_unreachable"}
+
+
+@dataclasses.dataclass
+class MemberView:
+    """What a node's /status says about a member. An unheard member has not responded to the node's status query."""
+
+    status: str
+    is_unheard: bool
+    alarms: set[str]
+
+
+def member_views(node):
+    """The node's view of each member that is not dead, by the member's name."""
+    views = {}
+    for member in node.cluster_status()["members"]:
+        if member["status"] != "dead":
+            is_unheard = member["convergence"] == "unheard"
+            views[member["name"]] = MemberView(member["status"], is_unheard, alarms=set(member.get("alarms", [])))
+    return views
 
 
 class Transcript:
-    def __init__(self, directory, file):
-        self.directory, self.file, self.text = directory, file, ""
+    """The commands of one test with their output, which must equal the text in `file`."""
+
+    def __init__(self, file, temporary_directory):
+        self._file = file
+        self._temporary_directory = temporary_directory
+        self._entries = []
 
     def comment(self, text):
-        self.text += f"# {text}\n\n"
+        self._entries.append(f"# {text}\n")
 
-    def type(self, node, line):
-        """Runs a command once, on the node's host."""
-        self.text += self._run(node, line)
+    def record(self, node, command):
+        """Runs a command once on the node's host, and records it."""
+        entry = self._run(node, command)
+        self._entries.append(entry)
 
-    def status(self, node, **facts):
-        """Runs `unum status` once the node `sees` the facts. It must print the same twice, because a busy member may miss one round."""
+    def record_status(self, node, alive, unheard=(), **members_by_alarm):
+        """Records `unum status` once the node sees these members with these alarms, and all other members as dead."""
+        expected_views = {}
+        for member in (*alive, *unheard):
+            raised = {alarm for alarm, members in members_by_alarm.items() if member in members}
+            expected_views[member.name] = MemberView("alive", is_unheard=member in unheard, alarms=raised)
 
-        def steady():
-            first, second = (sees(node, **facts) and self._run(node, "unum status") for _ in range(2))
-            return first == second and first
+        def try_status():
+            if member_views(node) != expected_views:
+                return None
+            return self._run(node, "unum status")
 
-        self.text += until(steady, timeout=PATIENCE, description=f"{node.name} has the expected status", interval=0.5)
+        def stable_status():
+            # Require the same output twice, because a busy member may miss one status query.
+            first = try_status()
+            second = try_status()
+            return first if first == second else None
 
-    def end(self, nodes):
-        """Adds the healthy status, and compares the whole with the file."""
-        await_healthy(nodes)
-        self.status(nodes[0], alive=nodes)
-        text = self.text.removesuffix("\n")
-        assert text.endswith("[exit 0]\n"), text
+        entry = until(stable_status, TIMEOUT, description=f"{node.name} has the expected status", interval=0.5)
+        self._entries.append(entry)
+
+    def record_recovery(self, cluster):
+        """Waits until the cluster is healthy, and records its status."""
+        await_healthy(cluster)
+        self.record_status(cluster["node1"], alive=cluster)
+        assert self._entries[-1].endswith("[exit 0]\n")
+
+    def assert_matches_file(self):
+        text = "\n".join(self._entries)
         if os.environ.get("UNUM_REWRITE") == "1":
-            self.file.write_text(text)
-        assert text == self.file.read_text()
+            self._file.write_text(text)
+        assert text == self._file.read_text()
 
-    def _run(self, node, line):
-        program, *words = line.split()
-        done = try_run(
-            *node.host.nsenter,
-            PROGRAM if program == "unum" else require_tool(program),
-            *words,
-            env=ENVIRONMENT,
-            timeout=PATIENCE,
-        )
-        output = normalise(done.stdout.rstrip("\n"))
-        output = re.sub(rf"{re.escape(str(self.directory))}/[\w-]+", "<directory>", output)
-        if alarms.raised(node) & {"seed_incompatible", "address_unreachable"} and node.name == "node3":
-            output = with_first_peer(output)
-        return f"{node.name}$ {line}\n{output}\n[exit {done.returncode}]\n\n"
+    def _run(self, node, command):
+        """Runs a command, and returns its entry for the transcript."""
+        name, *arguments = command.split()
+        program = PROGRAM if name == "unum" else require_tool(name)
+        result = try_run(*node.host.nsenter, program, *arguments, env=ENVIRONMENT, timeout=TIMEOUT)
+        output = self._normalize(node, result.stdout.rstrip("\n"))
+        return f"{node.name}$ {command}\n{output}\n[exit {result.returncode}]\n"
 
-
-def normalise(text):
-    """Hides what differs between runs."""
-    text = re.sub(r"\b\d{13}\b", "<clock>", text)
-    text = re.sub(r"\b[0-9a-f]{16}\b", "<key>", text)
-    text = re.sub(r"\b\d[\d.]* (m?s|seconds?)\b", "<time>", text)
-    text = re.sub(r"([\d.]+:7946), ([\d.]+:7946)", lambda addresses: ", ".join(sorted(addresses.groups())), text)
-    return re.sub(r"[^.,;\n]*[Pp]ropos[^.,;\n]*", lambda clause: re.sub(r"node\d", "<voter>", clause[0]), text)
+    def _normalize(self, node, output):
+        """Hides what differs from run to run."""
+        for placeholder, pattern in PATTERNS_BY_PLACEHOLDER.items():
+            output = re.sub(pattern, placeholder, output)
+        output = sort_address_pairs(output)
+        output = hide_proposer(output)
+        node_directory = re.escape(str(self._temporary_directory)) + r"/[\w-]+"
+        output = re.sub(node_directory, "<directory>", output)
+        if node.name == "node3" and ALARMS_THAT_NAME_ANY_PEER.intersection(alarms.raised(node)):
+            output = replace_node2_with_node1(output)
+        return output
 
 
-def with_first_peer(text):
-    """Either peer may be the one that complains to node3, so node2 becomes node1, except in a list of both."""
-    peer = r"(?:node|10\.0\.0\.)"
-    return re.sub(rf"({peer}1\S* (?:and |or )?{peer}2)|({peer})2", lambda found: found[1] or f"{found[2]}1", text)
+def sort_address_pairs(text):
+    def sort_pair(match):
+        return ", ".join(sorted(match.groups()))
+
+    return re.sub(r"([\d.]+:7946), ([\d.]+:7946)", sort_pair, text)
 
 
-def sees(node, alive, unheard=(), **raised):
-    """Whether the node lists these members so, and no others but dead ones. `raised` has the members with each alarm."""
+def hide_proposer(text):
+    """Hides the node names in each clause about proposing, because any voter may be the proposer."""
 
-    def expected(other):
-        return "alive", other in unheard, {alarm for alarm, members in raised.items() if other in members}
+    def hide_names(clause):
+        return re.sub(r"node\d", "<voter>", clause.group())
 
-    found = {
-        member["name"]: (member["status"], member["convergence"] == "unheard", set(member.get("alarms", [])))
-        for member in node.ask("GET /status", ACCEPT_JSON).json["members"]
-        if member["status"] != "dead"
-    }
-    return found == {other.name: expected(other) for other in [*alive, *unheard]}
+    rest_of_clause = r"[^.,;\n]*"
+    return re.sub(f"{rest_of_clause}[Pp]ropos{rest_of_clause}", hide_names, text)
+
+
+def replace_node2_with_node1(text):
+    """Replaces node2's name and address, except in a list of both nodes, such as "node1 and node2"."""
+    replacements = {"node2": "node1", "10.0.0.2": "10.0.0.1"}
+    node1 = r"(node1|10\.0\.0\.1)"
+    node2 = r"(node2|10\.0\.0\.2)"
+    both = rf"{node1}\S* (and |or )?{node2}"
+
+    def replace(match):
+        if match["both"]:
+            return match["both"]
+        return replacements[match["single"]]
+
+    return re.sub(f"(?P<both>{both})|(?P<single>{node2})", replace, text)
 
 
 @pytest.fixture
 def transcript(request, tmp_path):
-    return Transcript(
-        tmp_path, pathlib.Path(__file__).with_name(request.node.name.removeprefix("test_").replace("_", "-") + ".txt")
-    )
+    """The transcript of this test. For `test_wrong_key`, its file is wrong-key.txt."""
+    name = request.node.name.removeprefix("test_").replace("_", "-")
+    return Transcript(Path(__file__).with_name(f"{name}.txt"), tmp_path)
 
 
-def three_nodes(network, **settings):
-    """Each has the value 0, and the addresses of the others, on its disk."""
+def start_cluster(network, **settings):
+    """Starts three nodes, and waits until each has the value 0 and its peers' addresses on its disk."""
+    records = {name: [address] for name, address in ADDRESSES.items()}
 
-    def launch(_, name):
+    def launch(_cluster, name):
         host = network.host(f"{ADDRESSES[name]}/24")
-        host.set_names({other: [address] for other, address in ADDRESSES.items()})
-        return host.start(
-            "--cluster", "shop", "--size", 3, "--join", ",".join(ADDRESSES), name=name, disk=True, **settings
-        )
+        host.set_names(records)
+        return host.start("--cluster", "shop", "--size", 3, "--join", ALL_NAMES, name=name, disk=True, **settings)
 
-    def remembers_the_others(node):
-        file = node.directory / "data/members"
-        return file.exists() and all(other.address in file.read_text() for other in nodes if other is not node)
-
-    nodes = Cluster(launch, ADDRESSES).await_formed(PATIENCE)
-    await_healthy(nodes)
-    assert nodes[0].ask("POST /set/0?wait=all&timeout=30s", timeout=PATIENCE).status == 200
-    until(lambda: all(map(remembers_the_others, nodes)), timeout=PATIENCE)
-    return nodes
+    cluster = Cluster(launch, names=ADDRESSES.keys()).await_formed(TIMEOUT)
+    await_healthy(cluster)
+    write = cluster["node1"].ask("POST /set/0?wait=all&timeout=30s", timeout=TIMEOUT)
+    assert write.status == 200
+    until(lambda: all(has_stored_peers(node, cluster) for node in cluster), TIMEOUT)
+    return cluster
 
 
-def await_healthy(nodes):
-    until(
-        lambda: all(node.ask("GET /status", ACCEPT_JSON).json["healthy"] for node in nodes),
-        timeout=PATIENCE,
-        interval=0.5,
-    )
+def has_stored_peers(node, cluster):
+    file = node.directory / "data/members"
+    if not file.exists():
+        return False
+    peers = [member for member in cluster if member is not node]
+    return all(peer.address in file.read_text() for peer in peers)
+
+
+def await_healthy(cluster):
+    until(lambda: all(node.cluster_status()["healthy"] for node in cluster), TIMEOUT, interval=0.5)
 
 
 def power_off(node, noticed_by=()):
-    """A host that is off does not even refuse connections."""
+    """Kills the node, and waits until the members in `noticed_by` have declared it dead."""
+    # A host that is off does not even refuse connections.
     node.host.drop("iifname eth0")
     node.kill()
-    until(lambda: all(other.statuses()[node.name] == "dead" for other in noticed_by), timeout=PATIENCE)
+    until(lambda: all(peer.statuses()[node.name] == "dead" for peer in noticed_by), TIMEOUT)
 
 
 def power_on(*nodes, **variables):
@@ -149,91 +205,127 @@ def power_on(*nodes, **variables):
 
 
 def test_one_host_off(network, transcript):
-    one, two, three = nodes = three_nodes(network)
+    cluster = start_cluster(network)
+    node1, node2, node3 = cluster
+
     transcript.comment("Three nodes hold 0. The host of node3 is off, and the value must become 1.")
-    power_off(three, noticed_by=[one, two])
-    transcript.status(one, alive=[one, two])
-    transcript.type(one, "unum get node3")
-    transcript.type(one, "unum set 1 --force --wait all --timeout 5s")
+    power_off(node3, noticed_by=[node1, node2])
+    transcript.record_status(node1, alive=[node1, node2])
+    transcript.record(node1, "unum get node3")
+    transcript.record(node1, "unum set 1 --force --wait all --timeout 5s")
+
     transcript.comment("Remedy: start the host of node3.")
-    power_on(three)
-    transcript.end(nodes)
+    power_on(node3)
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
 
 
 def test_first_host_after_a_power_cut(network, transcript):
-    one, two, three = nodes = three_nodes(network)
+    cluster = start_cluster(network)
+    node1, node2, node3 = cluster
+
     transcript.comment("Three nodes held 0 when the power failed. Only node2 is back, and the value must become 1.")
-    nodes.kill()
-    power_off(one)
-    power_off(three)
-    power_on(two)
-    transcript.status(two, alive=[two], cut_off=[two])
-    transcript.type(two, "unum get")
-    transcript.type(two, "unum set 1")
-    transcript.type(two, "curl -s -X POST localhost:8080/set/1")
+    cluster.kill()
+    power_off(node1)
+    power_off(node3)
+    power_on(node2)
+    transcript.record_status(node2, alive=[node2], cut_off=[node2])
+    transcript.record(node2, "unum get")
+    transcript.record(node2, "unum set 1")
+    transcript.record(node2, "curl -s -X POST localhost:8080/set/1")
+
     transcript.comment("Remedy: force the write.")
-    transcript.type(two, "unum set 1 --force")
+    transcript.record(node2, "unum set 1 --force")
+
     transcript.comment("Later the other hosts start.")
-    power_on(one, three)
-    transcript.end(nodes)
+    power_on(node1, node3)
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
 
 
 def test_lost_quorum(network, transcript):
-    one, two, three = nodes = three_nodes(network, VOTERS=",".join(ADDRESSES))
+    cluster = start_cluster(network, VOTERS=ALL_NAMES)
+    node1, node2, node3 = cluster
+
     transcript.comment("Three voters hold 0. The host of node3 fails, and then that of node2. Their disks are intact.")
-    power_off(three, noticed_by=[one, two])
-    power_off(two, noticed_by=[one])
-    transcript.status(one, alive=[one], no_quorum=[one], cut_off=[one])
-    for line in "unum get", "unum get --linearizable", "unum set 1", "unum set 1 --force":
-        transcript.type(one, line)
+    power_off(node3, noticed_by=[node1, node2])
+    power_off(node2, noticed_by=[node1])
+    transcript.record_status(node1, alive=[node1], no_quorum=[node1], cut_off=[node1])
+    transcript.record(node1, "unum get")
+    transcript.record(node1, "unum get --linearizable")
+    transcript.record(node1, "unum set 1")
+    transcript.record(node1, "unum set 1 --force")
+
     transcript.comment("Remedy: start the voters, and write again.")
-    power_on(two, three)
-    await_healthy(nodes)
-    transcript.type(one, "unum set 1 --timeout 30s")
-    transcript.end(nodes)
+    power_on(node2, node3)
+    await_healthy(cluster)
+    transcript.record(node1, "unum set 1 --timeout 30s")
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
 
 
 def test_wrong_key(network, transcript):
-    old, current = (run([PROGRAM, "keygen"]) for _ in range(2))
-    one, two, three = nodes = three_nodes(network, keys=current)
+    old_key = run([PROGRAM, "keygen"])
+    current_key = run([PROGRAM, "keygen"])
+    cluster = start_cluster(network, keys=current_key)
+    node1, node2, node3 = cluster
+
     transcript.comment("Three nodes hold 0. node3 was off while the key was changed, and starts with the old one.")
-    power_off(three, noticed_by=[one, two])
-    (three.directory / "keys").write_text(old)
-    power_on(three)
-    transcript.status(three, alive=[three], seed_incompatible=[three])
-    transcript.type(three, "unum get")
-    transcript.type(three, "unum set 1")
-    transcript.status(one, alive=[one, two], seed_incompatible=[one, two])
+    power_off(node3, noticed_by=[node1, node2])
+    (node3.directory / "keys").write_text(old_key)
+    power_on(node3)
+    transcript.record_status(node3, alive=[node3], seed_incompatible=[node3])
+    transcript.record(node3, "unum get")
+    transcript.record(node3, "unum set 1")
+    transcript.record_status(node1, alive=[node1, node2], seed_incompatible=[node1, node2])
+
     transcript.comment("Remedy: copy the key file from node1 to node3.")
-    (three.directory / "keys").write_text(current)
-    transcript.end(nodes)
+    (node3.directory / "keys").write_text(current_key)
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
 
 
 def test_wrong_address(network, transcript):
-    one, two, three = nodes = three_nodes(network)
+    cluster = start_cluster(network)
+    node1, node2, node3 = cluster
+
     transcript.comment("Three nodes hold 0. node3 is at 10.0.0.3, but starts again with ADVERTISE_ADDR=10.0.0.33.")
-    power_off(three, noticed_by=[one, two])
-    power_on(three, ADVERTISE_ADDR="10.0.0.33")
-    transcript.status(three, alive=[three], unheard=[one, two], address_unreachable=[three])
-    transcript.type(three, "unum get")
-    transcript.type(three, "unum set 1")
-    transcript.status(one, alive=[one, two], gossip_blocked=[one, two])
+    power_off(node3, noticed_by=[node1, node2])
+    power_on(node3, ADVERTISE_ADDR="10.0.0.33")
+    transcript.record_status(node3, alive=[node3], unheard=[node1, node2], address_unreachable=[node3])
+    transcript.record(node3, "unum get")
+    transcript.record(node3, "unum set 1")
+    transcript.record_status(node1, alive=[node1, node2], gossip_blocked=[node1, node2])
+
     transcript.comment("Remedy: restart node3 with ADVERTISE_ADDR=10.0.0.3.")
-    three.start(ADVERTISE_ADDR="10.0.0.3")
-    transcript.end(nodes)
+    node3.start(ADVERTISE_ADDR="10.0.0.3")
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
 
 
 def test_failed_disk(network, transcript):
-    one, _, three = nodes = three_nodes(network)
+    cluster = start_cluster(network)
+    node1, _, node3 = cluster
+
     transcript.comment("Three nodes hold 0. The disk of node3 fails during a write.")
-    with attached([*strace("pwrite64", "error=EIO"), "-P", three.directory / "data/value"], [three]):
-        transcript.type(three, "unum set 1")
-    transcript.status(one, alive=nodes, disk_failed=[three])
-    transcript.status(three, alive=nodes, disk_failed=[three])
-    transcript.type(three, "unum get")
-    transcript.type(three, "unum set 1")
+    failing_writes = [*strace("pwrite64", "error=EIO"), "--trace-path", node3.directory / "data/value"]
+    with attached(failing_writes, [node3]):
+        transcript.record(node3, "unum set 1")
+    transcript.record_status(node1, alive=cluster, disk_failed=[node3])
+    transcript.record_status(node3, alive=cluster, disk_failed=[node3])
+    transcript.record(node3, "unum get")
+    transcript.record(node3, "unum set 1")
+
     transcript.comment("Remedy: write to another node.")
-    transcript.type(three, "unum set 1 node1")
+    transcript.record(node3, "unum set 1 node1")
+
     transcript.comment("Then repair the disk, and restart node3.")
-    three.start()
-    transcript.end(nodes)
+    node3.start()
+    transcript.record_recovery(cluster)
+
+    transcript.assert_matches_file()
