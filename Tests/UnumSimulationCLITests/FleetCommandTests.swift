@@ -8,25 +8,33 @@ import Testing
 @testable import UnumSimulationCLI
 
 @Suite(.ownThreads) struct FleetCommandTests {
+  private struct FleetReport: Decodable {
+    var situations: [String: [String: Double]]
+  }
+
+  /// Runs the command with these arguments, and returns the figures in its JSON, by situation and name.
   private func situations(_ line: String) throws -> [String: [String: Double]] {
     let command = try FleetCommand.parse(line.split(separator: " ").map(String.init))
-    let object = try JSONSerialization.jsonObject(with: Data(command.object(of: command.playSituations()).text.utf8))
-    return try #require((object as? [String: Any])?["situations"] as? [String: [String: Double]])
+    let json = try command.object(of: command.playSituations()).text
+    return try JSONDecoder().decode(FleetReport.self, from: Data(json.utf8)).situations
   }
 
   @Test func `the JSON has the figures of each situation`() throws {
     let figures = try situations("--nodes 20")
+    func figure(_ name: String, of situation: String) throws -> Double { try #require(figures[situation]?[name]) }
+
     #expect(figures.keys.sorted() == ["churn", "heal", "join", "kill", "start", "status", "tenth", "write"])
     #expect(figures.values.allSatisfy { $0["nodes"] == 20 })
-    #expect((0.95...1.5).contains(try #require(figures["start"]?["seconds"])))
-    #expect((0.0003...0.003).contains(try #require(figures["write"]?["seconds"])))
-    #expect(try #require(figures["write"]?["busiest_over_mean"]) > 5)
-    #expect(try #require(figures["kill"]?["to_dead_host_per_second"]) > 4 * 19)
-    #expect((19...1000).contains(try #require(figures["kill"]?["most_requests_per_second"])))
-    #expect(figures["join"]?["to_dead_host_per_second"] == 0)
+    #expect((0.95...1.5).contains(try figure("seconds", of: "start")))
+    #expect((0.0003...0.003).contains(try figure("seconds", of: "write")))
+    #expect(try figure("busiest_over_mean", of: "write") > 5)
+    let survivors = 19.0
+    #expect(try figure("to_dead_host_per_second", of: "kill") > 4 * survivors)
+    #expect((survivors...1000).contains(try figure("most_requests_per_second", of: "kill")))
+    #expect(try figure("to_dead_host_per_second", of: "join") == 0)
   }
 
-  /// About two in three partitions cause some when they heal.
+  /// About two in three partitions cause false suspicions when they heal, so we try several seeds.
   @Test func `false suspicions are counted`() throws {
     let areCounted = try (1...10).contains { seed in
       let figures = try situations("--nodes 20 --seed \(seed)")
@@ -37,6 +45,7 @@ import Testing
 
   @Test func `the seed and the loss decide the figures`() throws {
     let figures = try situations("--nodes 10")
+
     #expect(try situations("--nodes 10") == figures)
     #expect(try situations("--nodes 10 --seed 2") != figures)
     #expect(try situations("--nodes 10 --loss 5") != figures)
@@ -49,6 +58,7 @@ import Testing
   @Test func `the table fits eighty columns`() throws {
     let command = try FleetCommand.parse(["--nodes", "10"])
     let lines = command.text(of: try command.playSituations()).split(separator: "\n")
+
     #expect(lines.count == 13)
     #expect(lines.allSatisfy { $0.count <= 80 })
   }

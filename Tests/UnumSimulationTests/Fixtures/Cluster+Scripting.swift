@@ -5,8 +5,10 @@ import UnumCore
 @testable import UnumSimulation
 
 extension Cluster {
-  /// A cluster whose nodes have met, and take writes.
-  static func settled(_ hosts: Int, _ settings: Settings = Settings(), disks: [Int] = []) -> Cluster {
+  // MARK: Building clusters
+
+  /// A cluster whose nodes have joined each other, and accept writes.
+  static func settled(hosts: Int, settings: Settings = Settings(), disks: [Int] = []) -> Cluster {
     var configuration = ClusterConfiguration(seed: 1, hosts: hosts)
     configuration.settings = settings
     configuration.disks = disks
@@ -15,15 +17,82 @@ extension Cluster {
     return cluster
   }
 
-  /// The record that a host's node has of itself.
-  func ownRecord(of host: Int) -> Record {
-    Record(nodes[host].identity, incarnation: nodes[host].claim(about: hosts[host].address)!.incarnation)
+  /// A cluster whose members know each other from the start, after it has run for `warmUp`.
+  static func acquainted(
+    hosts: Int, settings: Settings = .withoutReports, conditions: NetworkConditions = .lan, seed: UInt64 = 1,
+    warmUp: Duration = .seconds(3)
+  ) -> Cluster {
+    var cluster = Cluster(seed: seed, conditions: conditions)
+    cluster.startAcquainted(hosts, settings: settings)
+    cluster.run(for: warmUp)
+    return cluster
   }
 
-  /// A datagram of gossip with the sender's cookie. It has the sender's incarnation, unless the record is about it.
+  /// Like `acquainted`, but without the rules whose cost is quadratic in the number of hosts. After the default
+  /// warm-up, members no longer count as new.
+  static func large(hosts: Int, settings: Settings = .withoutReports, warmUp: Duration = .seconds(11)) -> Cluster {
+    var cluster = Cluster(seed: 1)
+    cluster.checkOnlyStampsAndLoad()
+    cluster.startAcquainted(hosts, settings: settings)
+    cluster.run(for: warmUp)
+    return cluster
+  }
+
+  /// Adds hosts without starting them. Host 0 is the seed of the others.
+  mutating func addHosts(_ count: Int, settings: Settings = Settings()) {
+    for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
+  }
+
+  mutating func startProcesses(on hosts: some Sequence<Int>) {
+    for host in hosts { perform(.start(host)) }
+  }
+
+  /// A client's plain write.
+  mutating func write(_ value: Int64, on host: Int) { perform(.set(host, value)) }
+
+  // MARK: Observing
+
+  /// The value that each host published last.
+  var values: [Int64] { hosts.indices.map { stamp(of: $0).value } }
+
+  /// The distinct stamps of the running nodes.
+  var distinctStamps: Set<Stamp> { Set(running.map { stamp(of: $0) }) }
+
+  /// The distinct values of the running nodes.
+  var distinctValues: Set<Int64> { Set(distinctStamps.map(\.value)) }
+
+  /// Runs until all nodes list each other, a rule is broken, or the timeout has passed. Returns the time taken.
+  @discardableResult
+  mutating func runUntilAcquainted(checkingEvery interval: Duration, timeout: Duration) -> Duration {
+    let start = time
+    while !isAcquainted, violation == nil, time - start < timeout { run(for: interval) }
+    return time - start
+  }
+
+  /// From now on, calls `observe` for each datagram that a node sends.
+  mutating func observeDatagrams(_ observe: @escaping (_ sender: Int, Message.Kind?, _ destination: Address) -> Void) {
+    mutation = Mutation()
+    mutation?.effects = { host, _, effects in
+      for case .send(let bytes, let destination) in effects {
+        observe(host, DatagramPreview(bytes)?.kind, destination)
+      }
+      return effects
+    }
+  }
+
+  // MARK: Hand-made datagrams
+
+  /// The record that a host's node has of itself.
+  func ownRecord(of host: Int) -> Record {
+    let claim = nodes[host].claim(about: hosts[host].address)!
+    return Record(nodes[host].identity, incarnation: claim.incarnation)
+  }
+
+  /// A gossip datagram with the sender's cookie. If the record is about the sender, the header takes its incarnation.
   func gossip(_ record: Record, stamp: Stamp, from host: Int, to receiver: Int) -> [UInt8] {
-    let own = record.address == hosts[host].address ? record : ownRecord(of: host)
-    var sender = Message.Sender(address: own.address, incarnation: own.incarnation)
+    let isAboutSender = record.address == hosts[host].address
+    let senderRecord = isAboutSender ? record : ownRecord(of: host)
+    var sender = Message.Sender(address: senderRecord.address, incarnation: senderRecord.incarnation)
     sender.cookie = nodes[host].cookie(for: hosts[receiver].address)
     let message = Message(sender: sender, stamp: stamp, digest: 0, body: .gossip, rumours: [record])
     return Wire.encode(message, cluster: Hash.of(hosts[host].settings.clusterIdentity))
@@ -34,15 +103,21 @@ extension Cluster {
     var record = ownRecord(of: host)
     record.state = .suspect
     record.accuser = hosts[accuser].address
-    receive(gossip(record, stamp: stamp(of: accuser), from: accuser, to: host), from: hosts[accuser].address, on: host)
+    let accusation = gossip(record, stamp: stamp(of: accuser), from: accuser, to: host)
+    receive(accusation, from: hosts[accuser].address, on: host)
   }
 
+  // MARK: Network faults
+
+  /// Impairs these paths until `heal`.
+  mutating func impair(_ paths: [Impairment]) { perform(.impair(FaultID(1), paths)) }
+
   /// Drops all traffic between the groups, until `heal`.
-  mutating func partition(_ groups: [Int]...) { perform(.impair(FaultID(1), Impairment.partition(groups))) }
+  mutating func partition(_ groups: [Int]...) { impair(Impairment.partition(groups)) }
 
   mutating func heal() { perform(.end(FaultID(1))) }
 
-  /// From now on, drops a host's datagrams of these kinds, and no others.
+  /// From now on, drops a host's datagrams of these kinds. Each call replaces the previous one.
   mutating func drop(_ kinds: [Message.Kind?], from sender: Int) {
     mutation = Mutation()
     mutation?.effects = { host, _, effects in

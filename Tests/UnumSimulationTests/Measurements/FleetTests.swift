@@ -1,4 +1,6 @@
-// Large clusters, at a size that every change can afford. The nightly checks play the same with thousands.
+// Large clusters, small enough to test on every change. The nightly checks run the same situations with thousands.
+//
+// The tests copy a property into a constant before `#expect`, so that a failure does not print the whole cluster.
 
 import Testing
 import UnumCore
@@ -6,10 +8,14 @@ import UnumCore
 @testable import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct FleetTests {
-  @Test func `all start together, and the seed's load is a few datagrams for each`() throws {
+  @Test func `in a mass start the seed handles a few datagrams for each node`() throws {
     let result = try Fleet(nodes: 600).play(.start)
+
     #expect(result.duration < .seconds(5))
-    #expect(result.busiestOverMean * result.datagrams * 2 < 13 * 600)
+    // A node's load counts datagrams in both directions.
+    let meanLoad = result.datagrams * 2
+    let seedLoad = result.busiestOverMean * meanLoad
+    #expect(seedLoad / Double(result.nodes) < 13)
   }
 
   @Test func `all list a newcomer long before each has had its turn to ping it`() throws {
@@ -17,20 +23,22 @@ import UnumCore
     #expect(result.duration < .seconds(1))
   }
 
-  @Test func `a status asks 400 members a second`() throws {
+  @Test func `a status poll asks 400 members a second`() throws {
     let result = try Fleet(nodes: 1000).play(.status)
-    #expect((Duration.milliseconds(2300)...Duration.milliseconds(2400)).contains(result.duration))
+    #expect(result.duration >= .milliseconds(2300))
+    #expect(result.duration <= .milliseconds(2400))
   }
 
   @Test func `a status after a mass start is complete, although most members only presume each other`() throws {
     var cluster = Cluster(seed: 1)
     cluster.checkOnlyStampsAndLoad()
-    // The first host asks, so it must not be the seed, which verifies everybody.
-    for _ in 0..<300 { cluster.addHost(seeds: [[299]], settings: Settings()) }
-    for host in (0..<300).reversed() { cluster.perform(.start(host)) }
+    // Host 0 polls the status, so it must not be the seed, which verifies everybody.
+    for _ in 0..<300 { cluster.addHost(seeds: .hosts(299)) }
+    cluster.startProcesses(on: (0..<300).reversed())
     cluster.run(for: .seconds(6))
     let isAcquainted = cluster.isAcquainted
     #expect(isAcquainted)
+
     StatusCheck.run(on: &cluster)
     try cluster.check()
   }
@@ -38,45 +46,46 @@ import UnumCore
   @Test func `a partition heals without false suspicions`() throws {
     let result = try Fleet(nodes: 200).play(.heal)
     #expect(result.falseSuspicions < 2)
-    #expect((.milliseconds(100)...(.seconds(4))).contains(result.duration))
+    #expect(result.duration >= .milliseconds(100))
+    #expect(result.duration <= .seconds(4))
   }
 
-  @Test func `a dead host gets 500 pings a second from members in their turns, and a few from witnesses`() throws {
+  @Test func `a dead host gets 500 pings a second from members that take turns, and a few from witnesses`() throws {
     let result = try Fleet(nodes: 1000).play(.kill)
     #expect((450...700).contains(result.peakToDeadHost))
   }
 
-  @Test func `a newcomer that dies at once is not sent both kinds of ping by all`() throws {
-    let settings = Experiment(hosts: 1000).settings
-    var cluster = Cluster(seed: 1)
-    cluster.checkOnlyStampsAndLoad()
-    cluster.startAcquainted(1000, settings: settings)
-    cluster.run(for: .seconds(11))
-    let newcomer = cluster.addHost(seeds: [[0]], settings: settings)
+  /// The load rule must hold although members both verify the newcomer and suspect it.
+  @Test func `a newcomer that dies at once is not overloaded with pings`() throws {
+    var cluster = Cluster.large(hosts: 1000)
+    let newcomer = cluster.addHost(seeds: .hosts(0), settings: .withoutReports)
+
     cluster.perform(.start(newcomer))
     cluster.run(for: .milliseconds(500))
     cluster.perform(.crash(newcomer))
     cluster.run(for: .seconds(8))
+
     let isAcquainted = cluster.isAcquainted
     #expect(isAcquainted)
     try cluster.check()
   }
 
-  @Test func `the rule about load still holds in a cluster without the rules about pairs`() {
-    var settings = Experiment(hosts: 500).settings
+  @Test func `the load rule is still checked when the pairwise rules are off`() {
+    var settings = Settings.withoutReports
+    // In a small cluster, every member pings a suspect.
     settings.smallCluster = 500
-    var cluster = Cluster(seed: 1)
-    cluster.checkOnlyStampsAndLoad()
-    cluster.startAcquainted(500, settings: settings)
-    cluster.run(for: .seconds(6))
+    var cluster = Cluster.large(hosts: 500, settings: settings, warmUp: .seconds(6))
+
     cluster.perform(.pause(4))
     cluster.run(for: .seconds(3))
-    let broken = cluster.violation?.rule
-    #expect(broken == .loadIsBounded)
+
+    let brokenRule = cluster.violation?.rule
+    #expect(brokenRule == .loadIsBounded)
   }
 
   // MARK: Two liars
 
+  /// Addresses in 198.18.0.0/24, where no host exists.
   private static let fakes = (1...110).map { Address(ipv4: 0xC612_0000 | $0, port: 53) }
 
   /// Makes two members tell a host of each fake, in a datagram of its own. There are more fakes than real members.
@@ -94,12 +103,10 @@ import UnumCore
     }
   }
 
-  /// The rule `reachedBeforeUsed` also checks that a fake gets no notify, no connection, and few bytes.
-  @Test func `fakes of two liars get only pings, are gone in seconds, and never keep a write from its majority`() throws
-  {
-    var settings = Experiment(hosts: 100).settings
-    settings.size = 100
-    var cluster = acquainted(100, settings, quiet: .zero)
+  private static func clusterThatAllowsFakes(members: Int) -> Cluster {
+    var settings = Settings.withoutReports
+    settings.size = members
+    var cluster = Cluster.acquainted(hosts: members, settings: settings, warmUp: .zero)
     cluster.invariants.ignored = [
       // A large cluster lists a newcomer reported by two members, so two liars get fakes listed. We bound that below.
       .membersExist,
@@ -107,32 +114,40 @@ import UnumCore
       .incarnationsAreOwn,
     ]
     cluster.run(for: .seconds(11))
-    var kinds: Set<Message.Kind?> = []
-    cluster.mutation = Mutation()
-    cluster.mutation?.effects = { _, _, effects in
-      for case .send(let bytes, let to) in effects where Self.fakes.contains(to) {
-        kinds.insert(DatagramPreview(bytes)?.kind)
-      }
-      return effects
+    return cluster
+  }
+
+  /// The rule `reachedBeforeUsed` also checks that a fake gets no notify, no connection, and few bytes.
+  @Test func `fake members get only pings, are gone in seconds, and never block a majority`() throws {
+    let members = 100
+    let writer = 50
+    var cluster = Self.clusterThatAllowsFakes(members: members)
+    var kindsSentToFakes: Set<Message.Kind?> = []
+    cluster.observeDatagrams { _, kind, destination in
+      if Self.fakes.contains(destination) { kindsSentToFakes.insert(kind) }
     }
-    for host in 3..<100 { Self.lie(to: host, in: &cluster) }
-    var listed: [Int] = []
-    for value in 1...12 as ClosedRange<Int64> {
+
+    for host in 3..<members { Self.lie(to: host, in: &cluster) }
+
+    // For six seconds, count the fakes that the writer lists, and check that its writes reach a majority.
+    var fakeCounts: [Int] = []
+    for value: Int64 in 1...12 {
       cluster.run(for: .milliseconds(10))
-      listed.append(cluster.nodes[50].activeMembers.count - 100)
-      cluster.perform(.set(50, value))
-      cluster.perform(.awaitCopies(50, .majority))
+      fakeCounts.append(cluster.nodes[writer].activeMembers.count - members)
+      cluster.write(value, on: writer)
+      cluster.perform(.awaitCopies(writer, .majority))
       cluster.run(for: .milliseconds(490))
       let receipt = cluster.lastReceipt
       #expect(receipt?.stamp.value == value)
       #expect(receipt?.outcome == .copied)
     }
-    #expect(listed[0] > 0)
-    #expect(listed.allSatisfy { $0 < 30 }, "\(listed)")
-    let isClean = cluster.isAcquainted
-    #expect(isClean, "\(listed)")
+    #expect(fakeCounts[0] > 0)
+    #expect(fakeCounts.allSatisfy { $0 < 30 }, "\(fakeCounts)")
+    let areFakesGone = cluster.isAcquainted
+    #expect(areFakesGone, "\(fakeCounts)")
+
     cluster.run(for: .seconds(30))
-    #expect(kinds == [.ping])
+    #expect(kindsSentToFakes == [.ping])
     try cluster.check()
   }
 }

@@ -16,6 +16,8 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct LifeguardTests {
+  private static let hosts = 128
+
   private struct Alarms {
     /// Failed probes of healthy members, and how often a node then suspected them and declared them dead.
     var accusations = 0
@@ -23,11 +25,12 @@ import UnumSimulation
     var deaths = 0
   }
 
-  /// What nodes say of healthy members while every eighth member is slow.
-  private static func alarms(_ settings: Settings, hosts: Int, seconds: Int, seeds: Int) throws -> Alarms {
+  /// Counts the false alarms about healthy members while every eighth member is slow.
+  private static func alarms(with settings: Settings) throws -> Alarms {
+    let seconds = isFullRun ? 30 : 14
     var alarms = Alarms()
-    for seed in 1...seeds {
-      var cluster = acquainted(hosts, settings, seed: UInt64(seed))
+    for seed in randomSeeds(quick: 1, full: 3) {
+      var cluster = Cluster.acquainted(hosts: hosts, settings: settings, seed: seed)
       let isSlow = { (host: Int) in host % 8 == 0 }
       for host in 0..<hosts where isSlow(host) { cluster.perform(.slow(host, .seconds(4))) }
       let before = cluster.membershipLog.changes.count
@@ -43,10 +46,10 @@ import UnumSimulation
     return alarms
   }
 
-  /// The paper's baseline: a fixed time to refute, no local health, no pings of its own before a death.
-  private static func swim() -> Settings {
-    var settings = plainSwim()
-    // The simulated stop of a process is another matter; lagging must not count as one.
+  /// The paper's baseline: a fixed time to refute, no local health, and no extra pings before a death.
+  private static var swimSettings: Settings {
+    var settings = Settings.plainSwim
+    // A slow node must not conclude that its process was paused.
     settings.stallThreshold = .seconds(3600)
     settings.confirmations = 0
     settings.suspicionMaximum = settings.suspicionMinimum
@@ -56,30 +59,39 @@ import UnumSimulation
     return settings
   }
 
-  @Test func `slow members accuse fewer healthy ones with Lifeguard, and declare none dead with the defaults`() throws {
-    let (hosts, seconds, seeds) = isFull ? (128, 30, 3) : (128, 14, 1)
-    var lifeguard = LifeguardTests.swim()
-    lifeguard.maximumLocalHealth = 8
-    lifeguard.confirmations = 3
+  private static var lifeguardSettings: Settings {
+    var settings = swimSettings
+    settings.maximumLocalHealth = 8
+    settings.confirmations = 3
     // The paper's β of 6.
-    lifeguard.suspicionMaximum = lifeguard.suspicionMinimum * 6
-    var defaults = Settings()
-    defaults.stallThreshold = .seconds(3600)
-    defaults.reportInterval = .zero
-    let off = try LifeguardTests.alarms(LifeguardTests.swim(), hosts: hosts, seconds: seconds, seeds: seeds)
-    let on = try LifeguardTests.alarms(lifeguard, hosts: hosts, seconds: seconds, seeds: seeds)
-    let ours = try LifeguardTests.alarms(defaults, hosts: hosts, seconds: seconds, seeds: seeds)
+    settings.suspicionMaximum = settings.suspicionMinimum * 6
+    return settings
+  }
+
+  private static var defaultSettings: Settings {
+    var settings = Settings.withoutReports
+    settings.stallThreshold = swimSettings.stallThreshold
+    return settings
+  }
+
+  @Test func `slow members accuse fewer healthy ones with Lifeguard, and declare none dead with the defaults`() throws {
+    let swim = try Self.alarms(with: Self.swimSettings)
+    let lifeguard = try Self.alarms(with: Self.lifeguardSettings)
+    let defaults = try Self.alarms(with: Self.defaultSettings)
+
     let table = Table()
-    table.row("\(hosts) members", "accused", "suspected", "called dead")
-    for (name, alarms) in [("SWIM", off), ("Lifeguard", on), ("defaults", ours)] {
+    table.row("\(Self.hosts) members", "accused", "suspected", "called dead")
+    for (name, alarms) in [("SWIM", swim), ("Lifeguard", lifeguard), ("defaults", defaults)] {
       table.row(name, "\(alarms.accusations)", "\(alarms.suspicions)", "\(alarms.deaths)")
     }
-    table.row("factor", short(Double(off.accusations) / Double(max(1, on.accusations))))
+    let improvement = Double(swim.accusations) / Double(max(1, lifeguard.accusations))
+    table.row("factor", formatted(improvement))
+
     // Accusations are independent, so the variance of a count is the count, and that of a difference is the sum. The
     // bound is two standard deviations, which chance exceeds once in forty seeds.
-    let deviation = Double(off.accusations + on.accusations).squareRoot()
-    #expect(Double(off.accusations - on.accusations) > 2 * deviation)
-    #expect(on.deaths <= off.deaths)
-    #expect(ours.deaths == 0)
+    let deviation = Double(swim.accusations + lifeguard.accusations).squareRoot()
+    #expect(Double(swim.accusations - lifeguard.accusations) > 2 * deviation)
+    #expect(lifeguard.deaths <= swim.deaths)
+    #expect(defaults.deaths == 0)
   }
 }

@@ -6,8 +6,8 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.simulationThreads) struct PauseTests {
-  /// The time from when the host resumes until all list all as alive.
-  private func timeBack(of host: Int, in cluster: inout Cluster) -> Duration {
+  /// Pauses the host until it is declared dead. Returns the time from resuming it until all nodes list each other.
+  private func recoveryTime(afterPausing host: Int, in cluster: inout Cluster) -> Duration {
     let before = cluster.membershipLog.trueDeaths
     cluster.perform(.pause(host))
     cluster.run(for: .seconds(3))
@@ -15,24 +15,23 @@ import UnumSimulation
     let others = cluster.hosts.count - 1
     #expect(deaths == others, "it is dead to all others")
     cluster.perform(.resume(host))
-    let start = cluster.time
-    while !cluster.isAcquainted, cluster.time - start < .seconds(5) { cluster.run(for: .milliseconds(1)) }
-    return cluster.time - start
+    return cluster.runUntilAcquainted(checkingEvery: .milliseconds(1), timeout: .seconds(5))
   }
 
-  /// It has just refuted to the other half, and then waits before it refutes again. That used to take a period.
-  @Test func `one that is stopped right after a partition is back as soon`() throws {
-    for seed in 1...10 as ClosedRange<UInt64> {
-      var cluster = acquainted(5, Settings(), seed: seed)
-      cluster.perform(.impair(FaultID(1), Impairment.partition([[0, 1], [2, 3, 4]])))
+  /// The node has just refuted the other side's accusations, and refutations are rate-limited. That limit once delayed
+  /// the recovery by a whole period.
+  @Test func `a node that is paused right after a partition heals is back within 50 ms`() throws {
+    for seed: UInt64 in 1...10 {
+      var cluster = Cluster.acquainted(hosts: 5, settings: Settings(), seed: seed)
+      cluster.partition([0, 1], [2, 3, 4])
       cluster.run(for: .seconds(90))
-      cluster.perform(.end(FaultID(1)))
-      while !cluster.isAcquainted, cluster.time < Instant(microseconds: 120_000_000) {
-        cluster.run(for: .milliseconds(1))
-      }
+      cluster.heal()
+      cluster.runUntilAcquainted(checkingEvery: .milliseconds(1), timeout: .seconds(27))
       let isHealed = cluster.isAcquainted
       #expect(isHealed)
-      let time = timeBack(of: 0, in: &cluster)
+
+      let time = recoveryTime(afterPausing: 0, in: &cluster)
+
       #expect(time < .milliseconds(50))
       try cluster.check()
     }

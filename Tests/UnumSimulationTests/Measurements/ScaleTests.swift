@@ -1,4 +1,4 @@
-// What a member costs as the cluster grows: no more than a logarithm.
+// Checks that a member's costs grow at most logarithmically with the size of the cluster.
 //
 // Every test run compares eight nodes with 128 and a thousand. This runs the whole curve, in release:
 //
@@ -8,10 +8,10 @@
 //
 //     UNUM_SCALE=10000 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
 //
-// `UNUM_JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more
-// for its turn to be probed, so ten thousand take 13.3 GB of memory; `Tests/Benchmarks/README.md` has some of what it
-// printed. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the
-// code's.
+// `UNUM_JOIN=1000,2000` adds sizes for the mass start. A node needs 104 bytes for each member, and 24 more for the
+// probe order, so ten thousand nodes take 13.3 GB of memory. `Tests/Benchmarks/README.md` has some results.
+//
+// Simulated figures are checked against bounds. Real times are only printed, because they depend on the machine.
 
 import Foundation
 import TestHelpers
@@ -19,107 +19,123 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-/// The sizes in an environment variable.
-private func named(in variable: String) -> [Int] {
-  TestVariable.text(variable)?.split(separator: ",").compactMap { Int($0) } ?? []
+/// The comma-separated cluster sizes in an environment variable.
+private func extraSizes(from variable: String) -> [Int] {
+  guard let text = TestVariable.text(variable) else { return [] }
+  return text.split(separator: ",").compactMap { Int($0) }
 }
 
-private let sizes = (isFull ? [8, 32, 128, 512, 1000] : [8, 128, 1000]) + named(in: "UNUM_SCALE")
-
-/// Resident memory of this process in bytes; 0 if the system does not say.
+/// Resident memory of this process in bytes; 0 if the system does not report it.
 private func residentMemory() -> Double {
-  let text = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
-  let kibibytes = text.split(whereSeparator: \.isWhitespace).drop { $0 != "VmRSS:" }.dropFirst().first
-  return (kibibytes.flatMap { Double($0) } ?? 0) * 1024
+  guard let status = try? String(contentsOfFile: "/proc/self/status", encoding: .utf8) else { return 0 }
+  let words = status.split(whereSeparator: \.isWhitespace)
+  guard let label = words.firstIndex(of: "VmRSS:"), let kibibytes = Double(words[label + 1]) else { return 0 }
+  return kibibytes * 1024
 }
 
-/// One after another, because they measure time, and the memory of the whole process.
+/// The tests are serialized because they measure real time, and the memory of the whole process.
 @Suite(.simulationThreads, .serialized) struct ScaleTests {
   /// What one size costs.
   private struct Costs {
     var packetsPerSecond = 0.0
     var bytesPerSecond = 0.0
     var packetsPerWrite = 0.0
-    var write = 0.0
+    var writeSeconds = 0.0
     var packetsPerCrash = 0.0
-    var detection = 0.0
-    var joinOfOne = 0.0
+    var detectionSeconds = 0.0
+    var joinSeconds = 0.0
     var microsecondsPerEvent = 0.0
     var memoryPerPair = 0.0
-    var seconds = 0.0
+    var realSeconds = 0.0
   }
 
-  /// The costs of all sizes, with room for one more than there are.
+  /// Settings with room for this many hosts and one newcomer.
   private static func settings(for hosts: Int) -> Settings {
-    var settings = Experiment(hosts: hosts).settings
+    var settings = Settings.withoutReports
     settings.maximumMembers = max(settings.maximumMembers, hosts + 1)
     return settings
   }
 
-  /// - Parameter memory: that of the process before the first size; memory that smaller clusters left is reused.
-  private static func costs(of hosts: Int, since memory: Double) throws -> Costs {
+  /// - Parameter baselineMemory: the process's memory before the first size. Later sizes reuse what earlier ones freed.
+  private static func costs(of hosts: Int, baselineMemory: Double) throws -> Costs {
     var costs = Costs()
-    let wall = ContinuousClock.now
-    var cluster = acquainted(hosts, settings(for: hosts), quiet: .seconds(1))
-    let (steps, worked) = (cluster.trace.steps, ContinuousClock.now)
-    measureQuiet(&cluster, into: &costs)
+    let setUpStart = ContinuousClock.now
+    var cluster = Cluster.acquainted(hosts: hosts, settings: settings(for: hosts), warmUp: .seconds(1))
+    let stepsBefore = cluster.trace.steps
+    let measurementStart = ContinuousClock.now
+
+    measureIdle(&cluster, into: &costs)
     measureWrite(&cluster, into: &costs)
     measureCrash(&cluster, into: &costs)
     measureJoin(&cluster, into: &costs)
-    costs.microsecondsPerEvent =
-      (ContinuousClock.now - worked) / .microseconds(1) / Double(max(1, cluster.trace.steps - steps))
-    costs.memoryPerPair = max(0, residentMemory() - memory) / Double(hosts * hosts)
-    costs.seconds = (ContinuousClock.now - wall).inSeconds
+
+    let microseconds = (ContinuousClock.now - measurementStart) / .microseconds(1)
+    let steps = max(1, cluster.trace.steps - stepsBefore)
+    costs.microsecondsPerEvent = microseconds / Double(steps)
+    costs.memoryPerPair = max(0, residentMemory() - baselineMemory) / Double(hosts * hosts)
+    costs.realSeconds = (ContinuousClock.now - setUpStart).inSeconds
     try cluster.check()
     return costs
   }
 
   /// What a node sends in a second while nothing happens, headers included.
-  private static func measureQuiet(_ cluster: inout Cluster, into costs: inout Costs) {
-    let (start, before) = (cluster.time, cluster.sent)
-    cluster.run(for: Settings().period * 5)
-    let share = Double(cluster.hosts.count) * (cluster.time - start).inSeconds
-    let rate = (cluster.sent - before).divided(by: share)
-    (costs.packetsPerSecond, costs.bytesPerSecond) = (rate.packets, rate.bytes)
+  private static func measureIdle(_ cluster: inout Cluster, into costs: inout Costs) {
+    let duration = Settings().period * 5
+    let sentBefore = cluster.sent
+    cluster.run(for: duration)
+    let nodeSeconds = Double(cluster.hosts.count) * duration.inSeconds
+    let rate = (cluster.sent - sentBefore).divided(by: nodeSeconds)
+    costs.packetsPerSecond = rate.packets
+    costs.bytesPerSecond = rate.bytes
   }
 
-  /// What each node has sent since then, on top of the idle two packets a period.
-  private static func packetsEach(_ cluster: borrowing Cluster, since start: Instant, _ before: Int) -> Double {
-    let idle = 2 * ((cluster.time - start) / Settings().period)
-    return Double(cluster.sent.datagrams - before) / Double(cluster.hosts.count) - idle
+  /// The packets that each node has sent since `start`, on top of the idle two packets a period.
+  private static func extraPackets(_ cluster: borrowing Cluster, since start: Instant, sentBefore: Int) -> Double {
+    let periods = (cluster.time - start) / Settings().period
+    let packetsPerNode = Double(cluster.sent.datagrams - sentBefore) / Double(cluster.hosts.count)
+    return packetsPerNode - 2 * periods
   }
 
   private static func measureWrite(_ cluster: inout Cluster, into costs: inout Costs) {
-    let (start, before) = (cluster.time, cluster.sent.datagrams)
-    cluster.perform(.set(0, 7))
+    let start = cluster.time
+    let sentBefore = cluster.sent.datagrams
+    cluster.write(7, on: 0)
     let stamp = cluster.stamp(of: 0)
     cluster.run(for: .milliseconds(200))
     #expect(cluster.hosts.indices.allSatisfy { cluster.stamp(of: $0) >= stamp })
-    costs.write = ((cluster.hosts.map(\.stampSince).max() ?? start) - start).inSeconds
-    costs.packetsPerWrite = packetsEach(cluster, since: start, before)
+    let lastAdoption = cluster.hosts.map(\.stampSince).max()!
+    costs.writeSeconds = (lastAdoption - start).inSeconds
+    costs.packetsPerWrite = extraPackets(cluster, since: start, sentBefore: sentBefore)
   }
 
   private static func measureCrash(_ cluster: inout Cluster, into costs: inout Costs) {
-    let (start, before, others) = (cluster.time, cluster.sent.datagrams, cluster.hosts.count - 1)
+    let start = cluster.time
+    let sentBefore = cluster.sent.datagrams
+    let others = cluster.hosts.count - 1
     cluster.perform(.crash(1))
     cluster.run(until: start + .seconds(30)) { $0.membershipLog.trueDeaths >= others }
-    costs.detection = (cluster.time - start).inSeconds
+    costs.detectionSeconds = (cluster.time - start).inSeconds
     cluster.run(for: .milliseconds(200))
-    costs.packetsPerCrash = packetsEach(cluster, since: start, before)
+    costs.packetsPerCrash = extraPackets(cluster, since: start, sentBefore: sentBefore)
   }
 
   private static func measureJoin(_ cluster: inout Cluster, into costs: inout Costs) {
     let hosts = cluster.hosts.count
-    let newcomer = cluster.addHost(seeds: [[0]], settings: settings(for: hosts))
-    let (start, known) = (cluster.time, cluster.membershipLog.changes.count)
+    let newcomer = cluster.addHost(seeds: .hosts(0), settings: settings(for: hosts))
+    let start = cluster.time
+    let changesBefore = cluster.membershipLog.changes.count
     cluster.perform(.start(newcomer))
     let address = cluster.hosts[newcomer].address
-    // It knows all active members, and they know it: as many changes as there are views of each other.
+    // `measureCrash` has killed one host.
+    let members = hosts - 1
     cluster.run(until: start + .seconds(30)) { cluster in
-      cluster.membershipLog.changes.count - known >= 2 * (hosts - 1)
-        && cluster.membershipLog.changes[known...].count { $0.address == address && $0.to == .alive } >= hosts - 1
+      // Each member causes two changes: it lists the newcomer, and the newcomer lists it.
+      let changes = cluster.membershipLog.changes[changesBefore...]
+      guard changes.count >= 2 * members else { return false }
+      let membersListingNewcomer = changes.count { $0.address == address && $0.to == .alive }
+      return membersListingNewcomer >= members
     }
-    costs.joinOfOne = (cluster.time - start).inSeconds
+    costs.joinSeconds = (cluster.time - start).inSeconds
   }
 
   @Test func `writes, crashes and joins cost a member little more in a large cluster than in one of eight`() throws {
@@ -127,23 +143,27 @@ private func residentMemory() -> Double {
     table.row(
       "hosts", "packets/s", "bytes/s", "write s", "packets each", "dead on all s", "packets each", "join of one s",
       "µs an event", "B a pair", "took s")
-    let memory = residentMemory()
-    for hosts in sizes {
-      let costs = try ScaleTests.costs(of: hosts, since: memory)
+    let baselineMemory = residentMemory()
+    let sizes = isFullRun ? [8, 32, 128, 512, 1000] : [8, 128, 1000]
+    for hosts in sizes + extraSizes(from: "UNUM_SCALE") {
+      let costs = try Self.costs(of: hosts, baselineMemory: baselineMemory)
       table.row(
-        "\(hosts)", short(costs.packetsPerSecond), short(costs.bytesPerSecond), short(costs.write),
-        short(costs.packetsPerWrite), short(costs.detection), short(costs.packetsPerCrash), short(costs.joinOfOne),
-        short(costs.microsecondsPerEvent), short(costs.memoryPerPair), short(costs.seconds))
+        "\(hosts)", formatted(costs.packetsPerSecond), formatted(costs.bytesPerSecond), formatted(costs.writeSeconds),
+        formatted(costs.packetsPerWrite), formatted(costs.detectionSeconds), formatted(costs.packetsPerCrash),
+        formatted(costs.joinSeconds),
+        formatted(costs.microsecondsPerEvent), formatted(costs.memoryPerPair), formatted(costs.realSeconds))
+
       let logarithm = log2(Double(hosts) + 1)
-      // A ping and an ack in each period, and whatever else is due at times.
-      #expect(abs(costs.packetsPerSecond - 2 / Settings().period.inSeconds) < 0.3)
+      // A ping and an ack in each period, plus an occasional other datagram.
+      let idlePacketsPerSecond = 2 / Settings().period.inSeconds
+      #expect(abs(costs.packetsPerSecond - idlePacketsPerSecond) < 0.3)
       // Three rounds of four pushes, twice if a newer round begins, and a response to each that came too late.
       #expect(costs.packetsPerWrite < 30)
-      #expect(costs.write < 0.01 * logarithm)
+      #expect(costs.writeSeconds < 0.01 * logarithm)
       // A suspicion, its confirmations and the death are pushed the same way, and a few nodes ping because of them.
       #expect(costs.packetsPerCrash < 40 * logarithm)
-      #expect(costs.detection < 3)
-      #expect(costs.joinOfOne < 5)
+      #expect(costs.detectionSeconds < 3)
+      #expect(costs.joinSeconds < 5)
     }
   }
 
@@ -151,28 +171,30 @@ private func residentMemory() -> Double {
   @Test func `all start at once and find each other, as fast as a seed admits newcomers`() throws {
     let table = Table()
     table.row("hosts", "seeds", "join of all s", "took s")
-    for hosts in (isFull ? [8, 50, 128, 512, 1000] : [8, 50]) + named(in: "UNUM_JOIN") {
-      for seeds in [1, 10] where seeds < hosts {
-        let wall = ContinuousClock.now
-        let (time, settings) = try ScaleTests.joinOfAll(hosts, seeds: seeds)
-        table.row("\(hosts)", "\(seeds)", short(time.inSeconds), short((ContinuousClock.now - wall).inSeconds))
-        #expect(time.inSeconds < (hosts <= 50 ? 0.5 : 1 + Double(hosts) / Double(settings.newcomerRate)))
+    let sizes = isFullRun ? [8, 50, 128, 512, 1000] : [8, 50]
+    for hosts in sizes + extraSizes(from: "UNUM_JOIN") {
+      let admissionSeconds = Double(hosts) / Double(Settings().newcomerRate)
+      let limit = hosts <= 50 ? 0.5 : 1 + admissionSeconds
+      for seedCount in [1, 10] where seedCount < hosts {
+        let start = ContinuousClock.now
+        let joinTime = try Self.massStartTime(hosts: hosts, seedCount: seedCount)
+        let realTime = ContinuousClock.now - start
+
+        table.row("\(hosts)", "\(seedCount)", formatted(joinTime.inSeconds), formatted(realTime.inSeconds))
+        #expect(joinTime.inSeconds < limit)
       }
     }
   }
 
   /// The time from the start of all nodes until each lists all.
-  private static func joinOfAll(_ hosts: Int, seeds: Int) throws -> (Duration, Settings) {
-    let settings = settings(for: hosts)
+  private static func massStartTime(hosts: Int, seedCount: Int) throws -> Duration {
+    let seeds = (0..<seedCount).map { [$0] }
     var cluster = Cluster(seed: 1)
-    for _ in 0..<hosts { cluster.addHost(seeds: (0..<seeds).map { [$0] }, settings: settings) }
-    for host in 0..<hosts { cluster.perform(.start(host)) }
-    let start = cluster.time
+    for _ in 0..<hosts { cluster.addHost(seeds: seeds, settings: settings(for: hosts)) }
+    cluster.startProcesses(on: 0..<hosts)
     #expect(!cluster.isAcquainted)
-    while !cluster.isAcquainted, cluster.violation == nil, cluster.time - start < .seconds(300) {
-      cluster.run(for: .milliseconds(10))
-    }
+    let time = cluster.runUntilAcquainted(checkingEvery: .milliseconds(10), timeout: .seconds(300))
     try cluster.check()
-    return (cluster.time - start, settings)
+    return time
   }
 }

@@ -12,11 +12,9 @@ import UnumSimulation
 @Suite(.simulationThreads) struct StreamTests {
   /// A few hundred writes from one client, each on a random node.
   private func stream(
-    _ hosts: Int, perSecond rate: Double, writes: Int = 300, loss: Double = 0, _ settings: Settings = Settings()
+    hosts: Int, perSecond rate: Double, writes: Int = 300, loss: Double = 0, settings: Settings = Settings()
   ) throws -> WriteStreamResult {
-    var conditions = NetworkConditions.lan
-    conditions.loss = loss
-    return try Experiment(hosts: hosts, conditions: conditions, settings: settings).stream(writes, perSecond: rate)
+    try Experiment(hosts: hosts, conditions: .lan(loss: loss), settings: settings).stream(writes, perSecond: rate)
   }
 
   /// Writes 1,000 times a second on host 0 of five, which is five times as often as that host may push.
@@ -25,66 +23,71 @@ import UnumSimulation
     writes: Int, despite faults: [Impairment] = [], age: Duration = .zero, seed: Int = 1
   ) throws -> WriteStreamResult {
     try Experiment(hosts: 5, seed: UInt64(seed)).measure { cluster in
-      cluster.perform(.impair(FaultID(1), faults))
+      cluster.impair(faults)
       cluster.run(for: age)
       var generator = Generator(seed: 1)
       return WriteStreamResult.run(on: &cluster, writes: writes, perSecond: 1000, at: 0, using: &generator)
     }
   }
 
-  @Test(arguments: [(5, 20.0), (20, 30), (50, 80)])
+  @Test(arguments: [(hosts: 5, milliseconds: 20.0), (hosts: 20, milliseconds: 30), (hosts: 50, milliseconds: 80)])
   func `at fifty writes a second none is lost, and each is on all nodes in milliseconds`(
     hosts: Int, milliseconds: Double
   ) throws {
-    let found = try stream(hosts, perSecond: 50)
-    #expect(found.accepted == 300)
-    #expect(found.lost == 0)
-    #expect(found.overwritten == 0)
-    #expect(found.unfinished == 0)
-    #expect(found.convergence.percentile(99) < milliseconds, "\(found.convergence)")
+    let result = try stream(hosts: hosts, perSecond: 50)
+
+    #expect(result.accepted == 300)
+    #expect(result.lost == 0)
+    #expect(result.overwritten == 0)
+    #expect(result.unfinished == 0)
+    #expect(result.convergence.percentile(99) < milliseconds, "\(result.convergence)")
   }
 
   /// The next round of pushes reaches the nodes that one round misses.
   @Test func `losing a tenth of all datagrams costs few writes`() throws {
-    let found = try stream(20, perSecond: 50, loss: 0.1)
-    #expect(found.lostShare <= 0.01 && found.unfinished == 0, "\(found)")
+    let result = try stream(hosts: 20, perSecond: 50, loss: 0.1)
+    #expect(result.lostShare <= 0.01, "\(result)")
+    #expect(result.unfinished == 0)
   }
 
   @Test(arguments: [5, 20, 50])
   func `at two hundred writes a second at most one of fifty is lost`(hosts: Int) throws {
-    let found = try stream(hosts, perSecond: 200)
-    #expect(found.lostShare <= 0.02, "\(found)")
-    #expect(found.lost <= found.overwritten + found.unknown, "\(found)")
+    let result = try stream(hosts: hosts, perSecond: 200)
+    #expect(result.lostShare <= 0.02, "\(result)")
+    #expect(result.lost <= result.overwritten + result.unknown, "\(result)")
   }
 
-  /// The others notice nothing, so it has to tell them.
+  /// The other nodes notice no loss, so the node with the bad link has to tell them.
   @Test func `one node with a bad link costs no writes`() throws {
     let experiment = Experiment(hosts: 20)
-    let found = try experiment.measure { cluster in
-      let others = (0..<20).filter { $0 != 7 }
-      cluster.perform(
-        .impair(
-          FaultID(1),
-          [
-            Impairment(from: [7], to: others, loss: 0.2), Impairment(from: others, to: [7], loss: 0.2),
-          ]))
+    let result = try experiment.measure { cluster in
+      let badHost = 7
+      let others = (0..<20).filter { $0 != badHost }
+      let outbound = Impairment(from: [badHost], to: others, loss: 0.2)
+      let inbound = Impairment(from: others, to: [badHost], loss: 0.2)
+      cluster.impair([outbound, inbound])
       cluster.run(for: .seconds(20))
       var generator = Generator(seed: 1)
       return WriteStreamResult.run(on: &cluster, writes: 2_000, perSecond: 200, using: &generator)
     }
-    #expect(found.lost <= 4, "\(found)")
+
+    #expect(result.lost <= 4, "\(result)")
   }
 
   /// With fan-out, the five nodes would send some 4,600 datagrams a second.
   @Test func `in a fast stream on one of five nodes, the others hardly push`() throws {
-    let found = try fastStream(writes: 2_000)
-    #expect(5 * found.sent.packets < 1_600, "\(found.sent)")
-    #expect(found.timeToAgree < .milliseconds(7))
+    let result = try fastStream(writes: 2_000)
+    let packetsOfAllNodes = 5 * result.sent.packets
+    #expect(packetsOfAllNodes < 1_600, "\(result.sent)")
+    #expect(result.timeToAgree < .milliseconds(7))
   }
 
   /// The writer notices a fault at one of its next probes, and turns to fan-out. Until then, a member that misses the
   /// last write gets it with the others' repeats, after 10 or 30 ms.
-  @Test(arguments: [(Duration.seconds(10), Duration.milliseconds(10)), (.zero, .milliseconds(40))])
+  @Test(arguments: [
+    (ageOfFault: Duration.seconds(10), limit: Duration.milliseconds(10)),
+    (ageOfFault: .zero, limit: .milliseconds(40)),
+  ])
   func `the last write of a fast stream reaches everybody despite loss or a broken link`(
     ageOfFault: Duration, limit: Duration
   ) throws {
@@ -93,54 +96,74 @@ import UnumSimulation
     for host in 1..<5 {
       let brokenLink = Impairment.partition([[0], [host]])
       for faults in [loss, brokenLink] {
-        let found = try fastStream(writes: 200, despite: faults, age: ageOfFault, seed: host)
-        #expect(found.timeToAgree < limit, "\(faults)")
+        let result = try fastStream(writes: 200, despite: faults, age: ageOfFault, seed: host)
+        #expect(result.timeToAgree < limit, "\(faults)")
       }
     }
   }
 
   /// At 1,000 writes a second the nodes reach their rate limits, so a push is sometimes too late for the next write.
-  @Test(arguments: [(500.0, 0), (1000, 4)])
-  func `five nodes keep the writes of a fast stream on random nodes`(rate: Double, mostLost: Int) throws {
-    let found = try stream(5, perSecond: rate, writes: 2_000)
-    #expect(found.lost <= mostLost, "\(found)")
+  @Test(arguments: [(rate: 500.0, maximumLost: 0), (rate: 1000, maximumLost: 4)])
+  func `five nodes keep the writes of a fast stream on random nodes`(rate: Double, maximumLost: Int) throws {
+    let result = try stream(hosts: 5, perSecond: rate, writes: 2_000)
+    #expect(result.lost <= maximumLost, "\(result)")
   }
 
   /// A write takes longer to arrive than the next one to start, so nearly all are lost; but nobody is flooded.
   @Test func `ten thousand writes a second cost what the limit allows, and all agree when they end`() throws {
-    let found = try stream(5, perSecond: 10_000, writes: 10_000)
+    let result = try stream(hosts: 5, perSecond: 10_000, writes: 10_000)
+
     let settings = Settings()
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
-    // And fifty for the probes and their acks.
-    #expect(found.sent.packets < Double(limit + 50), "\(found.sent.packets)")
-    #expect(found.lost > 0)
-    #expect(found.lost <= found.overwritten + found.unknown)
-    #expect(found.unfinished == 0)
+    let probeAllowance = 50
+    #expect(result.sent.packets < Double(limit + probeAllowance))
+    #expect(result.lost > 0)
+    #expect(result.lost <= result.overwritten + result.unknown)
+    #expect(result.unfinished == 0)
   }
 
   @Test(.enabled(if: TestVariable.isOn("UNUM_CURVE"), "It is a measurement; UNUM_CURVE=1 runs it."))
   func `the curve of rate, size, loss and bytes`() throws {
     print(
       "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,lost,median ms,99 % ms,packets,bytes")
-    for (mail, fanout, neighbours, rate) in [
-      (64, 4, 2, 800), (0, 4, 2, 800), (0, 4, 0, 100), (0, 4, 0, 800), (0, 4, 1, 800), (0, 3, 2, 600), (0, 2, 2, 400),
-    ] {
-      var settings = Settings()
-      settings.smallCluster = mail
-      (settings.fanout, settings.ringNeighbours, settings.pushRate) = (fanout, neighbours, rate)
+    let variants = [
+      pushSettings(directMailUpTo: 64, fanout: 4, neighbours: 2, rate: 800),
+      pushSettings(fanout: 4, neighbours: 2, rate: 800),
+      pushSettings(fanout: 4, neighbours: 0, rate: 100),
+      pushSettings(fanout: 4, neighbours: 0, rate: 800),
+      pushSettings(fanout: 4, neighbours: 1, rate: 800),
+      pushSettings(fanout: 3, neighbours: 2, rate: 600),
+      pushSettings(fanout: 2, neighbours: 2, rate: 400),
+    ]
+    for settings in variants {
       for hosts in [5, 20, 50] {
-        for loss in [0, 0.2] {
-          for writes in [10.0, 50, 200, 1000] {
-            let found = try stream(hosts, perSecond: writes, writes: Int(min(writes, 200)) * 10, loss: loss, settings)
-            let figures = [
-              found.lostShare, found.convergence.median, found.convergence.percentile(99), found.sent.packets,
-              found.sent.bytes,
-            ]
-            let text = figures.map { String(format: "%.4g", $0) }.joined(separator: ",")
-            print("\(mail),\(fanout),\(neighbours),\(rate),\(hosts),\(loss),\(Int(writes)),\(text)")
-          }
-        }
+        try printCurve(settings, hosts: hosts, loss: 0)
+        try printCurve(settings, hosts: hosts, loss: 0.2)
       }
+    }
+  }
+
+  private func pushSettings(directMailUpTo members: Int = 0, fanout: Int, neighbours: Int, rate: Int) -> Settings {
+    var settings = Settings()
+    settings.smallCluster = members
+    settings.fanout = fanout
+    settings.ringNeighbours = neighbours
+    settings.pushRate = rate
+    return settings
+  }
+
+  /// Prints one CSV row for each rate of writes.
+  private func printCurve(_ settings: Settings, hosts: Int, loss: Double) throws {
+    let variant = "\(settings.smallCluster),\(settings.fanout),\(settings.ringNeighbours),\(settings.pushRate)"
+    for rate in [10, 50, 200, 1000] {
+      let writes = min(10 * rate, 2000)
+      let result = try stream(hosts: hosts, perSecond: Double(rate), writes: writes, loss: loss, settings: settings)
+      let figures = [
+        result.lostShare, result.convergence.median, result.convergence.percentile(99), result.sent.packets,
+        result.sent.bytes,
+      ]
+      let text = figures.map { String(format: "%.4g", $0) }.joined(separator: ",")
+      print("\(variant),\(hosts),\(loss),\(rate),\(text)")
     }
   }
 }

@@ -2,7 +2,7 @@
 // crash, what that costs, and how often somebody wrongly notices one.
 //
 // Each test prints the expectation next to the measurement, and allows only for chance: four standard errors, which one
-// honest run in 16,000 exceeds. The seeds are fixed, so a run that passed passes again. Where the protocol differs from
+// correct run in 16,000 exceeds. The seeds are fixed, so a run that passed passes again. Where the protocol differs from
 // the paper's on purpose, the test has both expectations.
 //
 // Every `swift test` has a few runs. `UNUM_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter SwimTests`
@@ -14,69 +14,35 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-let isFull = TestVariable.isOn("UNUM_FIGURES")
-
-/// The paper's settings, as far as possible: one direct ping, one round of helpers, only the shuffled list, no local
-/// health, and nothing else that would reveal a failure.
-func plainSwim() -> Settings {
-  var settings = Settings()
-  settings.probesInOrder = false
-  settings.directPingOffsets = [.zero]
-  settings.indirectPingOffsets = [.milliseconds(150)]
-  settings.maximumLocalHealth = 0
-  settings.notifyFanout = 0
-  settings.reportInterval = .zero
-  return settings
-}
-
-/// A cluster whose members know each other from the start, after it has run for this long.
-func acquainted(
-  _ hosts: Int, _ settings: Settings, _ conditions: NetworkConditions = .lan, seed: UInt64 = 1,
-  quiet: Duration = .seconds(3)
-) -> Cluster {
-  var cluster = Cluster(seed: seed, conditions: conditions)
-  cluster.startAcquainted(hosts, settings: settings)
-  cluster.run(for: quiet)
-  return cluster
-}
-
-/// A table that people read in the log of a test run. It is printed as a whole in the end, because other tests print
-/// meanwhile.
-final class Table {
-  private var lines: [String] = []
-
-  func row(_ cells: String...) {
-    let cells = cells.map { $0.count < 14 ? $0 + String(repeating: " ", count: 14 - $0.count) : $0 }
-    lines.append(cells.joined(separator: "  "))
-  }
-
-  deinit { print(lines.joined(separator: "\n")) }
-}
-
-func short(_ value: Double) -> String { Distribution.formatted(value) }
-
 @Suite(.simulationThreads) struct SwimTests {
   /// Periods from a crash until the first probe of the crashed member begins, rounded up.
-  private static func periods(_ crashes: Int, hosts: Int, _ settings: Settings) throws -> Distribution {
-    var cluster = acquainted(hosts, settings)
+  private static func periodsToFirstProbe(crashes: Int, hosts: Int, settings: Settings) throws -> Distribution {
+    var cluster = Cluster.acquainted(hosts: hosts, settings: settings)
     var generator = Generator(seed: 1)
-    var found = Distribution()
+    var periods = Distribution()
     for _ in 0..<crashes {
-      cluster.run(for: settings.period * 6 + .microseconds(generator.below(2 * Int(settings.period.microseconds))))
-      let (victim, start, before) = (generator.below(hosts), cluster.time, cluster.membershipLog.changes.count)
+      let jitter = generator.below(2 * Int(settings.period.microseconds))
+      cluster.run(for: settings.period * 6 + .microseconds(jitter))
+      let victim = generator.below(hosts)
+      let start = cluster.time
+      let before = cluster.membershipLog.changes.count
+
       cluster.perform(.vanish(victim))
       let address = cluster.hosts[victim].address
       let isNoticed = cluster.run(until: start + settings.period * 60) { cluster in
         cluster.membershipLog.changes[before...].contains { $0.reason == .probeFailed && $0.address == address }
       }
       try #require(isNoticed)
-      // It was suspected when its probe ended. A probe in progress at the crash counts for the first period.
-      found.add(max(1, ((cluster.time - start - settings.probeTimeout) / settings.period).rounded(.up)))
-      // It is back at once: nodes that suspect this process accept what the next one reports.
+
+      // The probe has just timed out. A probe that was in progress at the crash counts for the first period.
+      let timeToProbe = cluster.time - start - settings.probeTimeout
+      let period = (timeToProbe / settings.period).rounded(.up)
+      periods.add(max(1, period))
+      // The victim rejoins at once: nodes that suspect the old process accept the new one's record.
       cluster.perform(.start(victim))
       try cluster.check()
     }
-    return found
+    return periods
   }
 
   /// Section 3.1: with random targets, somebody probes a given member in a given period with probability 1 - 1/e, so
@@ -86,23 +52,25 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
   /// With every second period in address order, one of two periods surely has a probe of everybody, at a random moment,
   /// and the other has one with probability 1 - 1/e. So almost every crash waits less than two periods.
   @Test func `a crash is first probed in period 1.58 by SWIM's choice, and in 1.3 by ours`() throws {
-    let crashes = isFull ? 2000 : 40
-    var ours = plainSwim()
-    ours.probesInOrder = true
+    let crashes = isFullRun ? 2000 : 40
+    var inOrderSettings = Settings.plainSwim
+    inOrderSettings.probesInOrder = true
     let table = Table()
     table.row("", "hosts", "expected", "measured", "most")
-    for hosts in isFull ? [16, 64] : [16] {
-      let swim = try SwimTests.periods(crashes, hosts: hosts, plainSwim())
-      let mean = 1.582
+    for hosts in isFullRun ? [16, 64] : [16] {
+      let swim = try Self.periodsToFirstProbe(crashes: crashes, hosts: hosts, settings: .plainSwim)
+      let expectedMean = 1.582
       // A geometric distribution of this mean has the variance mean · (mean - 1) = 0.92.
-      let allowed = 4 * (0.92 / Double(crashes)).squareRoot()
-      table.row("SWIM", "\(hosts)", short(mean), short(swim.mean), short(swim.maximum))
-      #expect(abs(swim.mean - mean) < allowed)
-      let walk = try SwimTests.periods(crashes, hosts: hosts, ours)
+      let swimStandardError = (0.92 / Double(crashes)).squareRoot()
+      table.row("SWIM", "\(hosts)", formatted(expectedMean), formatted(swim.mean), formatted(swim.maximum))
+      #expect(abs(swim.mean - expectedMean) < 4 * swimStandardError)
+
+      let inOrder = try Self.periodsToFirstProbe(crashes: crashes, hosts: hosts, settings: inOrderSettings)
       // It takes one or two periods, rarely three: a standard deviation of 0.5.
-      table.row("in order", "\(hosts)", "1.3", short(walk.mean), short(walk.maximum))
-      #expect(abs(walk.mean - 1.3) < 4 * 0.5 / Double(crashes).squareRoot())
-      #expect(walk.maximum <= 4)
+      let inOrderStandardError = 0.5 / Double(crashes).squareRoot()
+      table.row("in order", "\(hosts)", "1.3", formatted(inOrder.mean), formatted(inOrder.maximum))
+      #expect(abs(inOrder.mean - 1.3) < 4 * inOrderStandardError)
+      #expect(inOrder.maximum <= 4)
     }
   }
 
@@ -111,23 +79,27 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
   @Test func `a member sends two messages a period, at eight members and at a thousand`() throws {
     let table = Table()
     table.row("hosts", "expected", "measured", "bytes/s")
-    var bytes: [Double] = []
-    for hosts in isFull ? [8, 32, 128, 512, 1000] : [8, 128, 1000] {
-      var cluster = acquainted(hosts, Experiment(hosts: hosts).settings, quiet: .milliseconds(200))
-      let before = cluster.sent
-      let periods = isFull ? 100 : hosts > 500 ? 2 : 20
+    var byteRates: [Double] = []
+    for hosts in isFullRun ? [8, 32, 128, 512, 1000] : [8, 128, 1000] {
+      var cluster = Cluster.acquainted(hosts: hosts, warmUp: .milliseconds(200))
+      let sentBefore = cluster.sent
+      let quickPeriods = hosts > 500 ? 2 : 20
+      let periods = isFullRun ? 100 : quickPeriods
+
       cluster.run(for: Settings().period * periods)
       try cluster.check()
-      let shares = Double(hosts * periods)
-      let measured = Double(cluster.sent.datagrams - before.datagrams) / shares
-      bytes.append(Double(cluster.sent.bytes - before.bytes) / shares / Settings().period.inSeconds)
-      table.row("\(hosts)", "2", short(measured), short(bytes[bytes.count - 1]))
-      // Probes in progress at either end, and contacts with the seed while the first ones have no response.
-      #expect(abs(measured - 2) < 0.1)
+
+      let sent = cluster.sent - sentBefore
+      let nodePeriods = Double(hosts * periods)
+      let messagesPerPeriod = Double(sent.datagrams) / nodePeriods
+      let bytesPerSecond = Double(sent.bytes) / nodePeriods / Settings().period.inSeconds
+      byteRates.append(bytesPerSecond)
+      table.row("\(hosts)", "2", formatted(messagesPerPeriod), formatted(bytesPerSecond))
+      // The tolerance covers probes in progress at the start and the end, and early contacts with the seed.
+      #expect(abs(messagesPerPeriod - 2) < 0.1)
     }
     // The packets do not grow with the group either.
-    let (minimum, maximum) = (bytes.min() ?? 0, bytes.max() ?? 0)
-    #expect(maximum < minimum * 1.05)
+    #expect(byteRates.max()! < byteRates.min()! * 1.05)
   }
 
   /// Section 3.1: a probe of an active member fails with probability (1 - m^2)(1 - m^4)^k, if a packet arrives with
@@ -139,54 +111,63 @@ func short(_ value: Double) -> String { Distribution.formatted(value) }
     table.row("helpers", "loss", "expected", "measured", "bound", "deaths off", "deaths on")
     for (helpers, loss) in [(0, 0.05), (1, 0.1), (3, 0.2)] {
       let hosts = 32
-      let seconds = isFull ? 400 : 12
-      let off = try SwimTests.alarms(hosts, helpers, loss, seconds, isSuspecting: false)
-      let on = try SwimTests.alarms(hosts, helpers, loss, seconds, isSuspecting: true)
-      let arrives = 1 - loss
-      let isLost = { (packets: Double) in 1 - pow(arrives, packets) }
-      let expected = isLost(2) * pow(isLost(4), Double(helpers))
+      let seconds = isFullRun ? 400 : 12
+      let withoutSuspicion = try Self.falseAlarms(
+        hosts: hosts, helpers: helpers, loss: loss, seconds: seconds, usesSuspicion: false)
+      let withSuspicion = try Self.falseAlarms(
+        hosts: hosts, helpers: helpers, loss: loss, seconds: seconds, usesSuspicion: true)
+
+      let directPingFails = 1 - pow(1 - loss, 2)
+      let indirectPingFails = 1 - pow(1 - loss, 4)
+      let expected = directPingFails * pow(indirectPingFails, Double(helpers))
       let probes = Double(hosts * seconds) / Settings().period.inSeconds
-      let measured = Double(off.failed) / probes
+      let measured = Double(withoutSuspicion.failedProbes) / probes
       let bound = expected * M_E / (M_E - 1)
       table.row(
-        "\(helpers)", short(loss), short(expected), short(measured), short(bound), "\(off.deaths)", "\(on.deaths)")
+        "\(helpers)", formatted(loss), formatted(expected), formatted(measured), formatted(bound),
+        "\(withoutSuspicion.deaths)", "\(withSuspicion.deaths)")
+
       // Probes fail independently, so the count is binomial. A tenth allows for the packets that come instead.
-      let error = (expected / probes).squareRoot()
-      #expect(measured < expected + 4 * error)
-      #expect(measured > 0.9 * expected - 4 * error)
+      let standardError = (expected / probes).squareRoot()
+      #expect(measured < expected + 4 * standardError)
+      #expect(measured > 0.9 * expected - 4 * standardError)
       #expect(measured < bound)
-      // Every failed probe kills, unless its target already counts as dead by somebody's word.
-      #expect(off.deaths > off.failed / 2)
+      // Every failed probe causes a death, unless its target is already listed as dead.
+      #expect(withoutSuspicion.deaths > withoutSuspicion.failedProbes / 2)
       // Section 4.2: far fewer with suspicion, less than one in fifty, and here none at all.
-      #expect(on.deaths * 50 < off.deaths)
-      #expect(on.failed > 0)
+      #expect(withSuspicion.deaths * 50 < withoutSuspicion.deaths)
+      #expect(withSuspicion.failedProbes > 0)
     }
   }
 
-  private static func alarms(
-    _ hosts: Int, _ helpers: Int, _ loss: Double, _ seconds: Int, isSuspecting: Bool
-  ) throws -> (failed: Int, deaths: Int) {
-    var settings = plainSwim()
+  private static func falseAlarms(
+    hosts: Int, helpers: Int, loss: Double, seconds: Int, usesSuspicion: Bool
+  ) throws -> (failedProbes: Int, deaths: Int) {
+    var settings = Settings.plainSwim
     settings.helpers = helpers
-    if !isSuspecting {
+    if !usesSuspicion {
       settings.suspicionMinimum = .zero
       settings.suspicionMaximum = .zero
       settings.confirmations = 0
       settings.pingsBeforeDeath = 1
       settings.suspectPingInterval = .microseconds(1)
-      // Only nodes that found it themselves count: nobody is told but the accused.
+      // Turn off gossip, so that we count only the deaths that a node has detected itself.
       settings.rumourFactor = 0
       settings.pushes = []
     }
-    var conditions = NetworkConditions.lan
-    conditions.loss = loss
-    var cluster = acquainted(hosts, settings, conditions)
-    let failed = { (cluster: borrowing Cluster) in
-      (0..<hosts).reduce(0) { $0 + Int(cluster.status(of: $1).counters.failedProbes) }
-    }
-    let (before, deaths) = (failed(cluster), cluster.membershipLog.falseAlarms.deaths)
+    var cluster = Cluster.acquainted(hosts: hosts, settings: settings, conditions: .lan(loss: loss))
+    let failedBefore = failedProbes(in: cluster)
+    let deathsBefore = cluster.membershipLog.falseAlarms.deaths
     cluster.run(for: .seconds(seconds))
     try cluster.check()
-    return (failed(cluster) - before, cluster.membershipLog.falseAlarms.deaths - deaths)
+    return (
+      failedProbes: failedProbes(in: cluster) - failedBefore,
+      deaths: cluster.membershipLog.falseAlarms.deaths - deathsBefore
+    )
+  }
+
+  private static func failedProbes(in cluster: Cluster) -> Int {
+    let counts = cluster.hosts.indices.map { cluster.status(of: $0).counters.failedProbes }
+    return Int(counts.reduce(0, +))
   }
 }

@@ -1,168 +1,221 @@
-// Planted bugs of what is sent and when: sizes, responses to unverified peers, floods, deadlines.
+// Planted bugs in what a node sends and when: sizes, responses to unverified peers, floods, deadlines.
 
 import UnumCore
 import UnumSimulation
 
 enum DatagramBugs {
-  static let all: [PlantedBug] = ofDatagrams + ofTime
+  static let all: [PlantedBug] = trafficBugs + lifecycleBugs
 
-  private static let ofDatagrams: [PlantedBug] = [
-    PlantedBug("a datagram goes to port 0", .datagramSize, onlyIt: true) { bug in
-      bug.plant { _, effects in
-        guard effects.contains(where: \.isPublish) else { return effects }
-        return effects + [.send([UInt8](repeating: 0, count: 64), to: Host.address(inSlot: 0).with(port: 0))]
-      }
+  private static let firstHost = Host.address(inSlot: 0)
+
+  private static func zeros(_ count: Int) -> [UInt8] { Array(repeating: 0, count: count) }
+
+  private static let trafficBugs: [PlantedBug] = [
+    PlantedBug("a datagram goes to port 0", breaks: .datagramSize, noOtherRule: true) { bug in
+      bug.addAfterEachPublish([.send(zeros(64), to: firstHost.with(port: 0))])
     },
-    PlantedBug("the room for the encryption overhead is used", .datagramSize) { bug in
-      bug.plant { _, effects in
+    PlantedBug("the room for the encryption overhead is used", breaks: .datagramSize) { bug in
+      bug.changeEffects { _, effects in
         effects.map { effect in
           guard case .send(let bytes, let to) = effect else { return effect }
-          let room = Wire.maximumSize - bytes.count
-          return .send(bytes + [UInt8](repeating: 0, count: room), to: to)
-        }
-      }
-    },
-    PlantedBug("an unverified peer gets a full-length response", .noAmplification, under: [.lies], onlyIt: true) {
-      bug in
-      bug.plant { event, effects in
-        guard let unverifiedPeer = event.unverifiedPeer else { return effects }
-        return effects.map { effect in
-          guard case .send(let bytes, to: unverifiedPeer.address) = effect else { return effect }
-          let room = max(0, Wire.safePlainSize - bytes.count)
-          return .send(bytes + [UInt8](repeating: 0, count: room), to: unverifiedPeer.address)
+          return .send(bytes + zeros(Wire.maximumSize - bytes.count), to: to)
         }
       }
     },
     PlantedBug(
-      "what decryption rejects is read all the same", .encryptionHolds, under: [.lies, .partition, .writes],
-      for: .seconds(30),
-      isEncrypted: true, onlyIt: true
+      "an unverified peer gets a full-length response",
+      breaks: .noAmplification, noOtherRule: true, under: [.lies]
+    ) { bug in
+      bug.changeEffects { event, effects in
+        guard let source = event.source, !source.isHost else { return effects }
+        return effects.map { effect in
+          guard case .send(let bytes, let destination) = effect, destination == source else { return effect }
+          let room = max(0, Wire.safePlainSize - bytes.count)
+          return .send(bytes + zeros(room), to: source)
+        }
+      }
+    },
+    PlantedBug(
+      "what decryption rejects is read all the same",
+      breaks: .encryptionHolds, noOtherRule: true, under: [.lies, .partition, .writes], for: .seconds(30),
+      isEncrypted: true
     ) { bug in
       var cookies = SeenCookies()
+      // The message with the greatest stamp that any other host has sent.
       var newest: Message?
+      func remember(_ message: Message) {
+        if message.sender.address == PlantedBug.address { return }
+        if let newest, message.stamp <= newest.stamp { return }
+        newest = message
+      }
+
+      // The buggy host reads each rejected datagram as gossip with that stamp.
       bug.event = { host, event in
-        if let message = event.message?.message, message.sender.address != Host.address(inSlot: PlantedBug.place),
-          newest.map({ $0.stamp < message.stamp }) ?? true
-        {
-          newest = message
-        }
-        guard host == PlantedBug.place, var forged = newest else { return event }
-        forged.sender.cookie = cookies.cookie(of: forged.sender.address, after: event)
+        if let message = event.message { remember(message) }
+        guard host == PlantedBug.host, var forged = newest else { return event }
+        cookies.observe(event)
+        forged.sender.cookie = cookies[forged.sender.address]
         guard case .datagramDropped = event, forged.sender.cookie != 0 else { return event }
-        (forged.body, forged.rumours, forged.nonce, forged.paddedSize) = (.gossip, [], 0, 0)
-        return .received(Wire.encode(forged, cluster: Hash.of(Settings().cluster)), from: forged.sender.address)
+        forged.body = .gossip
+        forged.rumours = []
+        forged.nonce = 0
+        forged.paddedSize = 0
+        return .received(Wire.encode(forged, cluster: defaultClusterHash), from: forged.sender.address)
       }
     },
     PlantedBug(
-      "any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true
-    ) {
-      bug in
-      bug.plant { event, effects in
-        let reported = event.message?.message.rumours.map(\.address).filter { Host.slot(of: $0) == nil } ?? []
-        return effects + reported.map { .notify(.member($0, http: $0), .initial, .unknown) }
+      "any node that is mentioned gets the value at once",
+      breaks: .reachedBeforeUsed, noOtherRule: true, under: [.forgeries]
+    ) { bug in
+      bug.changeEffects { event, effects in
+        guard let message = event.message else { return effects }
+        let outsiders = message.rumours.map(\.address).filter { !$0.isHost }
+        return effects + outsiders.map { .notify(.member($0, http: $0), .initial, .unknown) }
       }
     },
-    PlantedBug("the address that an unverified peer claims gets a ping each time", .reachedBeforeUsed, under: [.flood])
-    {
-      bug in
+    PlantedBug(
+      "the address that an unverified peer claims gets a ping each time",
+      breaks: .reachedBeforeUsed, under: [.flood]
+    ) { bug in
       bug.effects = { _, event, effects in
-        guard let (message, from) = event.message, message.sender.address != from,
-          Host.slot(of: message.sender.address) == nil
-        else { return effects }
-        return effects + [.send([UInt8](repeating: 0, count: 90), to: message.sender.address)]
+        guard let claimed = event.message?.sender.address else { return effects }
+        guard claimed != event.source, !claimed.isHost else { return effects }
+        return effects + [.send(zeros(90), to: claimed)]
       }
     },
-    PlantedBug("pushes go on for a second without a limit", .trafficIsBounded, onlyIt: true) { bug in
-      var began: [Int: Instant] = [:]
-      var now = Instant(microseconds: 0)
-      bug.clock = { host, clock in
-        if host == PlantedBug.place { now = clock.monotonic }
-        return clock
+    PlantedBug("pushes go on for a second without a limit", breaks: .trafficIsBounded, noOtherRule: true) { bug in
+      let clocks = bug.observeClocks()
+      var firstPublish: Instant?
+      func isPushing() -> Bool {
+        guard let firstPublish else { return false }
+        return clocks[PlantedBug.host] - firstPublish < .seconds(1)
       }
-      bug.plant { _, effects in
-        if effects.contains(where: \.isPublish), began[0] == nil { began[0] = now }
-        guard let start = began[0], now - start < .seconds(1) else { return effects }
-        let peer = Host.address(inSlot: 0)
-        return effects + Array(repeating: .send([UInt8](repeating: 0, count: 64), to: peer), count: 8)
+
+      // While it pushes, the node wakes every 2 ms and sends eight datagrams.
+      bug.changeEffects { _, effects in
+        if firstPublish == nil, effects.contains(where: \.isPublish) { firstPublish = clocks[PlantedBug.host] }
+        guard isPushing() else { return effects }
+        return effects + Array(repeating: .send(zeros(64), to: firstHost), count: 8)
       }
       bug.deadline = { host, deadline in
-        guard host == PlantedBug.place, let start = began[0], now - start < .seconds(1) else { return deadline }
-        return min(deadline, now + .milliseconds(2))
+        guard host == PlantedBug.host, isPushing() else { return deadline }
+        return min(deadline, clocks[host] + .milliseconds(2))
       }
     },
-    PlantedBug("every member pings the first one, 400 times a second", .loadIsBounded, onlyIt: true) { bug in
-      bug.chatter(every: .microseconds(2500), kind: .ping(target: Host.address(inSlot: 0)), until: .seconds(8))
+    PlantedBug(
+      "every member pings the first one, 400 times a second",
+      breaks: .loadIsBounded, noOtherRule: true
+    ) { bug in
+      bug.sendToFirstHost(.ping(target: firstHost), every: .microseconds(2500), untilAge: .seconds(8))
     },
-    PlantedBug("gossip never falls silent", .stormsEnd, onlyIt: true) { bug in
-      bug.chatter(every: .milliseconds(100), kind: .gossip, until: .seconds(1000))
+    PlantedBug("gossip never falls silent", breaks: .stormsEnd, noOtherRule: true) { bug in
+      bug.sendToFirstHost(.gossip, every: .milliseconds(100), untilAge: .seconds(1000))
     },
-    PlantedBug("each change writes a line for each of 300 entries", .effectsAreBounded, onlyIt: true) { bug in
-      bug.plant { _, effects in
-        let lines = effects.contains(where: \.isPublish) ? 300 : 0
-        return effects + Array(repeating: .report(.note(.sizeTooSmall(size: 1))), count: lines)
-      }
+    PlantedBug(
+      "each change writes a line for each of 300 entries",
+      breaks: .effectsAreBounded, noOtherRule: true
+    ) { bug in
+      let logLine = Effect.report(.note(.sizeTooSmall(size: 1)))
+      bug.addAfterEachPublish(Array(repeating: logLine, count: 300))
     },
   ]
 
-  private static let ofTime: [PlantedBug] = [
-    PlantedBug("a timer is not set again for thirty rounds", .deadlineMovesOn, onlyIt: true) { bug in
+  private static let lifecycleBugs: [PlantedBug] = [
+    PlantedBug("a timer is not set again for thirty rounds", breaks: .deadlineMovesOn, noOtherRule: true) { bug in
       var calls = 0
       bug.deadline = { host, deadline in
-        guard host == PlantedBug.place else { return deadline }
+        guard host == PlantedBug.host else { return deadline }
         calls += 1
-        return (200..<260).contains(calls) ? Instant(microseconds: 0) : deadline
+        // The simulation reads the deadline twice in each step.
+        let isStuck = (200..<260).contains(calls)
+        return isStuck ? Instant(microseconds: 0) : deadline
       }
     },
-    PlantedBug("readiness is reported again with every change", .lifeIsOrdered, onlyIt: true) { bug in
-      bug.plant { _, effects in
-        effects + (effects.contains(where: \.isPublish) ? [.report(.ready(.alone))] : [])
+    PlantedBug("readiness is reported again with every change", breaks: .lifeIsOrdered, noOtherRule: true) { bug in
+      bug.addAfterEachPublish([.report(.ready(.alone))])
+    },
+    PlantedBug("the node stops without being asked", breaks: .lifeIsOrdered) { bug in
+      bug.changeEffects { event, effects in
+        guard event == .timePassed else { return effects }
+        return effects + [.left(confirmed: 0)]
       }
     },
-    PlantedBug("the node stops without being asked", .lifeIsOrdered) { bug in
-      bug.plant { event, effects in event == .timePassed ? effects + [.left(confirmed: 0)] : effects }
+    PlantedBug("a node that works never says that it is ready", breaks: .readyInTheEnd, noOtherRule: true) { bug in
+      bug.changeStatus { $0.state.waitReason = .starting }
     },
-    PlantedBug("a node that works never says that it is ready", .readyInTheEnd, onlyIt: true) { bug in
-      bug.status = { host, status in
-        var status = status
-        if host == PlantedBug.place { status.state.waitReason = .starting }
-        return status
+    PlantedBug("only a ready peer makes a node ready, and there is none", breaks: .readyInTheEnd) { bug in
+      bug.changeSettings { settings in
+        settings.joinTimeout = .seconds(3600)
+        settings.lookUpTimeout = .seconds(3600)
+      }
+      bug.changeReceivedMessages { $0.sender.isAuthoritative = false }
+    },
+    PlantedBug("a leave never ends", breaks: .leaveEnds, noOtherRule: true) { bug in
+      bug.mapEffectsOnAllHosts { effect in
+        if case .left = effect { return nil }
+        return effect
       }
     },
-    PlantedBug("only a ready peer makes a node ready, and there is none", .readyInTheEnd) { bug in
-      bug.settings = { host, settings in
-        var settings = settings
-        if host == PlantedBug.place {
-          (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600))
-        }
-        return settings
-      }
-      bug.plant(hearing: { event in event.rewritten { $0.sender.isAuthoritative = false } })
-    },
-    PlantedBug("a leave never ends", .leaveEnds, onlyIt: true) { bug in
-      bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }
-    },
-    PlantedBug("a leave is not announced", .goodbyeIsHeard, onlyIt: true) { bug in
-      var isLeaving: Set<Int> = []
+    PlantedBug("a leave is not announced", breaks: .goodbyeIsHeard, noOtherRule: true) { bug in
+      var leavingHosts: Set<Int> = []
       bug.effects = { host, event, effects in
-        if event == .leaveRequested { isLeaving.insert(host) }
-        return isLeaving.contains(host) ? effects.filter { !$0.isSend } : effects
-      }
-    },
-    PlantedBug("a node closes its ports before it announces that it leaves", .goodbyeIsHeard, onlyIt: true) { bug in
-      var (now, closed) = ([Int: Instant](), [Int: Instant]())
-      bug.closesBeforeLeaving = { _ in true }
-      bug.clock = { host, clock in
-        now[host] = clock.monotonic
-        return clock
-      }
-      bug.effects = { host, event, effects in
-        if event == .leaveRequested { closed[host] = now[host] }
-        guard let since = closed[host], let time = now[host], time - since < .milliseconds(200) else { return effects }
+        if event == .leaveRequested { leavingHosts.insert(host) }
+        guard leavingHosts.contains(host) else { return effects }
         return effects.filter { !$0.isSend }
       }
     },
-    PlantedBug("a write is missing in what a node records", .replaysAreExact, onlyIt: true) { bug in
-      bug.record = { _, event in if case .writeRequested = event { nil } else { event } }
+    PlantedBug(
+      "a node closes its ports before it announces that it leaves",
+      breaks: .goodbyeIsHeard, noOtherRule: true
+    ) { bug in
+      let clocks = bug.observeClocks()
+      var closeTimes: [Int: Instant] = [:]
+      bug.closesBeforeLeaving = { _ in true }
+      bug.effects = { host, event, effects in
+        if event == .leaveRequested { closeTimes[host] = clocks[host] }
+        guard let closeTime = closeTimes[host], clocks[host] - closeTime < .milliseconds(200) else { return effects }
+        return effects.filter { !$0.isSend }
+      }
+    },
+    PlantedBug("a write is missing in what a node records", breaks: .replaysAreExact, noOtherRule: true) { bug in
+      bug.record = { _, event in
+        if case .writeRequested = event { return nil }
+        return event
+      }
     },
   ]
+}
+
+extension Mutation {
+  /// Makes all other hosts send this to host 0 repeatedly, from the age of three seconds. The datagram is truncated, so
+  /// only the amount of traffic does harm.
+  fileprivate mutating func sendToFirstHost(_ body: Message.Body, every interval: Duration, untilAge age: Duration) {
+    struct Ticker {
+      var now: Instant
+      var next: Instant
+      let end: Instant
+    }
+    var tickers: [Int: Ticker] = [:]
+    let sender = Message.Sender(address: Host.address(inSlot: 1), incarnation: 1)
+    let message = Message(sender: sender, stamp: .initial, digest: 0, body: body)
+    let bytes = Array(Wire.encode(message, cluster: defaultClusterHash).dropLast())
+
+    clock = { host, clock in
+      let now = clock.monotonic
+      if tickers[host] == nil { tickers[host] = Ticker(now: now, next: now + .seconds(3), end: now + age) }
+      tickers[host]?.now = now
+      return clock
+    }
+    deadline = { host, deadline in
+      guard let ticker = tickers[host] else { return deadline }
+      return min(deadline, ticker.next)
+    }
+    effects = { host, _, effects in
+      guard let ticker = tickers[host], ticker.next <= ticker.now else { return effects }
+      let isFinished = ticker.now >= ticker.end
+      tickers[host]?.next = isFinished ? .distantFuture : ticker.now + interval
+      guard host != 0 else { return effects }
+      return effects + [.send(bytes, to: Host.address(inSlot: 0))]
+    }
+  }
 }

@@ -5,81 +5,96 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-/// What became of one planted bug.
+/// The result of searching for seeds with which a bug breaks its rule.
 private struct Finding: Sendable {
-  var plant: PlantedBug
-  /// The number of seeds it took from each starting point; nil if the rule did not find it.
-  var seeds: [Int?] = []
-  /// What other rules said before it did.
-  var others: [String] = []
-  /// The runs in which the rule found it.
-  var caught: [Trial] = []
-  /// What other rules found without this one; nothing, if only this rule may find the bug.
-  var withoutTheRule: [String] = []
+  /// Three independent searches start at these seeds.
+  private static let firstSeeds: [UInt64] = [1, 1001, 2001]
+  private static let maximumAttempts: UInt64 = 60
 
-  var median: Int? {
-    let known = seeds.compactMap { $0 }
-    return known.count == seeds.count ? known.sorted()[known.count / 2] : nil
+  let bug: PlantedBug
+  /// How many seeds each successful search took.
+  private(set) var attempts: [UInt64] = []
+  /// The trial with which each successful search ended.
+  private(set) var failingTrials: [Trial] = []
+  /// The violations of other rules during the searches.
+  private(set) var otherViolations: [String] = []
+  /// What the first failing trial breaks when the bug's rule is ignored. Checked only for `breaksNoOtherRule`.
+  private(set) var violationWithoutRule: ViolationError?
+
+  init(searchingFor bug: PlantedBug) {
+    self.bug = bug
+    for firstSeed in Self.firstSeeds {
+      guard let trial = search(from: firstSeed) else { break }
+      attempts.append(trial.seed - firstSeed + 1)
+      failingTrials.append(trial)
+    }
+    if bug.breaksNoOtherRule, let trial = failingTrials.first {
+      // Ignore `stormsEnd` too, because nodes that never agree also never stop sending.
+      violationWithoutRule = trial.run(mutation: bug.makeMutation(), ignoring: [bug.rule, .stormsEnd]).violation
+    }
+  }
+
+  /// Nil unless all searches succeeded.
+  var medianAttempts: UInt64? {
+    guard attempts.count == Self.firstSeeds.count else { return nil }
+    return attempts.sorted()[attempts.count / 2]
+  }
+
+  private mutating func search(from firstSeed: UInt64) -> Trial? {
+    for seed in firstSeed..<firstSeed + Self.maximumAttempts {
+      let trial = bug.trial(seed)
+      guard let violation = trial.run(mutation: bug.makeMutation()).violation else { continue }
+      if violation.rule == bug.rule { return trial }
+      otherViolations.append("seed \(seed): \(violation)")
+    }
+    return nil
   }
 }
 
 @Suite(.long, .simulationThreads) struct PlantedBugTests {
-  /// The first seeds of three searches, and how many seeds each may take.
-  private static let starts: [UInt64] = [1, 1001, 2001]
-  private static let cap = 60
-
-  private static func look(for plant: PlantedBug) -> Finding {
-    var finding = Finding(plant: plant)
-    for start in starts {
-      let seed = (0..<UInt64(cap)).first { offset in
-        let trial = plant.trial(start + offset)
-        let found = trial.run(mutation: plant.make()).violation
-        if let found, found.rule != plant.rule { finding.others.append("seed \(trial.seed): \(found)") }
-        return found?.rule == plant.rule
-      }
-      finding.seeds.append(seed.map { Int($0) + 1 })
-      guard let seed else { return finding }
-      let trial = plant.trial(start + seed)
-      finding.caught.append(trial)
-      if plant.isFoundByNoOther, start == starts[0] {
-        // Nodes that never agree also never stop talking.
-        let other = trial.run(mutation: plant.make(), ignoring: [plant.rule, .stormsEnd]).violation
-        if let other { finding.withoutTheRule.append("seed \(trial.seed): \(other)") }
-      }
-    }
-    return finding
-  }
-
   @Test func `each planted bug is found by its rule, and the same seeds without it break nothing`() async {
-    let findings = await Parallel.map(PlantedBug.all) { PlantedBugTests.look(for: $0) }
-    print(PlantedBugTests.table(of: findings))
+    let findings = await Parallel.map(PlantedBug.all) { Finding(searchingFor: $0) }
+
+    print(table(of: findings))
     for finding in findings {
-      let name = "\(finding.plant.name) (\(finding.plant.rule))"
-      #expect(finding.median != nil, "\(name): found after \(finding.seeds), otherwise \(finding.others)")
-      #expect(finding.withoutTheRule.isEmpty, "\(name)")
+      let name = "\(finding.bug.name) (\(finding.bug.rule))"
+      let details = "found after \(finding.attempts) seeds; other violations: \(finding.otherViolations)"
+      #expect(finding.medianAttempts != nil, "\(name): \(details)")
+      #expect(finding.violationWithoutRule == nil, "\(name): \(details)")
     }
-    // Many bugs show in the same run, so each run is done once without any bug.
-    let runs = Dictionary(grouping: findings.flatMap(\.caught), by: { "\($0.seed) \($0.kinds) \($0.faults)" })
-    let innocent = await Parallel.map(runs.values.compactMap(\.first)) { trial in
-      trial.run().violation.map { "seed \(trial.seed) of \(trial.kinds): \($0)" }
-    }
-    #expect(innocent.compactMap { $0 }.isEmpty)
+    await expectPassWithoutBugs(findings.flatMap(\.failingTrials))
   }
 
-  private static func table(of findings: [Finding]) -> String {
-    let rows = findings.map { finding in
-      let median = finding.median.map(String.init) ?? "not found"
-      let rule = finding.plant.rule.rawValue + (finding.plant.isFoundByNoOther ? "" : ", not alone")
-      return "| \(finding.plant.name) | \(rule) | \(median) |"
+  private func expectPassWithoutBugs(_ trials: [Trial]) async {
+    // Many bugs show in the same trial, which needs to run only once.
+    let groups = Dictionary(grouping: trials) { "\($0.seed) \($0.kinds) \($0.faults)" }
+    let distinctTrials = groups.values.compactMap(\.first)
+    let violations = await Parallel.map(distinctTrials) { $0.run().violation }
+    for (trial, violation) in zip(distinctTrials, violations) {
+      #expect(violation == nil, "seed \(trial.seed) of \(trial.kinds)")
     }
-    return (["| planted bug | found by | seeds (median) |", "|---|---|---|"] + rows).joined(separator: "\n")
   }
 
-  @Test func `there are thirty bugs and more, and for each rule one that no other rule finds`() {
-    #expect(PlantedBug.all.count >= 30)
-    #expect(Set(PlantedBug.all.map(\.name)).count == PlantedBug.all.count)
+  private func table(of findings: [Finding]) -> String {
+    var lines = ["| planted bug | found by | seeds (median) |", "|---|---|---|"]
+    for finding in findings {
+      let median = finding.medianAttempts?.description ?? "not found"
+      let remark = finding.bug.breaksNoOtherRule ? "" : ", not alone"
+      lines.append("| \(finding.bug.name) | \(finding.bug.rule.rawValue)\(remark) | \(median) |")
+    }
+    return lines.joined(separator: "\n")
+  }
+
+  @Test func `there are at least thirty bugs, with distinct names`() {
+    let names = PlantedBug.all.map(\.name)
+    #expect(names.count >= 30)
+    #expect(Set(names).count == names.count)
+  }
+
+  @Test func `each rule has a bug that no other rule finds`() {
+    let coveredRules = PlantedBug.all.filter(\.breaksNoOtherRule).map(\.rule)
     for rule in ViolationError.Rule.allCases {
-      #expect(PlantedBug.all.contains { $0.rule == rule && $0.isFoundByNoOther }, "\(rule)")
+      #expect(coveredRules.contains(rule))
     }
   }
 }

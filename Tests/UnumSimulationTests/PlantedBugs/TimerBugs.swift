@@ -5,79 +5,94 @@ import UnumSimulation
 
 enum TimerBugs {
   static let all: [PlantedBug] = [
-    PlantedBug("the time left is rounded down", .timersAreNeverEarly, under: [.timedWrites], onlyIt: true) { bug in
-      bug.event = { _, event in event.rewritten { $0.timeLeft = $0.timeLeft.map { $0 - .milliseconds(1) } } }
+    PlantedBug(
+      "the time left is rounded down",
+      breaks: .timersAreNeverEarly, noOtherRule: true, under: [.timedWrites]
+    ) { bug in
+      bug.changeReceivedMessagesOnAllHosts { $0.timeLeft? -= .milliseconds(1) }
     },
     PlantedBug(
-      "timers count by the wall clock", .timersAreNeverEarly, under: [.timedWrites, .clockJump], for: .seconds(30)
-    ) {
-      bug in
-      var last: [Int: Now] = [:]
+      "timers count by the wall clock",
+      breaks: .timersAreNeverEarly, under: [.timedWrites, .clockJump], for: .seconds(30)
+    ) { bug in
+      let minuteInMicroseconds: UInt64 = 60_000_000
+      var lastReadings: [Int: Now] = [:]
       var skipped: [Int: Duration] = [:]
       bug.clock = { host, now in
-        // Half a second of each step forward is enough, and too little for anything else to go wrong.
-        if let last = last[host], now.wall > last.wall + 60_000_000 {
+        // When the wall clock jumps forward, the monotonic clock skips half a second. That is enough to end a timer
+        // early, and too little to break anything else.
+        if let last = lastReadings[host], now.wall > last.wall + minuteInMicroseconds {
           skipped[host, default: .zero] += .milliseconds(500)
         }
-        last[host] = now
+        lastReadings[host] = now
         return Now(monotonic: now.monotonic + skipped[host, default: .zero], wall: now.wall)
       }
       bug.deadline = { host, deadline in deadline - skipped[host, default: .zero] }
     },
-    PlantedBug("the time left is taken from anyone", .timersAreNeverEarly, under: [.timedWrites, .lies]) { bug in
-      var seen = SeenCookies()
-      bug.plant(hearing: { event in
-        guard let message = event.message?.message else { return event }
-        let cookie = seen.cookie(of: message.sender.address, after: event)
-        guard event.unverifiedPeer != nil, message.stamp.timer != nil, message.stamp.generation < 1000 else {
-          return event
-        }
+    PlantedBug(
+      "the time left is taken from anyone",
+      breaks: .timersAreNeverEarly, under: [.timedWrites, .lies]
+    ) { bug in
+      var cookies = SeenCookies()
+      bug.changeEvents { event in
+        cookies.observe(event)
+        guard let message = event.message, let source = event.source, !source.isHost else { return event }
+        let hasPlausibleGeneration = message.stamp.generation < 1000
+        guard message.stamp.timer != nil, hasPlausibleGeneration else { return event }
         return event.rewritten(from: message.sender.address) { message in
-          message.sender.cookie = cookie
+          message.sender.cookie = cookies[message.sender.address]
           message.sender.incarnation = 1
           message.body = .gossip
           message.rumours = []
         }
-      })
-    },
-    PlantedBug("a node wakes up late while a timer runs", .timersEndOnTime, under: [.timedWrites], onlyIt: true) {
-      bug in
-      var isTimed: [Int: Bool] = [:]
-      bug.effects = { host, _, effects in
-        for case .publish(let stamp) in effects { isTimed[host] = stamp.timer != nil }
-        return effects
       }
-      bug.deadline = { host, deadline in isTimed[host] == true ? deadline + .milliseconds(5) : deadline }
-    },
-    PlantedBug("the whole duration is sent as the time left", .timeLeftIsTrue, under: [.timedWrites], onlyIt: true) {
-      bug in
-      bug.plant { _, effects in effects.rewritten { message, _ in message.timeLeft = nil } }
     },
     PlantedBug(
-      "a restarted node ignores the time that members have left", .timeLeftIsTrue, under: [.timedWrites, .crash]
-    ) {
-      bug in
-      bug.event = { _, event in event.rewritten { $0.timeLeft = nil } }
-    },
-    PlantedBug("a write on top takes the generation of the end", .endsUndoNoWrite, under: [.timedWrites], onlyIt: true)
-    {
-      bug in
-      var held = Stamp.initial
-      bug.plant { _, effects in
-        defer { for case .publish(let stamp) in effects { held = stamp } }
-        return effects.map { effect in
-          guard case .complete(let request, .done(var stamp, let reason)) = effect,
-            stamp.generation == held.generation + 2
-          else {
-            return effect
-          }
-          stamp.generation -= 1
-          return .complete(request, .done(stamp, notForced: reason))
-        }
+      "a node wakes up late while a timer runs",
+      breaks: .timersEndOnTime, noOtherRule: true, under: [.timedWrites]
+    ) { bug in
+      var hasTimer: [Int: Bool] = [:]
+      bug.effects = { host, _, effects in
+        for case .publish(let stamp) in effects { hasTimer[host] = stamp.timer != nil }
+        return effects
+      }
+      bug.deadline = { host, deadline in
+        guard hasTimer[host] == true else { return deadline }
+        return deadline + .milliseconds(5)
       }
     },
-    PlantedBug("an end is reported as a lost write", .endsAreNoCollisions, under: [.timedWrites], onlyIt: true) { bug in
-      bug.plant { _, effects in
+    PlantedBug(
+      "the whole duration is sent as the time left",
+      breaks: .timeLeftIsTrue, noOtherRule: true, under: [.timedWrites]
+    ) { bug in
+      // Without a time left, the encoder sends the timer's duration.
+      bug.changeSentMessages { $0.timeLeft = nil }
+    },
+    PlantedBug(
+      "a restarted node ignores the time that members have left",
+      breaks: .timeLeftIsTrue, under: [.timedWrites, .crash]
+    ) { bug in
+      bug.changeReceivedMessagesOnAllHosts { $0.timeLeft = nil }
+    },
+    PlantedBug(
+      "a write on top takes the generation of the end",
+      breaks: .endsUndoNoWrite, noOtherRule: true, under: [.timedWrites]
+    ) { bug in
+      var held = Stamp.initial
+      bug.changeEffects { _, effects in
+        // A write on top of a timed write skips one generation, which is reserved for the timer's end.
+        let changed = effects.changingResultStamps { stamp in
+          if stamp.generation == held.generation + 2 { stamp.generation -= 1 }
+        }
+        for case .publish(let stamp) in effects { held = stamp }
+        return changed
+      }
+    },
+    PlantedBug(
+      "an end is reported as a lost write",
+      breaks: .endsAreNoCollisions, noOtherRule: true, under: [.timedWrites]
+    ) { bug in
+      bug.changeEffects { _, effects in
         effects.map { effect in
           guard case .report(.timerEnded(let stamp)) = effect, let end = stamp.end else { return effect }
           return .report(.writeOverwritten(stamp, by: end))
@@ -85,23 +100,21 @@ enum TimerBugs {
       }
     },
     PlantedBug(
-      "a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition], onlyIt: true
+      "a forced write is a plain one",
+      breaks: .forcedWritesWin, noOtherRule: true, under: [.forcedWrites, .writes, .partition]
     ) { bug in
-      bug.plant(hearing: { event in
-        if case .writeRequested(let change, let request, true) = event {
-          .writeRequested(change, request)
-        } else {
-          event
-        }
-      })
+      bug.changeEvents { event in
+        guard case .writeRequested(let change, let request, isForced: true) = event else { return event }
+        return .writeRequested(change, request)
+      }
     },
-    PlantedBug("0 follows by default", .resultsAreTrue, under: [.timedWrites]) { bug in
-      bug.plant(hearing: { event in
-        guard case .writeRequested(.setTimed(let value, let duration, nil), let request, _) = event else {
+    PlantedBug("0 follows by default", breaks: .resultsAreTrue, under: [.timedWrites]) { bug in
+      bug.changeEvents { event in
+        guard case .writeRequested(.setTimed(let value, let duration, then: nil), let request, _) = event else {
           return event
         }
         return .writeRequested(.setTimed(value, for: duration, then: 0), request)
-      })
+      }
     },
   ]
 }

@@ -1,4 +1,4 @@
-// Hosts behind port mappings, and processes that advertise another's address: what still holds with them.
+// Nodes behind NAT, and nodes that advertise another node's address.
 
 import Testing
 import UnumCore
@@ -6,38 +6,48 @@ import UnumSimulation
 
 @Suite(.simulationThreads) struct AddressKindTests {
   @Test(arguments: PortMapping.allCases)
-  func `a node whose datagrams come from elsewhere is a member like any other`(mapping: PortMapping) {
+  func `a node behind a port mapping is a member like any other`(mapping: PortMapping) throws {
+    let mappedHost = 2
     var cluster = Cluster(seed: 3)
-    for host in 0..<4 { cluster.addHost(seeds: host == 0 ? [] : [[0]]) }
-    cluster.perform(.map(FaultID(1), 2, mapping))
-    for host in 0..<4 { cluster.perform(.start(host)) }
-    #expect(cluster.settle(within: .seconds(10)) != nil, "\(cluster.violation.map { "\($0)" } ?? "")")
+    cluster.addHosts(4)
+    cluster.perform(.map(FaultID(1), mappedHost, mapping))
+
+    cluster.startProcesses(on: 0..<4)
+    try cluster.requireConvergence(within: .seconds(10))
     cluster.run(for: .seconds(60))
     #expect(cluster.membershipLog.falseAlarms.suspicions == 0)
-    cluster.perform(.set(2, 7))
+
+    cluster.write(7, on: mappedHost)
     cluster.run(for: .seconds(1))
-    #expect((0..<4).allSatisfy { cluster.stamp(of: $0).value == 7 })
+    #expect(cluster.values == [7, 7, 7, 7])
+
     QuiescenceCheck.run(on: &cluster)
-    #expect(cluster.violation == nil, "\(cluster.violation.map { "\($0)" } ?? "")")
+    try cluster.check()
   }
 
-  /// For every seed, whether or not the other has started.
   @Test(arguments: [1, 2, 3] as [UInt64])
-  func `a node that advertises another's address is no member, and does no harm`(seed: UInt64) {
+  func `a node that advertises a member's address is not admitted, and does no harm`(seed: UInt64) throws {
+    let members = 0..<3
+    let impostor = 3
     var cluster = Cluster(seed: seed)
-    for host in 0..<4 { cluster.addHost(seeds: host == 0 ? [] : [[0]]) }
-    for host in 0..<3 { cluster.perform(.start(host)) }
+    cluster.addHosts(4)
+    cluster.startProcesses(on: members)
     cluster.settle(within: .seconds(10))
-    cluster.perform(.advertise(3, as: 1))
-    cluster.perform(.start(3))
+
+    cluster.perform(.advertise(impostor, as: 1))
+    cluster.perform(.start(impostor))
     cluster.run(for: .seconds(30))
-    #expect((0..<3).allSatisfy { cluster.activeMembers(of: $0) == 3 })
-    #expect(cluster.membershipLog.changes.allSatisfy { $0.observer == 3 || $0.to == .alive })
-    cluster.perform(.crash(3))
-    cluster.perform(.advertise(3, as: nil))
-    cluster.perform(.start(3))
-    #expect(cluster.settle(within: .seconds(10)) != nil, "\(cluster.violation.map { "\($0)" } ?? "")")
+
+    #expect(members.allSatisfy { cluster.activeMembers(of: $0) == 3 })
+    let changesOnMembers = cluster.membershipLog.changes.filter { $0.observer != impostor }
+    #expect(changesOnMembers.allSatisfy { $0.to == .alive })
+
+    // With its own address, the node joins.
+    cluster.perform(.crash(impostor))
+    cluster.perform(.advertise(impostor, as: nil))
+    cluster.perform(.start(impostor))
+    try cluster.requireConvergence(within: .seconds(10))
     QuiescenceCheck.run(on: &cluster)
-    #expect(cluster.violation == nil, "\(cluster.violation.map { "\($0)" } ?? "")")
+    try cluster.check()
   }
 }

@@ -5,106 +5,122 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.ownThreads) struct EncryptedClusterTests {
-  private static func ring(_ keys: UInt64..., mode: EncryptionMode = .require) throws -> KeyRing<SimulatedKey> {
+  private static let hostsUnderLoad = 20
+
+  private func ring(keys: UInt64..., mode: EncryptionMode = .require) throws -> KeyRing<SimulatedKey> {
     try #require(KeyRing(keys.map { SimulatedKey($0) }, mode: mode))
   }
 
-  /// Twenty nodes with this ring and 50 writes a second, for some seconds.
-  private static func cluster(seed: UInt64, _ first: KeyRing<SimulatedKey>, loss: Double) -> Cluster {
-    var configuration = ClusterConfiguration(seed: seed, hosts: 20)
-    configuration.keys = first
+  /// A fixed permutation of the hosts' numbers, so that hosts do not act in the order of their addresses.
+  private func scattered(_ number: Int) -> Int { (number * 7) % Self.hostsUnderLoad }
+
+  /// A cluster that will get 50 writes a second, from second 2 to second 16.
+  private func clusterUnderLoad(keys: KeyRing<SimulatedKey>, loss: Double) -> Cluster {
+    var configuration = ClusterConfiguration(seed: 1, hosts: Self.hostsUnderLoad)
+    configuration.keys = keys
     configuration.conditions.loss = loss
     var cluster = Cluster(configuration)
+    let start = cluster.time + .seconds(2)
     for write in 0..<700 {
-      cluster.schedule(.set(write * 7 % 20, Int64(write)), at: cluster.time + .milliseconds(2000 + 20 * write))
+      cluster.schedule(.set(scattered(write), Int64(write)), at: start + .milliseconds(20 * write))
     }
     return cluster
   }
 
-  private static func refused(_ cluster: Cluster, as reasons: DropReason...) -> UInt64 {
-    cluster.running.map { host in
+  /// How many datagrams the running nodes have dropped for these reasons; by default, for any reason of encryption.
+  private func drops(in cluster: Cluster, for reasons: [DropReason] = [.encrypted, .unencrypted, .forged, .replayed])
+    -> UInt64
+  {
+    var total: UInt64 = 0
+    for host in cluster.running {
       let counters = cluster.status(of: host).counters
-      return reasons.reduce(0) { $0 + counters.dropCount($1) }
-    }.reduce(0, +)
+      for reason in reasons { total += counters.dropCount(reason) }
+    }
+    return total
+  }
+
+  private func restart(_ host: Int, in cluster: inout Cluster, mode: EncryptionMode) throws {
+    cluster.perform(.leave(host))
+    cluster.run(for: .seconds(2))
+    cluster.setKeys(host, with: try ring(keys: 1, mode: mode))
+    cluster.perform(.start(host))
+    cluster.run(for: .seconds(2))
   }
 
   /// From plain datagrams to the first key, and on to the second. Each node takes each step at its own time.
-  @Test(arguments: [0, 0.05]) func `a rotation under load drops no honest datagram, and accuses nobody`(loss: Double)
-    throws
-  {
-    let steps = [
-      try Self.ring(1, mode: .prefer), try Self.ring(1), try Self.ring(1, 2), try Self.ring(2, 1), try Self.ring(2),
-    ]
-    var cluster = Self.cluster(seed: 1, try Self.ring(1, mode: .accept), loss: loss)
+  @Test(arguments: [0, 0.05])
+  func `a key rotation under load drops no datagram, and accuses nobody`(loss: Double) throws {
+    let steps = try [ring(keys: 1, mode: .prefer), ring(keys: 1), ring(keys: 1, 2), ring(keys: 2, 1), ring(keys: 2)]
+    var cluster = clusterUnderLoad(keys: try ring(keys: 1, mode: .accept), loss: loss)
     for (number, ring) in steps.enumerated() {
-      for host in 0..<20 {
-        let wait = Duration.milliseconds(2000 + 2500 * number + host * 7 % 20 * 120)
-        cluster.schedule(.rekey(host, ring), at: cluster.time + wait)
+      let stepStart = cluster.time + .milliseconds(2000 + 2500 * number)
+      for host in cluster.hosts.indices {
+        cluster.schedule(.rekey(host, ring), at: stepStart + .milliseconds(120 * scattered(host)))
       }
     }
+
     cluster.run(for: .seconds(17))
+
     try cluster.check()
-    #expect(Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed) == 0)
+    #expect(drops(in: cluster) == 0)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.suspicions == 0)
     #expect(alarms.deaths == 0)
-    #expect(Set(cluster.running.map { cluster.stamp(of: $0) }).count == 1)
+    #expect(cluster.distinctStamps.count == 1)
   }
 
   /// Accept, prefer, require: the procedure for operators who cannot send a signal.
   @Test func `a running cluster gets its first key in three rolling restarts`() throws {
-    var cluster = Cluster(ClusterConfiguration(seed: 3, seeds: (0..<5).map { _ in [[0], [1], [2]] }))
+    var cluster = Cluster(ClusterConfiguration(seed: 3, seeds: Array(repeating: .hosts(0, 1, 2), count: 5)))
     cluster.run(for: .seconds(5))
-    var refused: UInt64 = 0
-    var written: Int64 = 0
+
+    var value: Int64 = 0
     for mode in [EncryptionMode.accept, .prefer, .require] {
       for host in 0..<5 {
-        refused += Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed)
-        cluster.perform(.leave(host))
-        cluster.run(for: .seconds(2))
-        cluster.setKeys(host, with: try Self.ring(1, mode: mode))
-        cluster.perform(.start(host))
-        cluster.run(for: .seconds(2))
-        written += 1
-        cluster.perform(.set((host + 1) % 5, written))
+        // Check before each restart, which resets the node's counters.
+        #expect(drops(in: cluster) == 0)
+        try restart(host, in: &cluster, mode: mode)
+
+        let nextHost = (host + 1) % 5
+        value += 1
+        cluster.write(value, on: nextHost)
         cluster.run(for: .seconds(1))
-        #expect(cluster.running.allSatisfy { cluster.stamp(of: $0).value == written }, "\(mode), n\(host)")
+        #expect(cluster.distinctValues == [value], "\(mode), n\(host)")
       }
     }
-    #expect(refused + Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed) == 0)
+    #expect(drops(in: cluster) == 0)
+
     // Unencrypted datagrams are now rejected.
-    cluster.perform(.leave(0))
-    cluster.run(for: .seconds(2))
-    cluster.setKeys(0, with: try Self.ring(1, mode: .accept))
-    cluster.perform(.start(0))
-    cluster.run(for: .seconds(2))
-    #expect(Self.refused(cluster, as: .unencrypted) > 0)
+    try restart(0, in: &cluster, mode: .accept)
+    #expect(drops(in: cluster, for: [.unencrypted]) > 0)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.suspicions == 0)
     #expect(alarms.deaths == 0)
     try cluster.check()
   }
 
-  /// What a mistyped secret does in a rolling restart: without this, the value would be gone with the last node.
-  @Test(arguments: [EncryptionMode.require, .accept]) func `a node with a wrong key waits, and takes no writes`(
-    mode: EncryptionMode
-  ) throws {
-    var configuration = ClusterConfiguration(seed: 5, seeds: (0..<3).map { _ in [[0], [1], [2]] })
-    configuration.keys = try Self.ring(1)
+  /// If such a node became ready, a rolling restart with a mistyped key would go on, and lose the value.
+  @Test(arguments: [EncryptionMode.require, .accept])
+  func `a node with a wrong key waits until it gets the right one`(mode: EncryptionMode) throws {
+    var configuration = ClusterConfiguration(seed: 5, seeds: Array(repeating: .hosts(0, 1, 2), count: 3))
+    configuration.keys = try ring(keys: 1)
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(5))
-    cluster.perform(.set(0, 77))
+    cluster.write(77, on: 0)
     cluster.run(for: .seconds(5))
+
+    // Host 2 restarts with a wrong key.
     cluster.perform(.leave(2))
     cluster.run(for: .seconds(5))
-    cluster.perform(.rekey(2, try Self.ring(9, mode: mode)))
+    cluster.perform(.rekey(2, try ring(keys: 9, mode: mode)))
     cluster.perform(.start(2))
     cluster.run(for: .seconds(60))
     #expect(cluster.status(of: 2).state.waitReason != nil)
     #expect(cluster.stamp(of: 2) == .initial)
     #expect(cluster.stamp(of: 1).value == 77)
-    // The right key, by SIGHUP.
-    cluster.perform(.rekey(2, try Self.ring(1)))
+
+    // It reloads its keys, as on SIGHUP.
+    cluster.perform(.rekey(2, try ring(keys: 1)))
     cluster.run(for: .seconds(20))
     #expect(cluster.status(of: 2).state.valueState == .ready)
     #expect(cluster.stamp(of: 2).value == 77)

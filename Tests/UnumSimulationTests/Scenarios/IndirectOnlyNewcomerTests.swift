@@ -1,4 +1,4 @@
-// Newcomers to a large cluster whose datagrams some members never get, as from a subnet that their firewalls lack.
+// Newcomers to a large cluster whose datagrams some members never get, as from a subnet that their firewalls block.
 // Those members list the newcomers as reported by others, and must rely on helpers from then on.
 
 import Testing
@@ -7,15 +7,12 @@ import UnumCore
 @testable import UnumSimulation
 
 @Suite(.simulationThreads) struct IndirectOnlyNewcomerTests {
-  /// A cluster that newcomers have joined, whose datagrams the last `deaf` of its members do not get.
-  private static func joined(members: Int, deaf: Int, newcomers: Int, apart: Duration, seed: UInt64 = 1) -> Cluster {
-    let settings = Experiment(hosts: members).settings
-    var cluster = Cluster(seed: seed)
-    cluster.checkOnlyStampsAndLoad()
-    cluster.startAcquainted(members, settings: settings)
-    cluster.run(for: .seconds(11))
-    let hosts = (0..<newcomers).map { _ in cluster.addHost(seeds: [[0]], settings: settings) }
-    cluster.perform(.impair(FaultID(1), [Impairment(from: hosts, to: Array(members - deaf..<members))]))
+  /// A cluster that newcomers have joined. The last `firewalled` members get no datagrams from them.
+  private static func joined(members: Int, firewalled: Int, newcomers: Int, apart: Duration) -> Cluster {
+    var cluster = Cluster.large(hosts: members)
+    let hosts = (0..<newcomers).map { _ in cluster.addHost(seeds: .hosts(0), settings: .withoutReports) }
+    let firewalledMembers = Array((0..<members).suffix(firewalled))
+    cluster.impair([Impairment(from: hosts, to: firewalledMembers)])
     for host in hosts {
       cluster.perform(.start(host))
       cluster.run(for: apart)
@@ -24,15 +21,25 @@ import UnumCore
     return cluster
   }
 
-  /// - Parameter apart: the time between two joins. Newcomers that come together are also listed after a sample.
+  private static func deaths(declaredBy hosts: Range<Int>, in cluster: Cluster) -> Int {
+    hosts.map { Int(cluster.nodes[$0].counters.deaths) }.reduce(0, +)
+  }
+
+  /// - Parameter apart: the time between two joins. If newcomers arrive together, a member verifies only a sample.
   @Test(arguments: [30, 50], [Duration.zero, .seconds(2)])
-  func `newcomers that helpers reach are declared dead only once they have crashed`(deaf: Int, apart: Duration) throws {
-    var cluster = Self.joined(members: 68, deaf: deaf, newcomers: 5, apart: apart)
-    let deaths = (0..<68).reduce(0) { $0 + cluster.nodes[$1].counters.deaths }
-    let listingAll = (0..<68).count { cluster.nodes[$0].activeMembers.count == 73 }
+  func `newcomers that helpers reach are declared dead only once they have crashed`(firewalled: Int, apart: Duration)
+    throws
+  {
+    let members = 0..<68
+    let newcomers = 68..<73
+    var cluster = Self.joined(members: members.count, firewalled: firewalled, newcomers: newcomers.count, apart: apart)
+
+    let deaths = Self.deaths(declaredBy: members, in: cluster)
+    let listLengths = Set(members.map { cluster.nodes[$0].activeMembers.count })
     #expect(deaths == 0)
-    #expect(listingAll == 68)
-    for host in 68..<73 { cluster.perform(.crash(host)) }
+    #expect(listLengths == [members.count + newcomers.count])
+
+    for host in newcomers { cluster.perform(.crash(host)) }
     cluster.run(for: .seconds(10))
     let isAcquainted = cluster.isAcquainted
     #expect(isAcquainted)
@@ -40,9 +47,10 @@ import UnumCore
   }
 
   @Test(.long, arguments: [400, 500])
-  func `the helpers of hundreds of members do not overload a newcomer`(deaf: Int) throws {
-    let cluster = Self.joined(members: 1000, deaf: deaf, newcomers: 1, apart: .zero)
-    let deaths = (0..<1000).reduce(0) { $0 + cluster.nodes[$1].counters.deaths }
+  func `the helpers of hundreds of members do not overload a newcomer`(firewalled: Int) throws {
+    let cluster = Self.joined(members: 1000, firewalled: firewalled, newcomers: 1, apart: .zero)
+
+    let deaths = Self.deaths(declaredBy: 0..<1000, in: cluster)
     #expect(deaths == 0)
     try cluster.check()
   }

@@ -1,4 +1,5 @@
-// Nodes whose address books are full of members that will never return, compared with nodes that have lost nobody.
+// Compares "old" nodes, whose address books are full of members that will never return, with "young" nodes that have
+// lost no member.
 
 import Testing
 import UnumCore
@@ -6,13 +7,14 @@ import UnumCore
 @testable import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct OldNodeTests {
-  /// How long ago the members died: a moment, or long enough to be contacted more rarely.
-  private static let ages: [Duration] = [.zero, .seconds(3700)]
+  /// Members that died this long ago are contacted only a tenth as often.
+  private static let longGone = Duration.seconds(3700)
+  private static let ages = [.zero, longGone]
 
-  /// A seed and so many other nodes, which have seen so many members die.
-  private func cluster(of others: Int, lost: Int = 0, age: Duration = .zero) -> Cluster {
-    var cluster = Cluster.settled(1 + others)
-    let pod = cluster.addHost(seeds: [[0]])
+  /// A seed (host 0) and `others` more nodes. They saw `lost` members die, `age` ago, each at a different address.
+  private func makeCluster(others: Int, lost: Int = 0, age: Duration = .zero) -> Cluster {
+    var cluster = Cluster.settled(hosts: 1 + others)
+    let pod = cluster.addHost(seeds: .hosts(0))
     for _ in 0..<lost {
       cluster.perform(.start(pod))
       cluster.run(for: .seconds(2))
@@ -25,10 +27,12 @@ import UnumCore
   }
 
   /// The mean time in seconds until all nodes list each other after a disturbance, over forty repeats.
-  private func recovery(of cluster: Cluster, from disturb: (inout Cluster) -> Void) throws -> Double {
+  private func meanRecoveryTime(of cluster: Cluster, from disturb: (inout Cluster) -> Void) throws -> Double {
     var undisturbed = cluster
     var total = Duration.zero
-    for _ in 0..<40 {
+    let repeats = 40
+    for _ in 0..<repeats {
+      // Each repeat disturbs a copy of the cluster at a different moment.
       undisturbed.run(for: .milliseconds(3025))
       var cluster = undisturbed
       disturb(&cluster)
@@ -37,19 +41,21 @@ import UnumCore
       try cluster.check()
       total += cluster.time - start
     }
-    return total.inSeconds / 40
+    return total.inSeconds / Double(repeats)
   }
 
-  private func compare(_ what: String, others: Int, age: Duration, _ disturb: (inout Cluster) -> Void) throws {
-    let young = try recovery(of: cluster(of: others), from: disturb)
-    let old = try recovery(of: cluster(of: others, lost: 64, age: age), from: disturb)
-    print("\(what), \(others) nodes, deaths \(age) ago: young \(young) s, old \(old) s")
+  private func expectSimilarRecovery(_ label: String, others: Int, age: Duration, _ disturb: (inout Cluster) -> Void)
+    throws
+  {
+    let young = try meanRecoveryTime(of: makeCluster(others: others), from: disturb)
+    let old = try meanRecoveryTime(of: makeCluster(others: others, lost: 64, age: age), from: disturb)
+    print("\(label), \(others) nodes, deaths \(age) ago: young \(young) s, old \(old) s")
     #expect(old < 2 * young)
   }
 
   @Test(arguments: [Action.leave(0), .crash(0)], ages)
   func `an old node finds a moved seed as fast as a young one`(end: Action, age: Duration) throws {
-    try compare("moved seed after \(end)", others: 1, age: age) { cluster in
+    try expectSimilarRecovery("moved seed after \(end)", others: 1, age: age) { cluster in
       cluster.perform(end)
       cluster.run(for: .seconds(5))
       cluster.perform(.move(0))
@@ -59,28 +65,35 @@ import UnumCore
 
   @Test(arguments: [2, 6], ages)
   func `old nodes heal a partition without their seed as fast as young ones`(others: Int, age: Duration) throws {
-    try compare("partition", others: others, age: age) { cluster in
+    try expectSimilarRecovery("partition", others: others, age: age) { cluster in
       cluster.perform(.leave(0))
       cluster.run(for: .seconds(2))
-      cluster.partition(Array(1...others / 2), Array(others / 2 + 1...others))
+      let half = others / 2
+      cluster.partition(Array(1...half), Array((half + 1)...others))
       cluster.run(for: .seconds(30))
       cluster.heal()
     }
   }
 
-  /// One join a second goes to the book, or a tenth of that to the long gone, and one to a missing seed.
-  @Test(arguments: [(ages[0], 300), (ages[1], 50)], [false, true])
-  func `an idle old node sends no more joins for that`(book: (age: Duration, joins: Int), missesSeed: Bool) throws {
-    var cluster = cluster(of: 2, lost: 64, age: book.age)
-    if missesSeed { cluster.perform(.leave(0)) }
+  /// A node sends one join a second to its address book, or a tenth of that if the members are long gone. A missing
+  /// seed gets another join each second.
+  @Test(arguments: [(age: Duration.zero, maximumJoins: 300), (age: longGone, maximumJoins: 50)], [false, true])
+  func `a full address book does not raise the rate of joins`(
+    book: (age: Duration, maximumJoins: Int), isSeedMissing: Bool
+  ) throws {
+    let seconds = 300
+    var cluster = makeCluster(others: 2, lost: 64, age: book.age)
+    if isSeedMissing { cluster.perform(.leave(0)) }
     var joins = 0
-    cluster.mutation = Mutation()
-    cluster.mutation?.effects = { host, _, effects in
-      for case .send(let bytes, _) in effects where host == 1 && DatagramPreview(bytes)?.kind == .join { joins += 1 }
-      return effects
+    cluster.observeDatagrams { sender, kind, _ in
+      if sender == 1, kind == .join { joins += 1 }
     }
-    cluster.run(for: .seconds(300))
+
+    cluster.run(for: .seconds(seconds))
+
     try cluster.check()
-    #expect((1...book.joins).contains(joins - (missesSeed ? 300 : 0)))
+    let joinsToSeed = isSeedMissing ? seconds : 0
+    let joinsToBook = joins - joinsToSeed
+    #expect((1...book.maximumJoins).contains(joinsToBook))
   }
 }

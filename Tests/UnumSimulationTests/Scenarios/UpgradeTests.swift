@@ -1,16 +1,17 @@
-// Nodes of this version beside nodes of a made-up later one, which add to each datagram whatever a later version may
-// add.
+// Rolling upgrades: nodes of this version beside nodes of a made-up later version, whose datagrams use every extension
+// that the wire format allows.
 
 import Testing
 import UnumCore
 import UnumSimulation
 
 @Suite(.simulationThreads) struct UpgradeTests {
-  private static let cluster = Hash.of(Settings().cluster)
+  private static let clusterHash = Hash.of(Settings().cluster)
   private static let addresses = [
     Address(ipv4: 0x0A00_0001, port: 7946), Address(high: 0xFD00 << 48, low: 7, port: 7946),
   ]
 
+  /// Messages of several kinds, each unpadded and padded to several sizes.
   private static func messages(from sender: Address) -> [Message] {
     let records = addresses.map {
       Record(
@@ -35,16 +36,22 @@ import UnumSimulation
   @Test(arguments: addresses)
   func `what a later version adds to a datagram changes nothing that we read`(sender: Address) throws {
     for message in Self.messages(from: sender) {
-      let ours = Wire.encode(message, cluster: Self.cluster)
+      let ours = Wire.encode(message, cluster: Self.clusterHash)
       let later = FutureWireFormat.rewritten(ours)
+
       let limit = ours.count <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
       #expect(later.count <= limit, "\(message)")
-      #expect(later.count == ours.count || message.paddedSize == 0)
+      if message.paddedSize > 0 { #expect(later.count == ours.count) }
+
       var expected = message
       expected.sender.highestVersion = FutureWireFormat.number
       expected.paddedSize = later.count
-      #expect(try Wire.decode(later, cluster: Self.cluster) == expected)
-      #expect(later[1] != 0 && (message.body != .gossip || later[Wire.kindOffset] == FutureWireFormat.kind))
+      #expect(try Wire.decode(later, cluster: Self.clusterHash) == expected)
+
+      // The rewrite really has used the extensions.
+      let flagsOffset = 1
+      #expect(later[flagsOffset] != 0)
+      if message.body == .gossip { #expect(later[Wire.kindOffset] == FutureWireFormat.kind) }
     }
   }
 
@@ -53,42 +60,61 @@ import UnumSimulation
     #expect(FutureWireFormat.rewritten(header) == header)
   }
 
-  /// Above 64 members, most learn of a newcomer only second-hand. A host comes back before anybody has missed it.
-  @Test(arguments: [(5, 0.2), (20, 0.1), (80, 0)])
-  func `every node shows the version that each member runs now, also after a rollback`(hosts: Int, loss: Double) {
-    var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })
+  /// Host 0 is the seed of all others. Its own seed is host 1, so that it can rejoin after a restart.
+  private func makeCluster(hosts: Int, loss: Double) -> Cluster {
+    var configuration = ClusterConfiguration(seed: 1, hosts: hosts)
+    configuration.seeds[0] = .hosts(1)
     configuration.conditions.loss = loss
-    var cluster = Cluster(configuration)
-    var expected = [String?](repeating: "0.1.0", count: hosts)
-    func check(_ moment: Comment) {
-      cluster.run(for: .seconds(15))
-      let wrong = (0..<hosts).filter { cluster.status(of: $0).members.map(\.version) != expected }
-      #expect(wrong.isEmpty && cluster.violation == nil, moment)
-    }
-    check("at the start")
-    for (host, isLater) in [(2, true), (0, true), (2, false)] {
-      cluster.perform(.crash(host))
-      cluster.perform(.upgrade(host, isLater))
-      cluster.run(for: .milliseconds(5))
-      cluster.perform(.start(host))
-      expected[host] = isLater ? "0.2.0" : "0.1.0"
-      check("after n\(host) restarted")
-    }
+    return Cluster(configuration)
   }
 
-  /// A node keeps a member's old name until the member has told it the new one, and gossips the old one meanwhile.
-  /// Those who heard only that kept it for ever.
-  @Test(arguments: [(20, 0.1), (80, 0)])
+  /// Above 64 members, most nodes learn of a restart only second-hand. Each restart is too quick to be detected.
+  @Test(arguments: [(hosts: 5, loss: 0.2), (hosts: 20, loss: 0.1), (hosts: 80, loss: 0)])
+  func `every node shows the version that each member runs now, also after a rollback`(hosts: Int, loss: Double) {
+    var cluster = makeCluster(hosts: hosts, loss: loss)
+    var versions = [String?](repeating: "0.1.0", count: hosts)
+
+    func restart(_ host: Int, isUpgraded: Bool) {
+      cluster.perform(.crash(host))
+      cluster.perform(.upgrade(host, isUpgraded))
+      cluster.run(for: .milliseconds(5))
+      cluster.perform(.start(host))
+      versions[host] = isUpgraded ? "0.2.0" : "0.1.0"
+    }
+
+    func expectVersionsSpread(_ moment: Comment) {
+      cluster.run(for: .seconds(15))
+      let outdatedHosts = (0..<hosts).filter { cluster.status(of: $0).members.map(\.version) != versions }
+      #expect(outdatedHosts.isEmpty, moment)
+      #expect(cluster.violation == nil, moment)
+    }
+
+    expectVersionsSpread("at the start")
+    restart(2, isUpgraded: true)
+    expectVersionsSpread("after the upgrade of a member")
+    restart(0, isUpgraded: true)
+    expectVersionsSpread("after the upgrade of the seed")
+    restart(2, isUpgraded: false)
+    expectVersionsSpread("after the rollback")
+  }
+
+  /// A node gossips a member's old name until the member itself has sent the new one. Nodes that received only such
+  /// gossip once kept the old name for ever.
+  @Test(arguments: [(hosts: 20, loss: 0.1), (hosts: 80, loss: 0)])
   func `every node learns the new name of a member that restarts before it is missed`(hosts: Int, loss: Double) {
-    var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })
-    configuration.conditions.loss = loss
-    var cluster = Cluster(configuration)
+    var cluster = makeCluster(hosts: hosts, loss: loss)
     cluster.run(for: .seconds(15))
-    for action in [Action.vanish(2), .rename(2, as: 99), .start(2)] { cluster.perform(action) }
-    // Long enough for it to probe each member.
+
+    cluster.perform(.vanish(2))
+    cluster.perform(.rename(2, as: 99))
+    cluster.perform(.start(2))
+    // Long enough for the renamed node to probe each member.
     cluster.run(for: .seconds(60))
-    let wrong = (0..<hosts).filter { !cluster.status(of: $0).members.contains { $0.name == "n99" } }
-    #expect(wrong.isEmpty)
+
+    for host in 0..<hosts {
+      let names = cluster.status(of: host).members.map(\.name)
+      #expect(names.contains("n99"), "on n\(host)")
+    }
     #expect(cluster.violation == nil)
   }
 }

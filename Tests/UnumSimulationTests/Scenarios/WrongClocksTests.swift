@@ -1,150 +1,184 @@
-// Clocks that are wrong by a day cost nothing; by a year, nothing that lasts; by more, nothing that lasts once they are
-// set right. Nothing ever needs a restart for it.
+// Wrong wall clocks. An error of a day does no harm, and an error of a year no lasting harm. With larger errors, the
+// cluster recovers once the clocks are corrected. No case needs a restart.
 
 import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct WrongClocksTests {
-  private static let day: Int64 = 86_400_000_000
-  private static let year = 365 * day
+private let day = Duration.seconds(86_400)
+private let year = day * 365
 
-  /// Hosts whose clocks are wrong by these microseconds, all running and in one cluster.
-  private func cluster(seed: UInt64, wrongBy offsets: [Int64], released: UInt64 = 0) -> Cluster {
-    var cluster = Cluster(seed: seed)
+extension Generator {
+  /// A clock error of up to `limit` in either direction.
+  fileprivate mutating func clockOffset(upTo limit: Duration) -> Duration {
+    .microseconds(below(2 * Int(limit.microseconds))) - limit
+  }
+}
+
+@Suite(.simulationThreads) struct WrongClocksTests {
+  /// Without a release date, nodes do not correct a clock that is far behind.
+  private static var withoutReleaseDate: Settings {
     var settings = Settings()
-    settings.released = released
-    for (host, offset) in offsets.enumerated() {
-      cluster.addHost(seeds: host == 0 ? [] : [[0]], settings: settings)
-      cluster.perform(.turnClock(host, by: .microseconds(offset)))
-    }
-    for host in offsets.indices { cluster.perform(.start(host)) }
+    settings.released = 0
+    return settings
+  }
+
+  /// A converged cluster with one host for each clock offset.
+  private func makeCluster(seed: UInt64, offsets: [Duration], settings: Settings = withoutReleaseDate) -> Cluster {
+    var configuration = ClusterConfiguration(seed: seed, hosts: offsets.count)
+    configuration.settings = settings
+    configuration.clockOffsets = offsets
+    var cluster = Cluster(configuration)
     cluster.settle(within: .seconds(30))
     return cluster
   }
 
-  /// How long it takes until all others declare the last one dead.
-  private func detection(seed: UInt64, wrongBy offsets: [Int64]) -> Double {
-    var cluster = cluster(seed: seed, wrongBy: offsets)
-    cluster.run(for: .milliseconds(5000 + Int64(seed) * 37))
-    let began = cluster.time
+  // MARK: Failure detection
+
+  /// Kills the last host, and returns the seconds until all others have declared it dead.
+  private func detectionTime(seed: UInt64, offsets: [Duration]) -> Double {
+    var cluster = makeCluster(seed: seed, offsets: offsets)
+    let jitter = Duration.milliseconds(seed * 37)
+    cluster.run(for: .seconds(5) + jitter)
+    let start = cluster.time
     cluster.perform(.crash(offsets.count - 1))
-    cluster.run(until: began + .seconds(60)) { cluster in
-      cluster.running.allSatisfy { cluster.activeMembers(of: $0) == offsets.count - 1 }
+    let survivors = cluster.running
+    cluster.run(until: start + .seconds(60)) { cluster in
+      survivors.allSatisfy { cluster.activeMembers(of: $0) == survivors.count }
     }
     #expect(cluster.violation == nil)
-    return (cluster.time - began).inSeconds
+    return (cluster.time - start).inSeconds
   }
 
-  enum Spread: String, CaseIterable, Sendable {
+  enum Skew: CaseIterable, Sendable {
     case right, aDayEitherWay, oneTwoDaysBehind, oneAYearBehind, theCrashedOneAYearAhead
 
-    func offset(of host: Int, using generator: inout Generator) -> Int64 {
-      switch self {
-      case .right: 0
-      case .aDayEitherWay: Int64(generator.below(Int(2 * day))) - day
-      case .oneTwoDaysBehind: host == 1 ? -2 * day - 1_000_000 : 0
-      case .oneAYearBehind: host == 1 ? -year : 0
-      case .theCrashedOneAYearAhead: host == 7 ? year : 0
-      }
-    }
-  }
-
-  @Test(arguments: Spread.allCases)
-  func `a crash is found as soon as with right clocks`(spread: Spread) {
-    var times = (1...40 as ClosedRange<UInt64>).map { seed in
+    func offsets(hosts: Int, seed: UInt64) -> [Duration] {
       var generator = Generator(seed: seed)
-      return detection(seed: seed, wrongBy: (0..<8).map { spread.offset(of: $0, using: &generator) })
+      var offsets = [Duration](repeating: .zero, count: hosts)
+      switch self {
+      case .right: break
+      case .aDayEitherWay: offsets = offsets.map { _ in generator.clockOffset(upTo: day) }
+      case .oneTwoDaysBehind: offsets[1] -= day * 2 + .seconds(1)
+      case .oneAYearBehind: offsets[1] -= year
+      case .theCrashedOneAYearAhead: offsets[hosts - 1] += year
+      }
+      return offsets
     }
-    times.sort()
-    print("clocks, \(spread): a crash is known to all after \(times[20]) s in the median and \(times[39]) s at most")
-    #expect(times[20] < 1.4 && times[39] < 2.5, "\(times)")
   }
 
-  /// Every kind of fault except those that turn clocks, because the test turns them, and timed and forced
-  /// writes, whose timers would still end after it.
+  @Test(arguments: Skew.allCases)
+  func `wrong clocks do not slow the detection of a crash`(skew: Skew) {
+    let times = (1...40).map { seed in detectionTime(seed: seed, offsets: skew.offsets(hosts: 8, seed: seed)) }
+
+    let median = times.sorted()[times.count / 2]
+    let maximum = times.max()!
+    print("clocks, \(skew): a crash is known to all after \(median) s in the median and \(maximum) s at most")
+    #expect(median < 1.4)
+    #expect(maximum < 2.5)
+  }
+
+  // MARK: Convergence after faults
+
+  /// We leave out faults that turn clocks, because the test turns them itself. We also leave out timed and forced
+  /// writes, whose timers would outlast the faults.
   private static let kinds = FaultKind.plain.filter {
     ![.clockJump, .restartInThePast, .timedWrites, .forcedWrites].contains($0)
   }
 
-  /// A trial in which each clock is set again and again, wrong by up to this many years.
-  private func trial(seed: UInt64, years: Int64, isSetRight: Bool) -> Cluster {
+  /// Runs a minute of random faults, in which a random clock jumps every three seconds.
+  private func clusterAfterFaults(seed: UInt64, maximumOffset: Duration, correctsClocks: Bool) -> Cluster {
     let hosts = 5
     var generator = Generator(seed: seed)
-    var offsets = (0..<hosts).map { _ in Int64(generator.below(Int(2 * years * Self.year))) - years * Self.year }
-    var cluster = Cluster(seed: seed)
-    var settings = Settings()
-    settings.released = 0
-    for host in 0..<hosts {
-      cluster.addHost(seeds: host < 3 ? [[0], [1], [2]] : [[host % 3]], settings: settings)
-      cluster.perform(.turnClock(host, by: .microseconds(offsets[host])))
+    var offsets = (0..<hosts).map { _ in generator.clockOffset(upTo: maximumOffset) }
+    var configuration = ClusterConfiguration(
+      seed: seed, seeds: [.hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0), .hosts(1)])
+    configuration.settings = Self.withoutReleaseDate
+    configuration.clockOffsets = offsets
+    var cluster = Cluster(configuration)
+
+    func setClock(of host: Int, to offset: Duration, at time: Instant) {
+      cluster.schedule(.turnClock(host, by: offset - offsets[host]), at: time)
+      offsets[host] = offset
     }
-    for host in 0..<hosts { cluster.perform(.start(host)) }
+
     let start = cluster.time + .seconds(3)
     let schedule = Schedule(seed: seed, hosts: hosts, kinds: Self.kinds, start: start, duration: .seconds(60))
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
-    func turn(_ host: Int, to offset: Int64, at time: Instant) {
-      cluster.schedule(.turnClock(host, by: .microseconds(offset - offsets[host])), at: time)
-      offsets[host] = offset
-    }
     for second in stride(from: 1, to: 60, by: 3) {
-      let offset = Int64(generator.below(Int(2 * years * Self.year))) - years * Self.year
-      turn(generator.below(hosts), to: offset, at: start + .seconds(second))
-      // The worst that an outsider can do to such a cluster.
-      let stamp = Action.notifyNearCeiling(generator.below(hosts), below: 0, Int64(second))
-      cluster.schedule(stamp, at: start + .seconds(second) + .milliseconds(500))
+      let time = start + .seconds(second)
+      let offset = generator.clockOffset(upTo: maximumOffset)
+      setClock(of: generator.below(hosts), to: offset, at: time)
+      // The worst that an outsider can do: send the highest generation that a host's clock allows.
+      let notify = Action.notifyNearCeiling(generator.below(hosts), below: 0, Int64(second))
+      cluster.schedule(notify, at: time + .milliseconds(500))
     }
-    if isSetRight { for host in 0..<hosts { turn(host, to: 0, at: schedule.end) } }
+    if correctsClocks {
+      for host in 0..<hosts { setClock(of: host, to: .zero, at: schedule.end) }
+    }
     cluster.run(until: schedule.end + .seconds(5))
     return cluster
   }
 
-  @Test(arguments: 1...10 as ClosedRange<UInt64>)
-  func `a cluster converges though its clocks are wrong by up to a year`(seed: UInt64) {
-    var cluster = trial(seed: seed, years: 1, isSetRight: false)
+  private func requireLastingConvergence(of cluster: inout Cluster) throws {
     cluster.settle(within: .seconds(240))
     cluster.run(for: .seconds(60))
     cluster.settle(within: .seconds(120))
     QuiescenceCheck.run(on: &cluster)
-    #expect(cluster.violation == nil, "seed \(seed)")
+    try cluster.check()
   }
 
   @Test(arguments: 1...10 as ClosedRange<UInt64>)
-  func `nodes whose clocks were wrong by many years converge once they are set right`(seed: UInt64) {
-    var cluster = trial(seed: seed, years: 6, isSetRight: true)
-    cluster.settle(within: .seconds(240))
-    cluster.run(for: .seconds(60))
-    cluster.settle(within: .seconds(120))
-    QuiescenceCheck.run(on: &cluster)
-    #expect(cluster.violation == nil, "seed \(seed)")
+  func `a cluster converges though its clocks are wrong by up to a year`(seed: UInt64) throws {
+    var cluster = clusterAfterFaults(seed: seed, maximumOffset: year, correctsClocks: false)
+    try requireLastingConvergence(of: &cluster)
   }
 
-  /// Host 0 has the wrong clock; in the last case one that was never set.
-  @Test(arguments: [5_000_000, -5_000_000, year / 365, -year / 365, year, -year, -50 * year])
-  func `forced writes converge, and leave the value writable, with a wrong clock`(error: Int64) {
-    var cluster = cluster(seed: 5, wrongBy: [error, 0, 0], released: error < -Self.year ? Settings().released : 0)
-    for (value, host) in [1, 0, 2, 0, 1].enumerated() {
-      cluster.perform(.write(host, .set(Int64(value)), isForced: true))
+  @Test(arguments: 1...10 as ClosedRange<UInt64>)
+  func `nodes whose clocks were wrong by many years converge once they are set right`(seed: UInt64) throws {
+    var cluster = clusterAfterFaults(seed: seed, maximumOffset: year * 6, correctsClocks: true)
+    try requireLastingConvergence(of: &cluster)
+  }
+
+  // MARK: Writes
+
+  /// The offset of a clock that was never set. A node recognises such a clock by the release date.
+  private static let neverSet = year * -50
+  private static let offsets: [Duration] = [.seconds(5), .seconds(-5), day, day * -1, year, year * -1, neverSet]
+
+  @Test(arguments: offsets)
+  func `forced writes converge, and leave the value writable, with a wrong clock`(offset: Duration) {
+    let settings = offset == Self.neverSet ? Settings() : Self.withoutReleaseDate
+    var cluster = makeCluster(seed: 5, offsets: [offset, .zero, .zero], settings: settings)
+    let writers = [1, 0, 2, 0, 1]
+
+    for (number, writer) in writers.enumerated() {
+      let value = Int64(number)
+      cluster.perform(.write(writer, .set(value), isForced: true))
       cluster.run(for: .seconds(3))
-      let held: [Int64] = (0..<3).map { cluster.stamp(of: $0).value }
-      #expect(held == [Int64](repeating: Int64(value), count: 3))
+      #expect(cluster.values == [value, value, value])
     }
     #expect(cluster.violation == nil)
   }
 
-  @Test(arguments: [1, 5])
-  func `one notify cannot wedge a node whose clock was years ahead`(wrong: Int) {
-    var cluster = cluster(seed: 3, wrongBy: (0..<5).map { $0 < wrong ? 3 * Self.year : 0 })
-    cluster.perform(.set(4, 7))
+  /// Nodes with correct clocks refuse the notify's generation, so its value survives only if all clocks were wrong.
+  @Test(arguments: [(wrongClocks: 1, finalValue: 7), (wrongClocks: 5, finalValue: 666)])
+  func `one notify cannot wedge a node whose clock was years ahead`(wrongClocks: Int, finalValue: Int64) {
+    let offset = year * 3
+    let offsets = (0..<5).map { host in host < wrongClocks ? offset : .zero }
+    var cluster = makeCluster(seed: 3, offsets: offsets)
+    cluster.write(7, on: 4)
     cluster.run(for: .seconds(2))
+
     cluster.perform(.notifyNearCeiling(0, below: 0, 666))
     cluster.run(for: .seconds(10))
-    for host in 0..<wrong {
-      cluster.perform(.turnClock(host, by: .microseconds(-3 * Self.year)))
+    for host in 0..<wrongClocks {
+      cluster.perform(.turnClock(host, by: .zero - offset))
       cluster.run(for: .seconds(3))
     }
     cluster.settle(within: .seconds(10))
-    #expect((0..<5).allSatisfy { cluster.stamp(of: $0).value == (wrong == 1 ? 7 : 666) })
+
+    #expect(Set(cluster.values) == [finalValue])
     QuiescenceCheck.run(on: &cluster)
     #expect(cluster.violation == nil)
   }

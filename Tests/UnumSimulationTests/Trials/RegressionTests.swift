@@ -1,5 +1,5 @@
-// Situations in which a trial once broke a rule, most of them because the rule or the trial was wrong. Each is scripted
-// and asserts that it arose, because a seed leads elsewhere as soon as the protocol changes.
+// Situations in which a trial once broke a rule, mostly because the rule or the trial was wrong. A random seed stops
+// reproducing a situation when the protocol changes, so each test scripts its situation and checks it with `#require`.
 
 import Testing
 import UnumCore
@@ -14,65 +14,81 @@ import UnumCore
     configuration.roles = ConsensusRoles(voters: [0], hosts: 1)
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(5))
-    cluster.perform(.operate(0, .set(1_000_000), if: nil, within: nil))
+
+    // The disk syncs the write while the voter is paused.
+    cluster.perform(.operate(0, .set(1_000_000), if: nil))
     cluster.run(for: .microseconds(20))
     cluster.perform(.pause(0))
     cluster.run(for: .milliseconds(20))
     try #require(cluster.invariants.voting?.ledger.stamp.generation == 1)
+
     cluster.perform(.resume(0))
-    cluster.perform(.operate(0, .read, if: nil, within: nil))
+    cluster.perform(.operate(0, .read, if: nil))
     cluster.run(for: .seconds(1))
-    try #require(cluster.invariants.voting?.history.entries.last { $0.start > 0 }?.stamp == .initial)
+
+    let history = try #require(cluster.invariants.voting?.history)
+    let read = history.entries.last { $0.start > 0 }
+    try #require(read?.stamp == .initial)
     #expect(cluster.stamp(of: 0).generation == 1)
     #expect(cluster.invariants.checkHistory(at: cluster.time) == nil)
   }
 
   // MARK: Lost writes
 
-  /// A node that started within a partition must go on following a write that all of its members hold.
-  @Test func `no write is lost in silence`() throws {
-    var cluster = Cluster(ClusterConfiguration(seed: 1, seeds: [[], [[0]], [[0]]]))
+  /// A node that started during a partition must keep tracking its write, even when all members that it knows hold it.
+  @Test func `no write is lost silently`() throws {
+    var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 3))
     cluster.partition([0, 1], [2])
     cluster.run(for: .seconds(5))
-    cluster.perform(.set(0, 1))
+    cluster.write(1, on: 0)
     // The winner's lineage does not reach back to the first write.
-    for _ in 0..<2 * Lineage.reach { cluster.perform(.set(2, 2)) }
+    for _ in 0..<2 * Lineage.reach { cluster.write(2, on: 2) }
     cluster.run(for: .seconds(5))
     try #require(cluster.status(of: 0).members.map(\.stamp?.value) == [1, 1])
+
     cluster.heal()
     cluster.settle(within: .seconds(60))
+
     #expect(cluster.losses(of: 0) == 1)
     #expect(cluster.status(of: 0).unknownWrites == 1)
     try cluster.check()
   }
 
-  /// The rules must not take the write's result for the notify's.
+  /// The rules must not mistake the write's result for the notify's.
   @Test func `a write that is accepted in the step of a notify counts`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))
+    // The write waits for `firstStampTimeout`, which passes while the node is paused.
     cluster.run(for: Settings().firstStampTimeout - .milliseconds(1))
-    cluster.perform(.set(0, 1))
+    cluster.write(1, on: 0)
     cluster.perform(.pause(0))
     cluster.run(for: .milliseconds(2))
     cluster.perform(.resume(0))
     try #require(cluster.stamp(of: 0) == .initial)
+
+    // The first notify wakes the node, which accepts the write. The second notify overwrites it.
     cluster.perform(.notify(0, ahead: 0, 0))
     try #require(cluster.stamp(of: 0) == Stamp(generation: 1, value: 1))
     cluster.perform(.notify(0, ahead: 0, 2))
+
     #expect(cluster.losses(of: 0) == 1)
     try cluster.check()
   }
 
   @Test func `a write that was lost before the disk had it is not the base of the next`() throws {
-    var cluster = Cluster.settled(2, disks: [0])
+    var cluster = Cluster.settled(hosts: 2, disks: [0])
     cluster.perform(.slowDisk(0, .milliseconds(500)))
-    cluster.perform(.set(0, 1))
-    cluster.perform(.set(1, 2))
+    cluster.write(1, on: 0)
+    cluster.write(2, on: 1)
     cluster.run(for: .milliseconds(100))
-    try #require(cluster.stamp(of: 0).value == 2 && cluster.invariants.hasPendingRequest(on: 0))
-    cluster.perform(.set(0, 3))
+    try #require(cluster.stamp(of: 0).value == 2)
+    try #require(cluster.invariants.hasPendingRequest(on: 0))
+
+    cluster.write(3, on: 0)
     cluster.run(for: .seconds(3))
+
     #expect(cluster.stamp(of: 1) == Stamp(generation: 2, value: 3))
-    #expect([0, 1].map(cluster.losses) == [1, 0])
+    #expect(cluster.losses(of: 0) == 1)
+    #expect(cluster.losses(of: 1) == 0)
     #expect(cluster.status(of: 0).overwrittenWrites == 1)
     try cluster.check()
   }
@@ -82,16 +98,18 @@ import UnumCore
   /// Both hosts make the same stamp. Only host 0 makes it on top of the awaited write, and its disk is slow.
   @Test(arguments: [false, true])
   func `a member's stamp is a copy if it equals a write that waits for our disk`(isForced: Bool) throws {
-    var cluster = Cluster.settled(2, disks: [0])
+    var cluster = Cluster.settled(hosts: 2, disks: [0])
     cluster.partition([0], [1])
-    cluster.perform(.set(0, 1))
-    cluster.perform(.set(1, 2))
+    cluster.write(1, on: 0)
+    cluster.write(2, on: 1)
     cluster.run(for: .milliseconds(50))
+
     cluster.perform(.slowDisk(0, .seconds(1)))
     cluster.perform(.awaitCopies(0, .all))
     for host in [0, 1] { cluster.perform(.write(host, .set(3), isForced: isForced)) }
     cluster.heal()
     cluster.run(for: .milliseconds(500))
+
     try #require(cluster.invariants.hasPendingRequest(on: 0))
     #expect(cluster.lastReceipt?.stamp == Stamp(generation: 1, value: 1))
     #expect(cluster.lastReceipt?.copies == 2)
@@ -116,7 +134,7 @@ import UnumCore
   }
 
   @Test func `a trial waits for the accusation of a probe that began under faults`() throws {
-    var cluster = Cluster.settled(3, slowProbes)
+    var cluster = Cluster.settled(hosts: 3, settings: slowProbes)
     // A partition would fail the others' probes too, and sooner.
     cluster.drop([.ping, .pingRequest, .join], from: 0)
     cluster.run(until: cluster.time + slowProbes.period) { $0.nodes[0].probeEnd != nil }
@@ -124,7 +142,9 @@ import UnumCore
     // The node checks its address with a join now and then, and the response would end the probe.
     cluster.drop([.join], from: 0)
     try #require(cluster.membershipLog.falseAlarms.suspicions == 0)
+
     try awaitLateEffects(&cluster)
+
     #expect(cluster.membershipLog.falseAlarms.suspicions > 0)
     cluster.drop([], from: 0)
     QuiescenceCheck.run(on: &cluster)
@@ -133,25 +153,29 @@ import UnumCore
 
   @Test(arguments: [false, true])
   func `a trial waits for a delayed stamp whose only holder is gone`(isNotify: Bool) throws {
-    var cluster = Cluster.settled(3)
+    var cluster = Cluster.settled(hosts: 3)
     cluster.partition([0, 1], [2])
-    cluster.perform(.set(2, 7))
+    cluster.write(7, on: 2)
     cluster.heal()
     let stamp = cluster.stamp(of: 2)
     let receiver = cluster.hosts[0].address
     let notify = Effect.notify(.member(receiver, http: receiver.with(port: DefaultPort.http)), stamp, .unknown)
-    let datagram = Effect.send(cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0), to: receiver)
+    let gossip = cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0)
+    let datagram = Effect.send(gossip, to: receiver)
     cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))
     cluster.perform(.crash(2))
     cluster.settle(within: .seconds(5))
     try #require(cluster.stamp(of: 0) < stamp)
+
     try awaitLateEffects(&cluster)
-    #expect([0, 1].map(cluster.stamp) == [stamp, stamp])
+
+    #expect(cluster.stamp(of: 0) == stamp)
+    #expect(cluster.stamp(of: 1) == stamp)
   }
 
   /// The delayed refutation of a dead member brings it back, until the others find it dead again.
-  @Test func `a moment of agreement with news on its way is not quiet yet`() throws {
-    var cluster = Cluster.settled(3, slowProbes)
+  @Test func `a trial settles again after a delayed datagram has ended the first agreement`() throws {
+    var cluster = Cluster.settled(hosts: 3, settings: slowProbes)
     cluster.partition([0, 1], [2])
     cluster.accuse(2, by: 1)
     cluster.heal()
@@ -159,51 +183,64 @@ import UnumCore
     cluster.send(.send(refutation, to: cluster.hosts[0].address), from: 2, delay: .seconds(60))
     cluster.perform(.vanish(2))
     cluster.settle(within: .seconds(50))
-    let agreed = cluster.time
+    let agreedAt = cluster.time
+
     try awaitLateEffects(&cluster)
-    try #require(cluster.membershipLog.changes.contains { $0.time > agreed && $0.to == .alive })
+
+    try #require(cluster.membershipLog.changes.contains { $0.time > agreedAt && $0.to == .alive })
     #expect(cluster.disagreement() == nil)
   }
 
-  /// Each of the first three hosts is the only seed of another, which no protocol could bring back without it.
+  /// Hosts 0 to 2 are each the only seed of another host, which could not rejoin without its seed.
   @Test func `a node's only seed returns after the faults, even if it was leaving then`() {
-    let absent = (1...100 as ClosedRange<UInt64>).flatMap { seed in
+    var hostsLeftDown: Set<Int> = []
+    for seed: UInt64 in 1...100 {
       let schedule = Trial(seed: seed, hosts: 7, kinds: []).schedule(from: Instant(microseconds: 0))
-      let late = schedule.planned.filter { $0.time > schedule.end + Settings().leaveTimeout }.map(\.action)
-      return (0..<7).filter { !late.contains(.start($0)) }
+      let lastLeaveEnd = schedule.end + Settings().leaveTimeout
+      let lateActions = schedule.planned.filter { $0.time > lastLeaveEnd }.map(\.action)
+      for host in 0..<7 where !lateActions.contains(.start(host)) { hostsLeftDown.insert(host) }
     }
-    #expect(Set(absent) == [3, 4, 5, 6])
+
+    #expect(hostsLeftDown == [3, 4, 5, 6])
   }
 
   // MARK: Members
 
   /// A rumour is sent a bounded number of times, and a node whose clock is a day behind does not believe it.
-  @Test func `a goodbye that one of six misses breaks no rule`() throws {
-    var cluster = Cluster.settled(7)
+  @Test func `a leave that one member of six misses breaks no rule`() throws {
+    var cluster = Cluster.settled(hosts: 7)
     cluster.mutation = Mutation()
     cluster.mutation?.event = { host, event in
       guard host == 0, case .received(let bytes, _) = event else { return event }
       let message = try! Wire.decode(bytes, cluster: Hash.of(Settings().clusterIdentity))
-      return message.rumours.contains { $0.state == .left } ? .timePassed : event
+      let announcesLeave = message.rumours.contains { $0.state == .left }
+      return announcesLeave ? .timePassed : event
     }
+
+    // The check makes the last host leave.
     QuiescenceCheck.run(on: &cluster)
-    #expect(Set(cluster.membershipLog.changes.filter { $0.to == .left }.map(\.observer)).subtracting([6]) == Set(1...5))
+
+    let leaves = cluster.membershipLog.changes.filter { $0.to == .left && $0.observer != 6 }
+    #expect(Set(leaves.map(\.observer)) == [1, 2, 3, 4, 5])
     try cluster.check()
   }
 
-  @Test func `a sleeper that has forgotten everybody need not accept a member's newer record`() throws {
+  @Test func `a paused node that has forgotten everybody need not accept a member's newer record`() throws {
     var settings = Settings()
     settings.tombstoneLifetime = .seconds(7)
-    var cluster = Cluster.settled(3, settings)
+    var cluster = Cluster.settled(hosts: 3, settings: settings)
     cluster.perform(.pause(0))
     cluster.run(for: .seconds(10))
     cluster.accuse(1, by: 2)
     let record = cluster.ownRecord(of: 1)
     let bytes = cluster.gossip(record, stamp: .initial, from: 1, to: 0)
-    try #require(
-      IncarnationRules.outdatedSenderRecord(for: .received(bytes, from: record.address), in: cluster.nodes[0]) != nil)
+    let arrival = Event.received(bytes, from: record.address)
+    try #require(IncarnationRules.outdatedSenderRecord(for: arrival, in: cluster.nodes[0]) != nil)
+
+    // The datagram is the only one that waits in the socket's buffer.
     cluster.hosts[0].socket = [(bytes, record.address, cluster.time)]
     cluster.perform(.resume(0))
+
     #expect(cluster.nodes[0].claim(about: record.address) == nil)
     try cluster.check()
   }
@@ -212,8 +249,8 @@ import UnumCore
 
   /// A cluster in which host 1 has a process that never held the initial stamp, and no longer reaches host 0.
   private func clusterWithRestoredMember() -> Cluster {
-    var cluster = Cluster.settled(3, disks: [1])
-    cluster.perform(.set(1, 7))
+    var cluster = Cluster.settled(hosts: 3, disks: [1])
+    cluster.write(7, on: 1)
     cluster.run(for: .seconds(1))
     cluster.perform(.crash(1))
     cluster.perform(.start(1))
@@ -231,23 +268,27 @@ import UnumCore
     try cluster.check()
   }
 
-  @Test func `a process that takes a liar's incarnation did not hold what the liar did`() throws {
+  @Test func `a forged stamp breaks no rule when the member later reaches the forged incarnation`() throws {
     var cluster = clusterWithRestoredMember()
     var lie = cluster.ownRecord(of: 1)
     lie.incarnation += 1
     cluster.invariants.allowClaim(
       Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
+
     cluster.receive(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
     cluster.accuse(1, by: 2)
+
     try expectLieIsExcused(&cluster)
   }
 
   /// The node knows the member's new incarnation only from others, so the liar is the first to name its stamp.
-  @Test func `what a liar says of a member's copy is not the member's word`() throws {
+  @Test func `a forged stamp for a member's current incarnation breaks no rule`() throws {
     var cluster = clusterWithRestoredMember()
     cluster.accuse(1, by: 2)
     cluster.run(for: .seconds(1))
+
     cluster.perform(.forge(0, as: 1))
+
     try expectLieIsExcused(&cluster)
   }
 }
