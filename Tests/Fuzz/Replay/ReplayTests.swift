@@ -24,7 +24,7 @@ struct ReplayTests {
   }
 
   @Test(arguments: FuzzTarget.allCases)
-  func `inputs without a byte, with one, and with many of one keep the rules`(target: FuzzTarget) throws {
+  func `the empty input, each single byte, and runs of each byte keep the rules`(target: FuzzTarget) throws {
     try target.run([])
     for byte in UInt8.min...UInt8.max {
       try target.run([byte])

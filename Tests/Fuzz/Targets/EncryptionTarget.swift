@@ -1,18 +1,19 @@
-// Secrets: encrypted datagrams that are right, changed or invented, and the fields in which clients send tokens.
+// Fuzzes decryption with valid, modified and invented datagrams, and the check of the Authorization header.
 
 import UnumCore
 
 @testable import Unum
 @testable import UnumHTTP
 
-private typealias Node = Encryption<ClusterKey>
-
 /// The fuzz target `encryption`.
 enum EncryptionTarget {
-  /// The first byte says what the others are.
+  private static let samplePlaintext = Wire.framed(Array(repeating: 1, count: 90))
+
+  /// The first byte chooses the check, and the others are its input.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
+    let choice = bytes.first ?? 0
     let rest = Array(bytes.dropFirst())
-    switch (bytes.first ?? 0) % 4 {
+    switch choice % 4 {
     case 0: try decryptChanged(rest)
     case 1: try decryptInvented(rest)
     case 2: try encryptAnything(rest)
@@ -20,64 +21,73 @@ enum EncryptionTarget {
     }
   }
 
-  private static func node(_ boot: UInt64) throws(BrokenRule) -> Node {
+  private static func makeEncryption(boot: UInt64) throws(BrokenRule) -> Encryption<ClusterKey> {
     guard let key = ClusterKey(Array(repeating: 7, count: ClusterKey.size)), let ring = KeyRing([key]) else {
-      throw BrokenRule("32 bytes are no key")
+      throw BrokenRule("32 bytes were refused as a key")
     }
     return Encryption(ring, cluster: FuzzInput.cluster, boot: BootID(high: boot, low: boot))
   }
 
-  /// Each pair of bytes changes one byte of a datagram. It passes only if nothing is left changed.
+  private static func encrypt(_ plaintext: [UInt8]) throws(BrokenRule) -> [UInt8] {
+    var sender = try makeEncryption(boot: 1)
+    guard let encrypted = sender.encrypt(plaintext, salt: 3) else { throw BrokenRule("a datagram cannot be encrypted") }
+    return encrypted
+  }
+
+  /// The plaintext that another node reads; nil if that node refuses the datagram.
+  private static func decrypt(_ datagram: [UInt8]) throws(BrokenRule) -> [UInt8]? {
+    var receiver = try makeEncryption(boot: 2)
+    return try? receiver.decrypt(datagram, isFromHere: false, at: Instant(microseconds: 0))
+  }
+
+  /// Each pair of bytes is an offset into a datagram and the bits to flip there. The flips may cancel each other.
   private static func decryptChanged(_ changes: [UInt8]) throws(BrokenRule) {
-    var sender = try node(1)
-    var receiver = try node(2)
-    let plain = Wire.framed(Array(repeating: 1, count: 90))
-    guard let encrypted = sender.encrypt(plain, salt: 3) else { throw BrokenRule("a datagram cannot be encrypted") }
+    let encrypted = try encrypt(samplePlaintext)
     var changed = encrypted
-    for place in stride(from: 0, to: changes.count - 1, by: 2) {
-      changed[Int(changes[place]) % changed.count] ^= changes[place + 1]
+    for pair in stride(from: 0, to: changes.count - 1, by: 2) {
+      let offset = Int(changes[pair]) % changed.count
+      changed[offset] ^= changes[pair + 1]
     }
-    let decrypted = try? receiver.decrypt(changed, isFromHere: false, at: Instant(microseconds: 0))
-    try expect(decrypted == (changed == encrypted ? plain : nil), "a changed datagram was accepted")
+
+    let decrypted = try decrypt(changed)
+    if changed == encrypted {
+      try expect(decrypted == samplePlaintext, "an unchanged datagram was not restored")
+    } else {
+      try expect(decrypted == nil, "a changed datagram was accepted")
+    }
   }
 
-  /// An attacker's bytes, appended to a prefix of the clear header.
+  /// An attacker's bytes, alone and after a part of a real datagram's clear header.
   private static func decryptInvented(_ bytes: [UInt8]) throws(BrokenRule) {
-    var sender = try node(1)
-    var receiver = try node(2)
-    let seen = sender.encrypt(Wire.framed(Array(repeating: 1, count: 90)), salt: 3) ?? []
-    let prefix = seen.prefix(Int(bytes.first ?? 0) % EncryptedDatagram.bodyOffset)
-    for datagram in [bytes, prefix + bytes] where datagram != seen {
-      try expect(
-        (try? receiver.decrypt(datagram, isFromHere: false, at: Instant(microseconds: 0))) == nil,
-        "an invented datagram passed")
+    let real = try encrypt(samplePlaintext)
+    let prefixLength = Int(bytes.first ?? 0) % EncryptedDatagram.bodyOffset
+    for datagram in [bytes, real.prefix(prefixLength) + bytes] where datagram != real {
+      try expect(decrypt(datagram) == nil, "an invented datagram passed")
     }
   }
 
-  /// Whatever a node sends comes back. Only a header that stands alone has no checksum.
+  /// Any datagram survives encryption and decryption.
   private static func encryptAnything(_ body: [UInt8]) throws(BrokenRule) {
-    var sender = try node(1)
-    var receiver = try node(2)
     let plain = Wire.framed(body.prefix(Wire.maximumPlainSize - Wire.headerSize - Wire.checksumSize))
-    // Shorter ones are headers, without a checksum.
+    // A shorter datagram would count as a bare header, which has no checksum.
     guard plain.count > Wire.incompatibleResponseSize + Wire.checksumSize else { return }
-    let encrypted = sender.encrypt(plain, salt: 3) ?? []
-    try expect(
-      encrypted.count == plain.count + Wire.encryptionOverhead, "\(plain.count) bytes became \(encrypted.count)")
-    try expect(
-      (try? receiver.decrypt(encrypted, isFromHere: false, at: Instant(microseconds: 0))) == plain,
-      "a datagram came back changed")
+
+    let encrypted = try encrypt(plain)
+    let overhead = encrypted.count - plain.count
+    try expect(overhead == Wire.encryptionOverhead, "\(plain.count) bytes became \(encrypted.count)")
+    try expect(decrypt(encrypted) == plain, "a datagram came back changed")
   }
 
-  /// The value of an Authorization field: only the token itself allows anything.
+  /// Takes the bytes as an Authorization header. Only the write token itself may allow writes.
   private static func checkAuthorization(_ bytes: [UInt8]) throws(BrokenRule) {
     let token = String(repeating: "t", count: AccessToken.minimumLength)
     let rules = AccessRules(tokens: try? AccessTokens(text: "write \(token)\nread r\(token)"), opensNotify: false)
     let field = String(decoding: bytes, as: UTF8.self)
     for field in [field, "Bearer " + field] {
       let words = field.split(separator: " ")
-      let isRight = words.count == 2 && words[0].lowercased() == "bearer" && words[1] == token
-      try expect(rules.rights([field]).contains(.write) == isRight, "the field \(field) is judged wrongly")
+      let hasToken = words.count == 2 && words[0].lowercased() == "bearer" && words[1] == token
+      let mayWrite = rules.rights([field]).contains(.write)
+      try expect(mayWrite == hasToken, "the field \(field) is judged wrongly")
     }
   }
 }

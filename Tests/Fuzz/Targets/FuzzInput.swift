@@ -3,6 +3,8 @@
 // The fuzzer changes bytes without knowing what they mean, so each decision takes a small, fixed number of them. Bytes
 // beyond the end read as zero, so any prefix of an input is an input. Values that the code compares against (a clock, a
 // ceiling, a power of two) are choices, because eight random bytes would never hit them.
+//
+// Keep the order and the meaning of all reads, here and in the targets. The inputs in the corpus depend on them.
 
 @testable import UnumCore
 
@@ -15,12 +17,19 @@ struct FuzzInput {
 
   mutating func byte() -> UInt8 { bytes.popFirst() ?? 0 }
 
-  mutating func flag() -> Bool { byte() & 1 == 1 }
+  mutating func flag() -> Bool { byte().isSet(0) }
+
+  /// True for this many of a byte's 256 values, starting with zero.
+  mutating func chance(in256 count: UInt8) -> Bool { byte() < count }
 
   mutating func below(_ bound: Int) -> Int { Int(byte()) % bound }
 
+  mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[below(choices.count)] }
+
   mutating func integer<Integer: FixedWidthInteger>(_ type: Integer.Type = Integer.self) -> Integer {
-    (0..<Integer.bitWidth / 8).reduce(0) { value, _ in (value << 8) | Integer(truncatingIfNeeded: byte()) }
+    var value: Integer = 0
+    for _ in 0..<Integer.bitWidth / 8 { value = (value << 8) | Integer(truncatingIfNeeded: byte()) }
+    return value
   }
 
   /// Up to this many of the remaining bytes.
@@ -45,8 +54,9 @@ struct FuzzInput {
   static let node = Address(ipv4: 0x0A00_0001, port: 7946)
   static func member(_ number: Int) -> Address { Address(ipv4: 0x0A00_0010 + UInt32(number), port: 7946) }
   static let cluster = Hash.of(Settings().cluster)
-  /// What marks the datagrams of the members that the fuzzer plays.
+  /// The cookie of the members that the fuzzer plays.
   static let cookie: UInt64 = 0xC00C1E
+  /// The wall clock at the start, in microseconds: shortly after `Settings.released`.
   static let wall: UInt64 = 1_795_300_000_000_000
 
   /// A value near the limits that the code compares against, or anything.
@@ -56,20 +66,25 @@ struct FuzzInput {
     case 0: return 0
     case 1...4: return clock &+ UInt64(byte())
     case 5: return clock &- UInt64(byte())
-    case 6: return ceiling.forUnverifiedPeers &- 2 &+ UInt64(below(4))
-    case 7: return ceiling.forMembers &- 2 &+ UInt64(below(4))
-    case 8: return Stamp.maximumGeneration &- 1 &+ UInt64(below(3))
-    case 9: return Wire.maximumIncarnation &- 2 &+ UInt64(below(4))
+    case 6: return number(around: ceiling.forUnverifiedPeers)
+    case 7: return number(around: ceiling.forMembers)
+    case 8: return Stamp.maximumGeneration - 1 + UInt64(below(3))
+    case 9: return number(around: Wire.maximumIncarnation)
     case 10: return UInt64(byte())
     default: return integer()
     }
   }
 
+  /// From two below the limit to one above it.
+  private mutating func number(around limit: UInt64) -> UInt64 { limit &- 2 &+ UInt64(below(4)) }
+
   mutating func stamp(near clock: UInt64) -> Stamp {
     let generation = flag() ? UInt64(byte()) : number(near: clock)
     let value = flag() ? Int64(byte()) : integer()
-    // The value decides, so that a timer takes no input of its own.
-    let timer = value % 4 == 3 ? Stamp.Timer(duration: .seconds(1 + (value & 7)), then: value / 4) : nil
+    // The timer is derived from the value, so that it consumes no input.
+    let hasTimer = value % 4 == 3
+    guard hasTimer else { return Stamp(generation: generation, value: value) }
+    let timer = Stamp.Timer(duration: .seconds(1 + value % 8), then: value / 4)
     return Stamp(generation: generation, value: value, timer: timer)
   }
 
@@ -84,35 +99,39 @@ struct FuzzInput {
   mutating func lineage() -> Lineage { flag() ? Lineage(recent: integer(), older: integer()) : .unknown }
 
   mutating func name() -> String {
-    String(decoding: take(below(80)).prefix(Wire.maximumNameLength), as: UTF8.self)
+    let bytes = take(below(80))
+    return String(decoding: bytes.prefix(Wire.maximumNameLength), as: UTF8.self)
   }
 
   mutating func record(near clock: UInt64) -> Record {
     let bits = byte()
     var record = Record(
-      address: address(), incarnation: number(near: clock), state: Record.State(rawValue: bits & 3) ?? .alive,
-      name: Wire.truncated(name()), httpPort: bits & 8 == 0 ? 8080 : integer())
-    if bits & 4 != 0 { record.accuser = address() }
-    // From spare bits, so that the inputs of the corpus keep their meaning.
-    record.version = SoftwareVersion(0, bits >> 6, bits >> 4 & 3)
+      address: address(),
+      incarnation: number(near: clock),
+      state: Record.State(rawValue: bits.field(0...1)) ?? .alive,
+      name: Wire.truncated(name()),
+      httpPort: bits.isSet(3) ? integer() : 8080)
+    if bits.isSet(2) { record.accuser = address() }
+    record.version = SoftwareVersion(0, bits.field(6...7), bits.field(4...5))
     return record
   }
 
   /// A message of any kind whose datagram is not longer than allowed.
   mutating func message(from sender: Address, nonce: UInt64?, near clock: UInt64) -> Message {
     let bits = byte()
+    let incarnation = bits.isSet(2) ? number(near: clock) : FuzzInput.wall
     var message = Message(
       sender: Message.Sender(
-        address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock),
-        isAuthoritative: bits & 1 == 0,
-        wantsIntroduction: bits & 2 != 0),
-      stamp: encodableStamp(near: clock), digest: bits & 8 == 0 ? 0 : integer(), nonce: nonce ?? integer(),
+        address: sender, incarnation: incarnation, isAuthoritative: !bits.isSet(0), wantsIntroduction: bits.isSet(1)),
+      stamp: encodableStamp(near: clock),
+      digest: bits.isSet(3) ? integer() : 0,
+      nonce: nonce ?? integer(),
       body: body(near: clock))
-    // Most speak for themselves; some only pretend to.
-    message.sender.cookie = bits & 16 == 0 ? FuzzInput.cookie : integer()
+    let isImpostor = bits.isSet(4)
+    message.sender.cookie = isImpostor ? integer() : FuzzInput.cookie
     message.lineage = lineage()
     message.timeLeft = message.stamp.timer?.duration
-    if message.body == .ack { message.alarms = bits >> 5 == 7 ? nil : AlarmSet(rawValue: UInt32(bits >> 5) << 10) }
+    if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {
       let record = record(near: clock)
@@ -122,10 +141,22 @@ struct FuzzInput {
     return message
   }
 
+  /// Three bits stand for three of the alarms. If all are set, the ack has no alarms field.
+  private static func alarms(from bits: UInt8) -> AlarmSet? {
+    guard bits != 0b111 else { return nil }
+    return AlarmSet(rawValue: UInt32(bits) << 10)
+  }
+
+  private mutating func kind() -> Message.Kind {
+    // The last kind, `consensus`, has its own range of bytes, so that it does not shift the others in the corpus.
+    let choice = Int(byte())
+    if choice >= 240 { return .consensus }
+    let otherKinds = Message.Kind.allCases.dropLast()
+    return otherKinds[choice % otherKinds.count]
+  }
+
   private mutating func body(near clock: UInt64) -> Message.Body {
-    // The last kind has bytes of its own, so that it does not change what the others mean in the corpus.
-    let (choice, kinds) = (Int(byte()), Message.Kind.allCases.dropLast())
-    return switch choice < 240 ? kinds[choice % kinds.count] : .consensus {
+    switch kind() {
     case .ping: .ping(target: address())
     case .ack: .ack
     case .misdirected: .misdirected
@@ -142,26 +173,43 @@ struct FuzzInput {
     }
   }
 
-  /// Digests, all alike or of alternating kinds, of all buckets or of folded ones.
+  /// The digests of a pull: four values that repeat, for all buckets or for a half, a quarter or an eighth as many.
   mutating func buckets() -> [UInt64] {
     let pattern = byte()
-    return (0..<Wire.bucketCount >> (pattern >> 6)).map { UInt64(pattern) &* UInt64($0 & 3) }
+    let count = Wire.bucketCount >> pattern.field(6...7)
+    return (0..<count).map { bucket in UInt64(pattern) * UInt64(bucket % 4) }
+  }
+}
+
+extension UInt8 {
+  /// Bit 0 is the lowest.
+  func isSet(_ bit: Int) -> Bool { (self >> bit) & 1 == 1 }
+
+  /// The number that these bits form.
+  func field(_ bits: ClosedRange<Int>) -> UInt8 {
+    let mask: UInt8 = (1 << bits.count) - 1
+    return (self >> bits.lowerBound) & mask
   }
 }
 
 extension Wire {
+  /// The size of a message together with its rumours.
+  static func totalSize(of message: Message) -> Int {
+    let rumourSizes = message.rumours.map { size(of: $0) }
+    return size(of: message) + rumourSizes.reduce(0, +)
+  }
+
   /// A datagram of our cluster around these bytes. Its header and checksum are correct, or the fuzzer would never get
   /// past them.
   static func framed(_ body: some Collection<UInt8>) -> [UInt8] {
-    var bytes: [UInt8] = [version, 0]
-    for shift in stride(from: 56, through: 0, by: -8) {
-      bytes.append(UInt8(truncatingIfNeeded: FuzzInput.cluster >> UInt64(shift)))
-    }
+    let flags: UInt8 = 0
+    var bytes = [version, flags] + bigEndianBytes(of: FuzzInput.cluster)
     bytes += body
-    let checksum = Checksum.crc32c(bytes[...])
-    for shift in stride(from: 24, through: 0, by: -8) {
-      bytes.append(UInt8(truncatingIfNeeded: checksum >> UInt32(shift)))
-    }
-    return bytes
+    return bytes + bigEndianBytes(of: Checksum.crc32c(bytes[...]))
+  }
+
+  private static func bigEndianBytes(of number: some FixedWidthInteger) -> [UInt8] {
+    let shifts = stride(from: number.bitWidth - 8, through: 0, by: -8)
+    return shifts.map { UInt8(truncatingIfNeeded: number >> $0) }
   }
 }

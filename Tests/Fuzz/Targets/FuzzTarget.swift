@@ -2,7 +2,7 @@
 //
 // A broken rule throws and does not trap, so that the same functions serve libFuzzer, which wants a crash, and `swift
 // test`, which wants to go on with the next file of the corpus. A trap in the code under test is a finding in both.
-// Rejected: one program for each target. They would differ in one line, and each takes a minute to link.
+// All targets share one program, because each program would take a minute to link.
 
 /// The targets. The raw value names one on the command line, in the corpus and in the directory of crashes.
 package enum FuzzTarget: String, CaseIterable, Sendable {
@@ -47,7 +47,7 @@ package struct BrokenRule: Error, CustomStringConvertible {
   init(_ description: String) { self.description = description }
 }
 
-/// States a rule.
-func expect(_ isSo: Bool, _ rule: @autoclosure () -> String) throws(BrokenRule) {
-  if !isSo { throw BrokenRule(rule()) }
+/// Throws `failure` unless the condition holds.
+func expect(_ condition: Bool, _ failure: @autoclosure () -> String) throws(BrokenRule) {
+  if !condition { throw BrokenRule(failure()) }
 }

@@ -1,4 +1,4 @@
-// What must hold for one node after each event, whoever lies to it.
+// The invariants of a single node. They must hold after each event, whatever the node has received.
 
 @testable import UnumCore
 
@@ -13,11 +13,11 @@ struct NodeRules {
 
   /// The last requests, newest last.
   private(set) var sentRequests: [Request] = []
-  /// Every nonce that somebody may still know.
+  /// The nonces of all requests that the node has sent.
   private var nonces: Set<UInt64> = []
   private var published: Stamp
   private var pendingRequests: Set<RequestID> = []
-  /// The last round of the status that a client waits for, and the last that has ended.
+  /// The last status poll that a client waits for, and the last that has finished.
   private var wantedRound: UInt64 = 0
   private var finishedRound: UInt64 = 0
   private var isReady = false
@@ -42,7 +42,7 @@ struct NodeRules {
   }
 
   mutating func check(_ event: Event, _ before: Before, effects: [Effect], _ node: Node) throws(BrokenRule) {
-    let owed = pendingRequests.count
+    let pendingBefore = pendingRequests.count
     trackRequest(in: event)
     if event == .statusRequested {
       wantedRound = node.wantedStatusRound
@@ -50,15 +50,16 @@ struct NodeRules {
     }
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
-    // Whatever lineages liars make up, each write is overwritten, unknown or neither, and counted once.
+    // Even with forged lineages, a write is counted at most once as overwritten or unknown.
     let writes = node.replica.register.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
       try expect(!pendingRequests.contains(request), "a notify waits for its result")
     }
     try checkResponsesToUnverifiedPeers(event, before, effects)
-    // As in the simulation: a few effects for each change, one for each member, two for each record that came.
-    let bound = 64 + 4 * max(before.members, node.context.members.count) + 2 * event.records + 2 * owed
+    // As in the simulation, allow a fixed number of effects, plus a few for each member, record and pending request.
+    let members = max(before.members, node.context.members.count)
+    let bound = 64 + 4 * members + 2 * event.maximumRecords + 2 * pendingBefore
     try expect(effects.count <= bound, "\(effects.count) effects of \(event)")
   }
 
@@ -68,8 +69,7 @@ struct NodeRules {
       .copiesWanted(_, _, _, let request, _):
       pendingRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
-    case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded,
-      .dialCompleted,
+    case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded, .dialCompleted,
       .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved, .drainRequested:
       break
     }
@@ -82,13 +82,14 @@ struct NodeRules {
       try expect(stamp > published, "\(stamp) published after \(published)")
       published = stamp
     case .retract(let stamp):
-      try expect(
-        published.generation > node.context.ceiling.forMembers && stamp.generation <= node.context.ceiling.forMembers,
-        "\(published) was given up for \(stamp)")
+      let ceiling = node.context.ceiling.forMembers
+      try expect(published.generation > ceiling, "\(published) was retracted, although it is within the ceiling")
+      try expect(stamp.generation <= ceiling, "a retraction to \(stamp), which is above the ceiling")
       published = stamp
     case .complete(let request, let result):
-      try expect(pendingRequests.remove(request) != nil, "a result for \(request) that nobody waits for")
-      // A notify of generation 0 completes like any other that brings nothing.
+      try expect(pendingRequests.contains(request), "a result for \(request) that nobody waits for")
+      pendingRequests.remove(request)
+      // A notify of generation 0 succeeds without being published, like any outdated notify.
       guard case .done(let stamp, _) = result, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
@@ -98,12 +99,13 @@ struct NodeRules {
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
     case .notify(.member(let address, let http), _, _):
-      try expect(
-        address.isValidDestination && http.high == address.high && http.low == address.low, "notify to \(http)")
+      try expect(address.isValidDestination, "a notify to \(address)")
+      try expect(http.hasSameIP(as: address), "a notify for \(address) goes to \(http)")
     case .dial(let address, let http):
-      try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
+      try expect(http.hasSameIP(as: address), "a connection for \(address) goes to \(http)")
     case .publishStatus(let round):
-      try expect(round == finishedRound + 1 && round <= wantedRound, "nobody waits for round \(round) of the status")
+      try expect(round == finishedRound + 1, "status poll \(round) follows \(finishedRound)")
+      try expect(round <= wantedRound, "nobody waits for status poll \(round)")
       finishedRound = round
     case .publishMembers, .confirmFresh: break
     case .keepConnections(let members):
@@ -113,16 +115,17 @@ struct NodeRules {
     }
   }
 
-  /// Every node can read what a node sends.
+  /// Checks that other nodes could receive and decode the datagram, and remembers it if it is a request.
   private mutating func checkDatagram(_ bytes: [UInt8], _ to: Address) throws(BrokenRule) {
+    // The response to an incompatible peer is not a message.
     if bytes.count == Wire.incompatibleResponseSize, bytes.starts(with: Header(cluster: FuzzInput.cluster).bytes) {
       return
     }
     try expect(bytes.count > Wire.kindOffset, "a datagram of \(bytes.count) bytes")
     let kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     let mayBeLarge = kind == .pull || kind == .page || kind == .gossip
-    try expect(
-      bytes.count <= (mayBeLarge ? Wire.maximumPlainSize : Wire.safePlainSize), "a datagram of \(bytes.count) bytes")
+    let maximumSize = mayBeLarge ? Wire.maximumPlainSize : Wire.safePlainSize
+    try expect(bytes.count <= maximumSize, "a datagram of \(bytes.count) bytes")
     try expect(to.isValidDestination, "a datagram to \(to)")
     do {
       let message = try Wire.decode(bytes, cluster: FuzzInput.cluster)
@@ -135,26 +138,35 @@ struct NodeRules {
     }
   }
 
-  /// An unverified peer that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent
-  /// them. (The verifying ping goes to where it claims to be, and is paid for by what is left.)
+  /// No amplification: the responses to an unverified peer's source address are no larger than its datagram, unless the
+  /// peer knows one of our nonces. The verifying ping is not counted here, because it goes to the claimed address.
   private func checkResponsesToUnverifiedPeers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule)
   {
-    guard case .received(let bytes, let source) = event, !before.isFromMember,
-      let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster), !nonces.contains(message.nonce)
-    else { return }
+    guard case .received(let bytes, let source) = event, !before.isFromMember else { return }
+    guard let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { return }
+    if nonces.contains(message.nonce) { return }
     var size = 0
-    for case .send(let response, source) in effects
-    where response.count <= Wire.kindOffset || Message.Kind(rawValue: response[Wire.kindOffset])?.isRequest == false {
+    for case .send(let response, to: source) in effects where isResponse(response) {
       size += response.count
       let alarms = (try? Wire.decode(response, cluster: FuzzInput.cluster))?.alarms ?? []
       try expect(alarms.isEmpty, "an unverified peer is told the alarms")
     }
     try expect(size <= bytes.count, "\(size) bytes in response to an unverified peer's \(bytes.count)")
   }
+
+  private func isResponse(_ datagram: [UInt8]) -> Bool {
+    guard datagram.count > Wire.kindOffset else { return true }
+    guard let kind = Message.Kind(rawValue: datagram[Wire.kindOffset]) else { return false }
+    return !kind.isRequest
+  }
+}
+
+extension Address {
+  fileprivate func hasSameIP(as other: Address) -> Bool { high == other.high && low == other.low }
 }
 
 extension Message.Kind {
-  /// Requests that the node makes on its own account and by its own timers, whatever just came.
+  /// Whether the node sends this kind on its own initiative, so that it may coincide with any event.
   fileprivate var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true
@@ -164,16 +176,17 @@ extension Message.Kind {
 }
 
 extension Event {
-  /// The most records that can have come with it.
-  fileprivate var records: Int {
+  /// No encoded record is smaller than this.
+  private static let recordSizeFloor = 19
+
+  /// The most records that the event can have brought.
+  fileprivate var maximumRecords: Int {
     switch self {
-    case .received(let bytes, _): bytes.count / 19
+    case .received(let bytes, _): bytes.count / Self.recordSizeFloor
     case .resolved(_, let addresses, _): addresses.count
-    case .timePassed, .datagramDropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded,
-      .dialCompleted,
+    case .timePassed, .datagramDropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded, .dialCompleted,
       .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
-      .storeFailed, .moved,
-      .operationRequested:
+      .storeFailed, .moved, .operationRequested:
       0
     }
   }

@@ -6,25 +6,32 @@ import UnumCore
 
 /// The fuzz target `notify`.
 enum NotifyBodyTarget {
+  /// Every encrypted body has this size, so that the size reveals nothing.
+  private static let bodySize = 165
+
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     guard let key = ClusterKey(Array(repeating: 7, count: ClusterKey.size)), let ring = KeyRing([key]),
       var body = NotifyBody.encrypt(bytes, with: key, cluster: Hash.of("unum"))
     else { throw BrokenRule("a plaintext cannot be encrypted") }
     let keys = NotifyKeys(ring, cluster: "unum")
-    try expect(keys.decrypt(bytes) == nil && keys.decrypt(body.prefix(8) + bytes) == nil, "an invented body passed")
+
+    try expect(keys.decrypt(bytes) == nil, "an invented body passed")
+    try expect(keys.decrypt(body.prefix(8) + bytes) == nil, "an invented body with a real prefix passed")
+
     let decrypted = keys.decrypt(body)
     try expect(decrypted?.stamp == NotifyBody.decode(bytes)?.stamp, "encryption changed a plaintext")
     guard let notify = decrypted else { return }
     try checkRoundTrip(of: notify, keys)
-    let place = Int(bytes.last ?? 0) % body.count
-    try expect(keys.decrypt(Array(body[..<place])) == nil, "a truncated body passed")
-    body[place] ^= 1
+
+    let offset = Int(bytes.last ?? 0) % body.count
+    try expect(keys.decrypt(Array(body[..<offset])) == nil, "a truncated body passed")
+    body[offset] ^= 1
     try expect(keys.decrypt(body) == nil, "a changed body passed")
   }
 
   private static func checkRoundTrip(of notify: NotifyContent, _ keys: NotifyKeys) throws(BrokenRule) {
     let body = keys.encrypt(notify) ?? []
-    try expect(body.count == 165, "a body of \(body.count) bytes reveals something by its size")
+    try expect(body.count == bodySize, "a body of \(body.count) bytes reveals something by its size")
     guard let again = keys.decrypt(body), again == notify else { throw BrokenRule("\(notify) came back changed") }
   }
 }

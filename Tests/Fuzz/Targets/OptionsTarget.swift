@@ -24,11 +24,17 @@ enum OptionsTarget {
         try checkLabel(AgentConfiguration.nodeName(from: String(line)))
         continue
       }
-      let (name, value) = (String(line[..<equals]), String(line[line.index(after: equals)...]))
-      if Setting.all.contains(where: { $0.name == name }) { flags[name] = value } else { environment[name] = value }
+      let name = String(line[..<equals])
+      let value = String(line[equals...].dropFirst())
+      let isFlag = Setting.all.contains { $0.name == name }
+      if isFlag { flags[name] = value } else { environment[name] = value }
     }
+    try checkResolving(OptionSources(flags: flags, environment: environment))
+  }
+
+  private static func checkResolving(_ options: OptionSources) throws(BrokenRule) {
     do {
-      try checkConfiguration(try OptionSources(flags: flags, environment: environment).resolve())
+      try checkConfiguration(options.resolve())
     } catch let error as ConfigurationError {
       let line = UntrustedText.visible(error.description, limit: .max)
       try expect(!line.contains(where: \.isNewline), "an error of several lines: \(line)")
@@ -40,25 +46,29 @@ enum OptionsTarget {
     }
   }
 
-  /// The same bytes as a file of tokens: each token that it gives can travel in a request.
+  /// Reads the bytes as a token file. Each token that is accepted must be valid in an HTTP header.
   private static func checkTokens(_ bytes: [UInt8]) throws(BrokenRule) {
     guard let tokens = try? AccessTokens.tokens(in: bytes) else { return }
     try expect(!tokens.isEmpty, "a file without tokens passed")
+    let visibleASCII = UInt8(ascii: "!")...UInt8(ascii: "~")
     for token in tokens {
-      let isVisible = token.bytes.allSatisfy { $0 > 0x20 && $0 < 0x7F }
-      try expect(isVisible && (22...256).contains(token.bytes.count), "a token of \(token.bytes.count) bytes passed")
+      try expect(token.bytes.allSatisfy(visibleASCII.contains), "a token with an invisible character passed")
+      try expect(Limits.tokenLengths.contains(token.bytes.count), "a token of \(token.bytes.count) bytes passed")
     }
   }
 
-  /// The same bytes as a file of keys: each key that it gives has one text, which is in the file.
+  /// Reads the bytes as a key file. Each key of the ring must be in the file, and in the ring only once.
   private static func checkKeys(_ bytes: [UInt8]) throws(BrokenRule) {
     guard let ring = try? ClusterKeys.ring(in: bytes, mode: .require) else { return }
-    // The mark that some editors put in front belongs to no key.
-    let bytes = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes.dropFirst(3)) : bytes
-    let texts = Set(
-      bytes.split { " \t\r\n".utf8.contains($0) }.compactMap { Base64.bytes($0).flatMap { ClusterKey($0) }?.id })
-    try expect(ring.keys.allSatisfy { texts.contains($0.id) }, "a key that is not in the file")
-    try expect(Set(ring.keys.map(\.id)).count == ring.keys.count, "a key twice")
+    let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+    var text = bytes
+    if text.starts(with: byteOrderMark) { text.removeFirst(byteOrderMark.count) }
+    let words = text.split { " \t\r\n".utf8.contains($0) }
+    let decodedWords = words.compactMap { Base64.bytes($0) }
+    let idsInFile = decodedWords.compactMap { ClusterKey($0)?.id }
+    let idsInRing = Set(ring.keys.map(\.id))
+    try expect(idsInRing.isSubset(of: idsInFile), "a key that is not in the file")
+    try expect(idsInRing.count == ring.keys.count, "a key twice")
   }
 
   private static func checkConfiguration(_ configuration: ServeConfiguration) throws(BrokenRule) {
@@ -67,10 +77,10 @@ enum OptionsTarget {
       throw BrokenRule("options passed that the libraries refuse")
     }
     for label in [agent.name, agent.cluster] { try checkLabel(label) }
-    for address in [agent.bind, http] { try checkSpelling(address) }
+    for address in [agent.bind, http] { try checkRoundTrip(of: address) }
     if case .literal(let advertise) = agent.advertise {
       try expect(advertise.with(port: 1).isValidDestination, "\(advertise) is advertised")
-      try checkSpelling(advertise)
+      try checkRoundTrip(of: advertise)
     }
     for host in agent.seeds + agent.notify {
       guard let parsed = HostPort(host, defaultPort: 1) else { throw BrokenRule("\(host) passed as a host") }
@@ -79,16 +89,21 @@ enum OptionsTarget {
         try expect(address.isValidDestination, "\(host) passed as a host")
       }
     }
-    try expect((1...10_000).contains(agent.settings.size ?? 1), "a size of \(agent.settings.size ?? 0)")
-    try expect(!agent.given.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
+    if let size = agent.settings.size { try expect((1...10_000).contains(size), "a size of \(size)") }
+    if agent.given.forgetsMembers { try expect(agent.seeds.isEmpty, "--join none together with \(agent.seeds)") }
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
+    try checkRoundTrip(of: agent)
+  }
+
+  /// The seeds, the address and the name stay the same when we print them and parse them again.
+  private static func checkRoundTrip(of agent: AgentConfiguration) throws(BrokenRule) {
     let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
     let options = OptionSources(
       flags: ["join": seeds, "bind": agent.bind.description], environment: ["NODE_NAME": agent.name])
     let again = try? AgentConfiguration(options.resolve().node)
-    try expect(again?.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")
-    try expect(again?.bind == agent.bind, "\(agent.bind) reads otherwise the second time")
-    try expect(again?.name == agent.name, "\(agent.name) reads otherwise the second time")
+    try expect(again?.seeds == agent.seeds, "\(agent.seeds) changes when it is parsed again")
+    try expect(again?.bind == agent.bind, "\(agent.bind) changes when it is parsed again")
+    try expect(again?.name == agent.name, "\(agent.name) changes when it is parsed again")
   }
 
   private static func checkLabel(_ label: String) throws(BrokenRule) {
@@ -100,14 +115,14 @@ enum OptionsTarget {
   private static func fuzzAddress(_ text: String) throws(BrokenRule) {
     if let parsed = HostPort(text, defaultPort: 7946) {
       try expect(!parsed.host.isEmpty, "no host in \(text)")
-      if let address = Address(ip: parsed.host, port: parsed.port) { try checkSpelling(address) }
+      if let address = Address(ip: parsed.host, port: parsed.port) { try checkRoundTrip(of: address) }
     }
     var input = FuzzInput(Array(text.utf8))
-    try checkSpelling(Address(high: input.integer(), low: input.integer(), port: input.integer()))
+    try checkRoundTrip(of: Address(high: input.integer(), low: input.integer(), port: input.integer()))
   }
 
-  /// An address that we print reads as the same one.
-  private static func checkSpelling(_ address: Address) throws(BrokenRule) {
+  /// An address stays the same when we print it and parse it again.
+  private static func checkRoundTrip(of address: Address) throws(BrokenRule) {
     let text = address.description
     guard let parsed = HostPort(text, defaultPort: 0) else { throw BrokenRule("\(text) is no host and port") }
     try expect(Address(ip: parsed.host, port: parsed.port) == address, "\(text) reads as another address")
@@ -115,6 +130,7 @@ enum OptionsTarget {
 }
 
 private enum Limits {
+  static let tokenLengths = 22...256
   /// A value is cut to 80 characters, each of which may have many bytes. A host in a list is not cut; it has at most
   /// 253 bytes, or what was typed. Input has at most 4 KiB, and an escaped byte takes at most 8.
   static let errorLine = 40_000

@@ -1,10 +1,10 @@
-// Lists of members that travel in pages, and claims that wait to be relayed.
+// Fuzzes the paging of member lists in pulls, and the queue of rumours.
 
 @testable import UnumCore
 
 /// The fuzz target `pages`.
 enum PagesTarget {
-  /// The first byte chooses: a list that pages fill and read out, or a queue of rumours.
+  /// The first byte chooses between the two.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     var input = FuzzInput(bytes)
     if input.flag() { try fuzzRumours(&input) } else { try fuzzList(&input) }
@@ -12,17 +12,17 @@ enum PagesTarget {
 
   // MARK: Pages
 
-  /// Teaches a node members and pulls them again: each member of a differing bucket must come once, in order.
+  /// Announces members to a node, and pulls them back: each member of a differing bucket must come once, in order.
   private static func fuzzList(_ input: inout FuzzInput) throws(BrokenRule) {
     var reader = PageReader(limit: input.flag() ? 16 : 10_000)
-    reader.meet()
+    reader.joinPeer()
     let buckets = input.buckets()
     while !input.isEmpty {
-      var records: [Record] = []
-      for _ in 0..<1 + input.below(16) { records.append(input.record(near: FuzzInput.wall)) }
-      reader.teach(records, spread: input.byte())
+      let count = 1 + input.below(16)
+      let records = (0..<count).map { _ in input.record(near: FuzzInput.wall) }
+      reader.announce(records, extraCopies: input.below(32))
     }
-    try reader.readAll(buckets)
+    try reader.checkPages(buckets)
   }
 
   // MARK: Rumours
@@ -30,50 +30,57 @@ enum PagesTarget {
   /// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first,
   /// those that do not fit stay, and the queue keeps to its limit.
   private static func fuzzRumours(_ input: inout FuzzInput) throws(BrokenRule) {
+    let limit = 1 + input.below(40)
+    let transmissions = 1 + input.below(8)
     var rumours = RumourQueue()
-    var sent: [UInt64: Int] = [:]
-    var next: UInt64 = 1
-    let (limit, transmissions) = (1 + input.below(40), 1 + input.below(8))
+    // Each rumour has a unique incarnation, which serves as its key here.
+    var timesSent: [UInt64: Int] = [:]
+    var nextIncarnation: UInt64 = 1
     while !input.isEmpty {
       if input.flag() {
-        rumours.add(
-          Rumour(address: FuzzInput.member(input.below(8)), incarnation: next, state: .alive), limit: limit)
-        sent[next] = 0
-        next += 1
+        let address = FuzzInput.member(input.below(8))
+        rumours.add(Rumour(address: address, incarnation: nextIncarnation, state: .alive), limit: limit)
+        nextIncarnation += 1
       } else {
-        let room = input.below(12)
-        let (before, divisor) = (rumours.count, UInt64(2 + input.below(9)))
-        var left = room
-        let taken = rumours.take(
-          transmissions: transmissions,
-          // Some claims are out of date when their turn comes.
-          record: { claim in
-            claim.incarnation % divisor == 1
-              ? nil
-              : Record(address: claim.address, incarnation: claim.incarnation, state: .alive, name: "", httpPort: 0)
-          },
-          fits: { _ in
-            left -= 1
-            return left >= 0
-          })
-        try expect(taken.count <= room, "\(taken.count) rumours in room for \(room)")
-        try expect(rumours.count <= before, "taking made \(rumours.count) of \(before) rumours")
-        let times = taken.map { sent[$0.incarnation] ?? 0 }
-        try expect(times == times.sorted(), "sent before what was sent less: \(times)")
-        try expect(Set(taken.map(\.incarnation)).count == taken.count, "a rumour twice in one datagram")
-        for record in taken { sent[record.incarnation, default: 0] += 1 }
+        let taken = try fillDatagram(from: &rumours, transmissions: transmissions, &input)
+        let counts = taken.map { timesSent[$0.incarnation, default: 0] }
+        try expect(counts == counts.sorted(), "the least sent rumours do not come first: \(counts)")
+        for record in taken { timesSent[record.incarnation, default: 0] += 1 }
       }
       try expect(rumours.count <= limit, "\(rumours.count) rumours, with a limit of \(limit)")
-      try expect(sent.values.allSatisfy { $0 <= transmissions }, "a rumour was sent more than \(transmissions) times")
+      try expect(timesSent.values.allSatisfy { $0 <= transmissions }, "a rumour was sent over \(transmissions) times")
     }
     try expect(rumours.countedByHand == rumours.count, "\(rumours.count) rumours, counted \(rumours.countedByHand)")
+  }
+
+  /// Takes the rumours for one datagram. The input decides how many fit, and which are out of date by now.
+  private static func fillDatagram(
+    from rumours: inout RumourQueue, transmissions: Int, _ input: inout FuzzInput
+  ) throws(BrokenRule) -> [Record] {
+    let room = input.below(12)
+    let outdatedInterval = UInt64(2 + input.below(9))
+    let countBefore = rumours.count
+    var offered = 0
+    let taken = rumours.take(
+      transmissions: transmissions,
+      record: { rumour in
+        let isOutdated = rumour.incarnation % outdatedInterval == 1
+        return isOutdated ? nil : rumour.aliveRecord
+      },
+      fits: { _ in
+        offered += 1
+        return offered <= room
+      })
+    try expect(taken.count <= room, "\(taken.count) rumours in room for \(room)")
+    try expect(rumours.count <= countBefore, "taking grew the queue from \(countBefore) to \(rumours.count)")
+    try expect(Set(taken.map(\.incarnation)).count == taken.count, "a rumour twice in one datagram")
+    return taken
   }
 }
 
 /// A node, and the one member that fills and reads its list.
 private struct PageReader {
   private var node: Node
-  private var rules: NodeRules
   private let peer = Address(ipv4: 0x0A00_0002, port: 7946)
   private var now = Now(monotonic: Instant(microseconds: 0), wall: FuzzInput.wall)
 
@@ -84,32 +91,34 @@ private struct PageReader {
     node = Node(
       identity: Identity(address: FuzzInput.node, name: "n", httpPort: 8080), settings: settings, seed: 3,
       key: SecretKey(low: 1, high: 2), now: now)
-    rules = NodeRules(node)
   }
 
   /// The peer responds to the node's join, and is a member from then on.
-  mutating func meet() {
+  mutating func joinPeer() {
     _ = node.handle(.timePassed, at: now)
-    for case .send(let bytes, _) in node.handle(.resolved(seed: 0, [peer], failure: nil), at: now) {
+    let effects = node.handle(.resolved(seed: 0, [peer], failure: nil), at: now)
+    for case .send(let bytes, _) in effects {
       guard let request = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { continue }
       receive(message(.ack, nonce: request.nonce, [record(of: peer)]))
     }
   }
 
-  /// Sends records in as many datagrams as they need, each repeated at several addresses, for lists of many pages.
-  mutating func teach(_ records: [Record], spread: UInt8) {
+  /// Announces each record, and copies of it in the following subnets, so that a short input can fill many pages.
+  mutating func announce(_ records: [Record], extraCopies: Int) {
     for record in records {
-      for offset in 0...UInt64(spread & 31) {
+      for offset in 0...UInt64(extraCopies) {
         var record = record
         record.address.low &+= offset << 8
-        if record.address != peer { teach(record) }
+        if record.address != peer { announce(record) }
       }
     }
   }
 
-  /// The peer announces a member, which acknowledges the ping that follows; then the peer says again what became of it.
-  private mutating func teach(_ record: Record) {
-    for case .send(let bytes, record.address) in receive(message(.gossip, [record])) {
+  /// The peer announces a member, which acknowledges the ping that follows. The ack makes the member alive, so the peer
+  /// then repeats any other state.
+  private mutating func announce(_ record: Record) {
+    let effects = receive(message(.gossip, [record]))
+    for case .send(let bytes, to: record.address) in effects {
       guard let request = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { continue }
       var ack = message(.ack, nonce: request.nonce, [record])
       ack.sender.address = record.address
@@ -121,16 +130,22 @@ private struct PageReader {
     if record.state != .alive { receive(message(.gossip, [record])) }
   }
 
-  mutating func readAll(_ buckets: [UInt64]) throws(BrokenRule) {
-    var expected: [Address] = []
-    for index in 0..<node.context.members.count {
-      let address = node.context.members[index].address
-      guard address != peer, address != FuzzInput.node else { continue }
-      // Buckets are folded modulo the number of digests.
+  /// The members whose bucket has another digest than in `buckets`, except for the node and the peer.
+  private func members(differingFrom buckets: [UInt64]) -> [Address] {
+    let members = node.context.members
+    // Buckets are folded modulo the number of digests.
+    var ownBuckets = [UInt64](repeating: 0, count: buckets.count)
+    for bucket in 0..<Wire.bucketCount { ownBuckets[bucket % buckets.count] &+= members.buckets[bucket] }
+    let addresses = (0..<members.count).map { members[$0].address }
+    return addresses.filter { address in
+      guard address != peer, address != FuzzInput.node else { return false }
       let bucket = Membership.bucket(of: address) % buckets.count
-      let folded = stride(from: bucket, to: Wire.bucketCount, by: buckets.count)
-      if folded.reduce(0, { $0 &+ node.context.members.buckets[$1] }) != buckets[bucket] { expected.append(address) }
+      return ownBuckets[bucket] != buckets[bucket]
     }
+  }
+
+  mutating func checkPages(_ buckets: [UInt64]) throws(BrokenRule) {
+    var expected = members(differingFrom: buckets)
     var found: [Address] = []
     var after: Address?
     for page in 0... {
@@ -142,9 +157,12 @@ private struct PageReader {
       after = last
     }
     let others = found.filter { $0 != FuzzInput.node && $0 != peer }
-    // Of a long list, a newcomer gets one stretch.
-    let isSample = node.memberCount > node.settings.smallCluster && buckets.count { $0 != 0 } <= 2
-    if isSample { expected = Array(expected.drop { $0 != others.first }.prefix(others.count)) }
+    // In a large cluster, a newcomer gets only one contiguous part of the list.
+    let isNewcomer = buckets.count(where: { $0 != 0 }) <= 2
+    if isNewcomer, node.memberCount > node.settings.smallCluster {
+      let fromFirstReceived = expected.drop { $0 != others.first }
+      expected = Array(fromFirstReceived.prefix(others.count))
+    }
     try expect(others == expected, "\(expected.count) members, and \(others.count) in pages")
   }
 
@@ -157,7 +175,7 @@ private struct PageReader {
     let size = Wire.encode(request, cluster: FuzzInput.cluster).count
     for case .send(let bytes, to: peer) in receive(request) {
       try expect(bytes.count <= size, "\(bytes.count) bytes in response to \(size)")
-      guard let response = try? Wire.decode(bytes, cluster: FuzzInput.cluster), response.nonce == 99,
+      guard let response = try? Wire.decode(bytes, cluster: FuzzInput.cluster), response.nonce == request.nonce,
         case .page(let more) = response.body
       else { continue }
       return (response.rumours.map(\.address), more)
@@ -185,10 +203,13 @@ extension RumourQueue {
   /// The count, found by taking everything.
   fileprivate var countedByHand: Int {
     var copy = self
-    return copy.take(
-      transmissions: 0,
-      record: { Record(address: $0.address, incarnation: $0.incarnation, state: .alive, name: "", httpPort: 0) },
-      fits: { _ in true }
-    ).count
+    let records = copy.take(transmissions: 0, record: { $0.aliveRecord }, fits: { _ in true })
+    return records.count
+  }
+}
+
+extension Rumour {
+  fileprivate var aliveRecord: Record {
+    Record(address: address, incarnation: incarnation, state: .alive, name: "", httpPort: 0)
   }
 }

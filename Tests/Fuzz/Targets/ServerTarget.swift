@@ -11,54 +11,73 @@ import UnumCore
 
 /// The fuzz target `server`.
 enum ServerTarget {
-  /// The node does not run, so no request changes it. One that needs it is parsed, and then waits for ever.
+  /// The node does not run, so no request changes it. A request that needs the node is parsed, and then waits for ever.
   private static func makeRoutes() -> UnumRoutes {
     UnumRoutes(node: UnumNode(configuration: .init(name: "n1", bind: "127.0.0.1:0"), logger: Logger(label: "fuzz")))
   }
 
-  /// The first byte says how many of the others arrive in each read, which must not change any response. A last run
-  /// takes the bytes from 0xF0 on as things that happen to the connection.
+  /// The first byte says how many of the others arrive in each read, which must not change any response. A third run
+  /// adds incidents, such as a half-close or a drain.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     let input = bytes.dropFirst()
     let readSize = Int(bytes.first ?? 0) + 1
     let reads = stride(from: input.startIndex, to: input.endIndex, by: readSize).map { input[$0...].prefix(readSize) }
     let whole = try statuses(in: output(for: [.read(input)]))
-    let parted = try statuses(in: output(for: reads.map(Step.read)))
-    try expect(whole == parted, "in one read the statuses are \(whole), and in several \(parted)")
-    let incidents = input.filter { $0 >= 0xF0 }.map { Step.all[Int($0 - 0xF0) % Step.all.count] }
-    let parts = input.split(omittingEmptySubsequences: false) { $0 >= 0xF0 }
-    _ = try statuses(in: output(for: zip(parts, incidents + [.stop]).flatMap { [.read($0), $1] }))
+    let fragmented = try statuses(in: output(for: reads.map(Step.read)))
+    try expect(whole == fragmented, "in one read the statuses are \(whole), and in several \(fragmented)")
+    // Here any statuses will do. Both calls check rules as they go.
+    _ = try statuses(in: output(for: stepsWithIncidents(from: input)))
+  }
+
+  /// Takes each byte from 0xF0 on as an incident, and the bytes between as reads. The last step stops the server.
+  private static func stepsWithIncidents(from input: ArraySlice<UInt8>) -> [Step] {
+    let firstIncidentByte: UInt8 = 0xF0
+    var steps: [Step] = []
+    var unread: ArraySlice<UInt8> = []
+    for byte in input {
+      guard byte >= firstIncidentByte else {
+        unread.append(byte)
+        continue
+      }
+      let index = Int(byte - firstIncidentByte) % Step.incidents.count
+      steps += [.read(unread), Step.incidents[index]]
+      unread = []
+    }
+    return steps + [.read(unread), .stop]
   }
 
   private enum Step {
     case read(ArraySlice<UInt8>)
-    /// The wait of the present request ends.
+    /// The response to the waiting request becomes ready.
     case respond
     case halfClose
     case flood
     case enter(ServerPhase)
-    case block(Bool)
+    case setWritable(Bool)
     case sweeps(Int)
     case stop
     case newValue
     case cancelWatchers
 
-    static let all: [Step] =
-      [.respond, .halfClose, .flood, .block(true), .block(false), .sweeps(1), .sweeps(10), .stop]
-      + [.enter(.draining), .enter(.stopping), .enter(.finishing), .newValue, .cancelWatchers]
+    static let incidents: [Step] = [
+      .respond, .halfClose, .flood, .setWritable(false), .setWritable(true), .sweeps(1), .sweeps(10), .stop,
+      .enter(.draining), .enter(.stopping), .enter(.finishing), .newValue, .cancelWatchers,
+    ]
   }
 
-  private static func take(
+  private static func perform(
     _ step: Step, _ connection: HTTPConnection, _ channel: EmbeddedChannel, _ table: ConnectionTable
   ) {
     switch step {
     case .read(let bytes): _ = try? channel.writeInbound(ByteBuffer(bytes: bytes))
     case .respond: connection.responseReady(table.routes.finalize(RouteResponse(), of: nil, latency: nil))
     case .halfClose: channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
-    case .flood: _ = try? channel.writeInbound(ByteBuffer(repeating: 0x20, count: 2 * HTTPLimits.receiveBuffer))
+    case .flood:
+      let spaces = ByteBuffer(repeating: UInt8(ascii: " "), count: 2 * HTTPLimits.receiveBuffer)
+      _ = try? channel.writeInbound(spaces)
     case .enter(let phase): table.enter(max(phase, table.phase))
-    case .block(let isBlocked):
-      channel.isWritable = !isBlocked
+    case .setWritable(let isWritable):
+      channel.isWritable = isWritable
       channel.pipeline.fireChannelWritabilityChanged()
     case .sweeps(let count):
       for _ in 0..<count {
@@ -99,6 +118,7 @@ enum ServerTarget {
     let client = Client(address: nil)
     let connection = HTTPConnection(client: client, table: table)
     let channel = EmbeddedChannel(handlers: connection.handlers, loop: loop)
+
     var output: [UInt8] = []
     for step in steps {
       let before = output.count
@@ -108,46 +128,69 @@ enum ServerTarget {
         default: false
         }
       let wasDraining = table.phase >= .draining
-      take(step, connection, channel, table)
+      perform(step, connection, channel, table)
       while let bytes = try? channel.readOutbound(as: ByteBuffer.self) { output += bytes.readableBytesView }
-      let new = String(decoding: output[before...], as: UTF8.self)
-      let isResponse = new.contains("Cache-Control: ")
-      try expect(!wasDraining || !isResponse || new.contains("Connection: close"), "a drain keeps a connection: \(new)")
-      try checkWatcher(connection, after: step, sent: new)
+
+      let sent = String(decoding: output[before...], as: UTF8.self)
+      let didRespond = sent.contains("Cache-Control: ")
+      if wasDraining, didRespond {
+        try expect(sent.contains("Connection: close"), "a drain keeps a connection: \(sent)")
+      }
+      try checkWatcher(connection, after: step, sent: sent)
       guard case .stop = step else { continue }
       guard case .closed = connection.machine.state else { throw BrokenRule("a connection outlasts its server") }
-      try expect(!wasResponding || isResponse, "a stop leaves a request without a response")
+      if wasResponding { try expect(didRespond, "a stop leaves a request without a response") }
     }
+
     withExtendedLifetime(jobs) { _ = try? channel.finish() }
     loop.advanceTime(by: .seconds(10))
-    try expect(client.slotCount.withLockedValue { $0 } == 0, "a closed connection keeps a watcher's slot")
+    let slots = client.slotCount.withLockedValue { $0 }
+    try expect(slots == 0, "a closed connection keeps a watcher's slot")
     return output
   }
 
-  /// The final statuses in an output. Each head must be well-formed, or a client could have put a field into it.
+  /// The statuses of the final responses in the server's output. Throws if a response is malformed.
   private static func statuses(in output: [UInt8]) throws(BrokenRule) -> [Int] {
     let parts = output.split(separator: Array("\r\n\r\n".utf8)).map { String(decoding: $0, as: UTF8.self) }
     var statuses: [Int] = []
     var hasClosed = false
     var isChunked = false
-    // Each part is a head, after the body before it. Only a body in chunks has a CR, and is its own part.
+    // A part holds the previous response's body, and then a head. Only a chunked body has a CR, and is a part by itself.
     for part in parts where part.utf8.contains(UInt8(ascii: "\r")) {
       let lines = part.split(separator: "\r\n")
-      defer { isChunked = lines.contains("Transfer-Encoding: chunked") }
       if isChunked, !part.hasPrefix("HTTP/") {
-        for index in stride(from: 1, to: lines.count, by: 2) {
-          try expect(Int(lines[index - 1], radix: 16) == lines[index].utf8.count, "a broken chunk in \(part)")
-        }
-        continue
+        try checkChunks(lines)
+      } else {
+        statuses.append(try checkedStatus(ofHead: lines))
+        try expect(!hasClosed, "a response follows the last one: \(part)")
+        hasClosed = lines.contains("Connection: close")
       }
-      guard let start = lines[0].ranges(of: "HTTP/1.1 ").last, let status = Int(lines[0][start.upperBound...].prefix(3))
-      else { throw BrokenRule("no status line in \(part)") }
-      try expect(lines.dropFirst().allSatisfy { $0.contains(": ") && !$0.contains("\n") }, "a broken field in \(part)")
-      try expect(status != 500 && lines.contains("Cache-Control: no-store"), "not a response of ours: \(part)")
-      try expect(!hasClosed, "a response follows the last one: \(part)")
-      hasClosed = lines.contains("Connection: close")
-      statuses.append(status)
+      isChunked = lines.contains("Transfer-Encoding: chunked")
     }
     return statuses
+  }
+
+  /// The lines alternate between a chunk's size and its data.
+  private static func checkChunks(_ lines: [Substring]) throws(BrokenRule) {
+    for index in stride(from: 1, to: lines.count, by: 2) {
+      let declaredSize = Int(lines[index - 1], radix: 16)
+      try expect(declaredSize == lines[index].utf8.count, "a broken chunk in \(lines)")
+    }
+  }
+
+  /// A malformed head would mean that a client can inject header fields.
+  private static func checkedStatus(ofHead lines: [Substring]) throws(BrokenRule) -> Int {
+    let firstLine = lines[0]
+    guard let version = firstLine.ranges(of: "HTTP/1.1 ").last else { throw BrokenRule("no status line in \(lines)") }
+    guard let status = Int(firstLine[version.upperBound...].prefix(3)) else {
+      throw BrokenRule("no status in \(lines)")
+    }
+    for field in lines.dropFirst() {
+      try expect(field.contains(": "), "a field without a colon in \(lines)")
+      try expect(!field.contains("\n"), "a field with a line feed in \(lines)")
+    }
+    try expect(status != 500, "an internal error: \(lines)")
+    try expect(lines.contains("Cache-Control: no-store"), "not a response of ours: \(lines)")
+    return status
   }
 }

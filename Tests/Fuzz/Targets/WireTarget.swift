@@ -4,8 +4,8 @@
 
 /// The fuzz targets `decoder` and `roundtrip`.
 enum WireTarget {
-  /// Decodes any bytes, once as they are and once with a correct header and checksum. The decoder must refuse them by
-  /// name, or they must be within every limit.
+  /// Decodes any bytes, once as they are and once with a correct header and checksum. The decoder must either throw,
+  /// or return a message that is within every limit.
   static func runDecoder(_ bytes: [UInt8]) throws(BrokenRule) {
     for datagram in [bytes, Wire.framed(bytes)] {
       guard let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) else { continue }
@@ -19,7 +19,9 @@ enum WireTarget {
     try checkAddress(message.sender.address)
     try expect(message.stamp.generation <= Stamp.maximumGeneration, "generation \(message.stamp.generation)")
     try expect(message.rumours.count * Wire.smallestRecord <= size, "\(message.rumours.count) records in \(size) bytes")
-    try expect(message.paddedSize == 0 || message.paddedSize == size, "\(message.paddedSize) is not the size \(size)")
+    if message.paddedSize != 0 {
+      try expect(message.paddedSize == size, "\(message.paddedSize) is not the size \(size)")
+    }
     switch message.body {
     case .ping(let target), .pingRequest(let target, _): try checkAddress(target)
     case .indirectAck(let target, let incarnation):
@@ -43,24 +45,33 @@ enum WireTarget {
     switch message {
     case .accept(_, let state), .commit(let state): try checkLimits(state)
     case .vote(let record):
-      try expect(record.identity != Seat.vacant && record.accepted <= record.promised, "\(record) was decoded")
+      try expect(record.identity != Seat.vacant, "\(record) has no identity")
+      try expect(record.accepted <= record.promised, "\(record) has accepted a ballot above its promise")
       try checkLimits(record.state)
     case .submit(let identity, let batch):
-      try expect(identity != Seat.vacant && batch.id != 0, "\(message) was decoded")
+      try expect(identity != Seat.vacant, "\(message) has no identity")
+      try expect(batch.id != 0, "\(message) has no batch ID")
       try checkLimits(batch.operations)
     case .forward(let forward): try checkLimits(forward.operations)
-    case .forwardingToken(_, let view, _): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
+    case .forwardingToken(_, let view, _):
+      try expect(!view.states.isEmpty, "\(view) has no voters")
+      if let proposer = view.proposer { try expect(proposer < view.states.count, "\(view) has no such proposer") }
     case .prepare, .poll, .pollResponse, .forwardingTokenWanted, .verdict: break
     }
   }
 
-  /// A seat without a round would not be read back from the disk.
   private static func checkLimits(_ state: ConsensusState) throws(BrokenRule) {
-    try expect((state.round == 0 ? [0] : VoterSet.sizes).contains(state.seats.count), "\(state) was decoded")
-    try expect(state.seats.allSatisfy { 0 < $0.round && $0.round <= state.round }, "\(state) was decoded")
+    let isBlank = state.round == 0
+    let validSeatCounts = isBlank ? [0] : VoterSet.sizes
+    try expect(validSeatCounts.contains(state.seats.count), "\(state) has a wrong number of seats")
+    for seat in state.seats {
+      // A seat without a round would not be read back from the disk.
+      try expect(seat.round > 0, "\(state) has a seat without a round")
+      try expect(seat.round <= state.round, "\(state) has a seat from a later round")
+    }
   }
 
-  /// More would never fit into a voter's batch.
+  /// The operations must fit into a voter's batch.
   private static func checkLimits(_ operations: [ConsensusOperation]) throws(BrokenRule) {
     try expect(Wire.size(of: operations) <= Wire.maximumBatchBytes, "\(operations.count) operations were decoded")
   }
@@ -73,37 +84,45 @@ enum WireTarget {
     try expect((1...Wire.maximumIncarnation).contains(incarnation), "incarnation \(incarnation)")
   }
 
-  /// Each message has one encoding of ours: whatever encodes decodes to the same message, and has the computed length.
-  /// Whatever else decodes to it is a later version's, with something that we do not know, and is no shorter.
   static func runRoundTrip(_ bytes: [UInt8]) throws(BrokenRule) {
-    let datagram = Wire.framed(bytes)
-    if datagram.count <= Wire.maximumPlainSize, var message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) {
-      let again = Wire.encode(message, cluster: FuzzInput.cluster)
-      // We never send more time left than the timer has. A receiver ignores more, because it only shortens its count.
-      if let left = message.timeLeft, let timer = message.stamp.timer { message.timeLeft = min(left, timer.duration) }
-      try expect(again.count <= datagram.count, "\(message) takes \(again.count) bytes, and took \(datagram.count)")
-      try expect(
-        (try? Wire.decode(again, cluster: FuzzInput.cluster)) == message, "\(message) changes when it is sent on")
-    }
+    try decodeThenEncode(Wire.framed(bytes))
     var input = FuzzInput(bytes)
     let message = input.message(from: input.address(), nonce: nil, near: FuzzInput.wall)
+    try encodeThenDecode(message)
+  }
+
+  /// Encoding a decoded message keeps its meaning. The datagram may shrink, because we drop a later version's additions.
+  private static func decodeThenEncode(_ datagram: [UInt8]) throws(BrokenRule) {
+    guard datagram.count <= Wire.maximumPlainSize else { return }
+    guard let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) else { return }
     let encoded = Wire.encode(message, cluster: FuzzInput.cluster)
-    let size = message.rumours.reduce(Wire.size(of: message)) { $0 + Wire.size(of: $1) }
+    try expect(encoded.count <= datagram.count, "\(message) takes \(encoded.count) bytes, and took \(datagram.count)")
+
+    var expected = message
+    // The encoder caps the time left at the timer's duration. A receiver would ignore a greater time anyway.
+    if let left = message.timeLeft, let timer = message.stamp.timer { expected.timeLeft = min(left, timer.duration) }
+    let decoded = try? Wire.decode(encoded, cluster: FuzzInput.cluster)
+    try expect(decoded == expected, "\(message) changes when it is sent on")
+  }
+
+  /// An encoded message has the computed size, and decodes to the same message unless it has an invalid field.
+  private static func encodeThenDecode(_ message: Message) throws(BrokenRule) {
+    let encoded = Wire.encode(message, cluster: FuzzInput.cluster)
+    let size = Wire.totalSize(of: message)
     try expect(encoded.count == size, "\(encoded.count) bytes, computed as \(size)")
+
+    let decoded: Message
     do {
-      let decoded = try Wire.decode(encoded, cluster: FuzzInput.cluster)
-      try expect(decoded == message, "\(message) became \(decoded)")
-    } catch let error as DecodeError {
-      try expect(!isSound(message), "\(message) was refused as \(error.reason)")
-    } catch let error as BrokenRule {
-      throw error
+      decoded = try Wire.decode(encoded, cluster: FuzzInput.cluster)
     } catch {
-      throw BrokenRule("\(error)")
+      try expect(!isValid(message), "\(message) was refused as \(error.reason)")
+      return
     }
+    try expect(decoded == message, "\(message) became \(decoded)")
   }
 
   /// Whether a message has no field that the decoder must refuse.
-  private static func isSound(_ message: Message) -> Bool {
+  private static func isValid(_ message: Message) -> Bool {
     var addresses = [message.sender.address]
     var incarnations = [message.sender.incarnation]
     switch message.body {
