@@ -2,8 +2,8 @@
 // instructions and allocations of COUNT and of twice COUNT. The difference gives the cost of one operation,
 // without start and end.
 //
-// It counts and does not time. Counts are the same on a busy machine as on a quiet one, to a fraction of a percent, so
-// a change that costs two percent shows. Rejected: a benchmark framework, which measures times and takes minutes for
+// We count instead of timing, because counts are the same on a busy machine as on a quiet one, to a fraction of a
+// percent. So a change that costs two percent shows. A benchmark framework would measure times, and take minutes for
 // each. Only `operations embedded [NODES]` and `operations client ADDRESS` measure times.
 
 #if canImport(Glibc)
@@ -23,7 +23,7 @@ enum Operation: String, CaseIterable {
   /// A member's datagram with news of another member, among a hundred and among a thousand: merged, relayed.
   case change100 = "change-100"
   case change1000 = "change-1000"
-  /// A ping, encrypted by one node and opened by another.
+  /// A ping, encrypted by one node and decrypted by another.
   case encryption
 
   func run(_ count: Int) {
@@ -40,18 +40,22 @@ enum Operation: String, CaseIterable {
 
 @main
 enum Main {
+  /// `EX_USAGE` of sysexits.h.
+  private static let usageError: Int32 = 64
+
   static func main() async throws {
-    let words = CommandLine.arguments.dropFirst()
-    if words == ["embedded"] { return try await Embedded.measure(writes: 200) }
-    if words.first == "embedded", let count = words.last.flatMap({ Int($0) }) {
-      return try await Embedded.measure(crowd: count)
-    }
-    if words.first == "client", let address = words.last { return try await ClientLoop.measure(address: address) }
-    guard let name = words.first, let operation = Operation(rawValue: name), let count = words.last.flatMap({ Int($0) })
-    else {
-      print("usage: operations NAME COUNT, with a NAME of:", Operation.allCases.map(\.rawValue).joined(separator: " "))
-      exit(64)
-    }
+    let arguments = CommandLine.arguments.dropFirst()
+    if arguments == ["embedded"] { return try await Embedded.measure(writes: 200) }
+    guard let name = arguments.first, let parameter = arguments.last else { exitWithUsage() }
+    if name == "client" { return try await ClientLoop.measure(address: parameter) }
+    guard let count = Int(parameter) else { exitWithUsage() }
+    if name == "embedded" { return try await Embedded.measure(nodeCount: count) }
+    guard let operation = Operation(rawValue: name) else { exitWithUsage() }
     operation.run(count)
+  }
+
+  private static func exitWithUsage() -> Never {
+    print("usage: operations NAME COUNT, with a NAME of:", Operation.allCases.map(\.rawValue).joined(separator: " "))
+    exit(usageError)
   }
 }

@@ -4,15 +4,21 @@
 
 extension Node {
   package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
-    var event = event
-    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: admission.cluster),
-      message.stamp.value <= stamp.value
-    {
-      (message.stamp, message.paddedSize) = (min(message.stamp, stamp), bytes.count)
-      event = .received(Wire.encode(message, cluster: admission.cluster), from: source)
-    } else if case .notified(let other, _, let notifier, let request) = event, other.value <= stamp.value {
-      event = .notified(min(other, stamp), by: notifier, request)
+    handleWithoutBug(hidingSmallerValue(in: event), at: now, moreFollow: moreFollow)
+  }
+
+  /// Caps the event's stamp at the node's own, unless its value is greater.
+  private func hidingSmallerValue(in event: Event) -> Event {
+    switch event {
+    case .received(let bytes, let source):
+      guard var message = try? Wire.decode(bytes, cluster: admission.cluster) else { return event }
+      guard message.stamp.value <= stamp.value else { return event }
+      message.stamp = min(message.stamp, stamp)
+      message.paddedSize = bytes.count
+      return .received(Wire.encode(message, cluster: admission.cluster), from: source)
+    case .notified(let other, _, let notifier, let request) where other.value <= stamp.value:
+      return .notified(min(other, stamp), by: notifier, request)
+    default: return event
     }
-    return handleWithoutBug(event, at: now, moreFollow: moreFollow)
   }
 }
