@@ -19,6 +19,7 @@ import UnumSystem
     let refused = await worker.run(within: .unreached) { 2 }
     #expect(hung == nil)
     #expect(refused == nil)
+
     release.signal()
     let next: Int = try await waitFor("a result") { await worker.run(within: .unreached) { 3 } }
     #expect(next == 3)

@@ -5,19 +5,21 @@ import Testing
 @testable import UnumCLI
 
 struct ContentionBackoffTests {
-  /// The delays in milliseconds after lost races that took so long. The chance to miss one is below 1e-26.
-  private func delays(afterLosses times: [Int]) -> Set<Int> {
+  /// All delays that the backoff may choose after lost races of these durations. Both are in milliseconds.
+  private func delays(afterLosses durations: [Int]) -> Set<Int> {
     var backoff = ContentionBackoff()
-    for time in times { backoff.recordLoss(after: .milliseconds(time)) }
-    return Set((0..<1000).map { _ in Int((backoff.delay() / .milliseconds(1)).rounded()) })
+    for duration in durations { backoff.recordLoss(after: .milliseconds(duration)) }
+    // The chance that so many samples miss a possible delay is below 1e-26.
+    let samples = (0..<1000).map { _ in backoff.delay() / .milliseconds(1) }
+    return Set(samples.map { Int($0.rounded()) })
   }
 
-  @Test func `a waiter that may be alone does not back off`() {
+  @Test func `a waiter does not back off before its second lost race`() {
     #expect(delays(afterLosses: []) == [0])
     #expect(delays(afterLosses: [5]) == [0])
   }
 
-  @Test func `the window grows, in slots of the quickest loss, and always includes no delay`() {
+  @Test func `delays are multiples of the shortest lost race, and their range grows with each loss`() {
     #expect(delays(afterLosses: [2, 9]) == [0, 2, 4, 6])
     #expect(delays(afterLosses: [9, 1, 9]) == Set(0..<16))
   }

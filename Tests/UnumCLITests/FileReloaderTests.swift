@@ -12,7 +12,7 @@ import Testing
   private let reads = Collected<String>()
   private let messages = Collected<String>()
 
-  /// A reloader that finds a change: its file is no longer chosen.
+  /// A reloader that needs no real file. It starts with one file and then chooses none, which counts as a change.
   private func reloader(_ name: String, firstReadHangs: Bool) -> FileReloader {
     let file = SecretFile(kind: .tokens, given: "/share/\(name)", path: "/share/\(name)")
     let choose: FileReloader.Choice = { _ in

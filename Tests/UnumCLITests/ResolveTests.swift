@@ -1,4 +1,4 @@
-// All options as a table: what is given, and what results.
+// How the flags and environment variables of `unum serve` become its configuration.
 
 import Logging
 import TestHelpers
@@ -9,7 +9,7 @@ import UnumHTTP
 
 @testable import UnumCLI
 
-private func configuration(_ flags: [String: String] = [:], _ environment: [String: String] = [:]) throws
+private func configuration(_ flags: [String: String] = [:], environment: [String: String] = [:]) throws
   -> ServeConfiguration
 {
   try OptionSources(flags: flags, environment: environment).resolve()
@@ -17,21 +17,23 @@ private func configuration(_ flags: [String: String] = [:], _ environment: [Stri
 
 private func setting(_ name: String) -> Setting { Setting.all.first { $0.name == name }! }
 
-private func variable(_ name: String) -> String { setting(name).variable }
+private func variable(of name: String) -> String { setting(name).variable }
 
 private func agent(_ flags: [String: String]) throws -> AgentConfiguration {
   try AgentConfiguration(configuration(flags).node)
 }
 
 /// A configuration as text, to compare all of it at once.
-private func words(_ configuration: ServeConfiguration) -> String { "\(configuration)" }
+private func describe(_ flags: [String: String] = [:], environment: [String: String] = [:]) throws -> String {
+  try String(describing: configuration(flags, environment: environment))
+}
 
 @Suite(.ownThreads) struct ResolveTests {
-  @Test func nothingGivenMeansTheDefaults() throws {
-    let both = try configuration()
-    let agent = try AgentConfiguration(both.node)
+  @Test func `nothing given means the defaults`() throws {
+    let defaults = try configuration()
+    let agent = try AgentConfiguration(defaults.node)
     #expect(agent.bind.description == "0.0.0.0:7946")
-    #expect(try both.server.bindAddress().description == "0.0.0.0:8080")
+    #expect(try defaults.server.bindAddress().description == "0.0.0.0:8080")
     #expect(agent.advertise == nil)
     #expect(agent.name == AgentConfiguration.nodeName(from: Machine.hostName))
     #expect(agent.cluster == "unum")
@@ -39,41 +41,62 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(agent.notify == [])
     #expect(agent.settings.reportInterval == .seconds(5))
     #expect(!agent.settings.startsAlone)
-    #expect(both.log == LogSettings(level: .info, format: .text))
+    #expect(defaults.log == LogSettings(level: .info, format: .text))
   }
 
   @Test(arguments: [
-    ("advertise", "10.0.0.1", "10.0.0.2"), ("join", "a", "b"), ("bind", "10.0.0.1:1", "10.0.0.1:2"),
-    ("http", "10.0.0.1:1", "10.0.0.1:2"), ("name", "a", "b"), ("cluster", "a", "b"), ("notify", "a", "b"),
-    ("log-level", "trace", "error"), ("log-format", "json", "text"), ("report-interval", "1", "2"),
-    ("alone", "yes", "no"), ("drain", "1", "2"), ("allowed-host", "a", "b"), ("connections-per-client", "1", "2"),
-    ("watchers", "1", "2"), ("expect-watch", "a,b", "none"), ("voters", "a,b,c", "d"),
-    ("size", "1", "10000"), ("initial", "0", "-1"), ("allowed-origin", "https://a", "http://a:3000"),
+    (setting: "advertise", value: "10.0.0.1", otherValue: "10.0.0.2"),
+    (setting: "join", value: "a", otherValue: "b"),
+    (setting: "bind", value: "10.0.0.1:1", otherValue: "10.0.0.1:2"),
+    (setting: "http", value: "10.0.0.1:1", otherValue: "10.0.0.1:2"),
+    (setting: "name", value: "a", otherValue: "b"),
+    (setting: "cluster", value: "a", otherValue: "b"),
+    (setting: "notify", value: "a", otherValue: "b"),
+    (setting: "log-level", value: "trace", otherValue: "error"),
+    (setting: "log-format", value: "json", otherValue: "text"),
+    (setting: "report-interval", value: "1", otherValue: "2"),
+    (setting: "alone", value: "yes", otherValue: "no"),
+    (setting: "drain", value: "1", otherValue: "2"),
+    (setting: "allowed-host", value: "a", otherValue: "b"),
+    (setting: "connections-per-client", value: "1", otherValue: "2"),
+    (setting: "watchers", value: "1", otherValue: "2"),
+    (setting: "expect-watch", value: "a,b", otherValue: "none"),
+    (setting: "voters", value: "a,b,c", otherValue: "d"),
+    (setting: "size", value: "1", otherValue: "10000"),
+    (setting: "initial", value: "0", otherValue: "-1"),
+    (setting: "allowed-origin", value: "https://a", otherValue: "http://a:3000"),
   ])
-  func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
-    setting: String, one: String, other: String
+  func `a flag wins over the environment and the environment over the default`(
+    setting: String, value: String, otherValue: String
   ) throws {
-    let byFlag = try words(configuration([setting: one]))
-    #expect(try byFlag == words(configuration([:], [variable(setting): one])))
-    #expect(try byFlag == words(configuration([setting: one], [variable(setting): other])))
-    #expect(try byFlag != words(configuration([:], [variable(setting): other])))
-    #expect(try byFlag != words(configuration()))
+    let byFlag = try describe([setting: value])
+    #expect(try byFlag == describe(environment: [variable(of: setting): value]))
+    #expect(try byFlag == describe([setting: value], environment: [variable(of: setting): otherValue]))
+    #expect(try byFlag != describe(environment: [variable(of: setting): otherValue]))
+    #expect(try byFlag != describe())
   }
 
-  /// The others describe their default in words, or may be given only together with another option.
-  @Test(
-    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "connections-per-client"])
-      .sorted())
+  /// The settings whose help gives a value as the default. The others describe their default in words, or have none.
+  private static var settingsWithDefaultValue: [String] {
+    let describedInWords = ["advertise", "name", "connections-per-client"]
+    let withDefault = Setting.all.filter { $0.defaultText != "none" }
+    return withDefault.map(\.name).filter { !describedInWords.contains($0) }
+  }
+
+  @Test(arguments: settingsWithDefaultValue)
   func `the default that the help names is the one that applies`(name: String) throws {
-    let text = setting(name).defaultText
-    guard text != "none" else { return }
-    #expect(try words(configuration([name: text])) == words(configuration()))
+    #expect(try describe([name: setting(name).defaultText]) == describe())
   }
 
-  @Test func `a directory of secrets names the files that no option names, and those of TLS only with https`() throws {
+  @Test func `a directory of secrets supplies the files that no option names, but those of TLS only with https`() throws
+  {
+    /// The paths of the keys, the tokens, the certificate and its private key.
     func paths(_ flags: [String: String]) throws -> [String?] {
-      let all = try configuration(flags, ["SECRETS_DIR": "d/"])
-      return [all.secrets.keys, all.secrets.tokens, all.certificate.chain, all.certificate.key].map { $0?.path }
+      let resolved = try configuration(flags, environment: ["SECRETS_DIR": "d/"])
+      let files = [
+        resolved.secrets.keys, resolved.secrets.tokens, resolved.certificate.chain, resolved.certificate.key,
+      ]
+      return files.map { $0?.path }
     }
     #expect(try paths([:]) == ["d/keys", "d/tokens", nil, nil])
     #expect(try paths(["https": ":1"]) == ["d/keys", "d/tokens", "d/tls.crt", "d/tls.key"])
@@ -82,19 +105,25 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(throws: ConfigurationError.self) { try paths(["tls-cert-file": "c"]) }
   }
 
-  @Test func anEmptyVariableCountsAsUnset() throws {
+  @Test func `an empty variable counts as unset`() throws {
     let empty = Dictionary(uniqueKeysWithValues: Setting.all.map { ($0.variable, "") })
-    #expect(try words(configuration([:], empty)) == words(configuration()))
+    #expect(try describe(environment: empty) == describe())
   }
 
   @Test(arguments: [
-    ("10.0.0.1", "10.0.0.1:7946"), ("10.0.0.1:80", "10.0.0.1:80"), (":7000", "0.0.0.0:7000"), ("::", "[::]:7946"),
-    ("[::]:7000", "[::]:7000"), ("[fd00::1]", "[fd00::1]:7946"), ("fd00::1", "[fd00::1]:7946"),
-    ("127.0.0.1:0", "127.0.0.1:0"), ("[::ffff:10.0.0.1]:80", "10.0.0.1:80"), ("0.0.0.0:65535", "0.0.0.0:65535"),
+    (text: "10.0.0.1", gossip: "10.0.0.1:7946", http: "10.0.0.1:8080"),
+    (text: "10.0.0.1:80", gossip: "10.0.0.1:80", http: "10.0.0.1:80"),
+    (text: ":7000", gossip: "0.0.0.0:7000", http: "0.0.0.0:7000"),
+    (text: "::", gossip: "[::]:7946", http: "[::]:8080"),
+    (text: "[::]:7000", gossip: "[::]:7000", http: "[::]:7000"),
+    (text: "[fd00::1]", gossip: "[fd00::1]:7946", http: "[fd00::1]:8080"),
+    (text: "fd00::1", gossip: "[fd00::1]:7946", http: "[fd00::1]:8080"),
+    (text: "127.0.0.1:0", gossip: "127.0.0.1:0", http: "127.0.0.1:0"),
+    (text: "[::ffff:10.0.0.1]:80", gossip: "10.0.0.1:80", http: "10.0.0.1:80"),
+    (text: "0.0.0.0:65535", gossip: "0.0.0.0:65535", http: "0.0.0.0:65535"),
   ])
-  func anAddressToBindIsAnAddressWithOrWithoutItsPort(text: String, address: String) throws {
-    #expect(try agent(["bind": text]).bind.description == address)
-    let http = address.hasSuffix(":7946") ? String(address.dropLast(4)) + "8080" : address
+  func `an address to bind gets the default port if it has none`(text: String, gossip: String, http: String) throws {
+    #expect(try agent(["bind": text]).bind.description == gossip)
     #expect(try configuration(["http": text]).server.bindAddress().description == http)
   }
 
@@ -103,7 +132,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     "10.0.0.1:80:80", "[::1", "::1]", "[::1]80", "[::1]:x", "[10.0.0.1]:80", "fe80::1%eth0", "239.0.0.1:80",
     "255.255.255.255", "[ff02::1]:80", "10.0.0.1 :80", "http://10.0.0.1:80", "10.0.0.1\n:80",
   ])
-  func aWrongAddressToBindIsRefusedForBothSockets(text: String) {
+  func `a wrong address to bind is refused for both sockets`(text: String) {
     for setting in ["bind", "http"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
       #expect(error?.given.hasPrefix("--\(setting)") == true)
@@ -111,40 +140,65 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test(arguments: [
-    ("10.0.0.1", "0.0.0.0", "10.0.0.1:0"), ("10.0.0.1:7000", "0.0.0.0", "10.0.0.1:7000"),
-    ("fd00::1", "::", "[fd00::1]:0"), ("10.0.0.1", "::", "10.0.0.1:0"), ("[fd00::1]:7000", "fd00::2", "[fd00::1]:7000"),
-    ("127.0.0.1:1", "127.0.0.2", "127.0.0.1:1"), ("10.0.0.0/8", "0.0.0.0", "10.0.0.0/8 0"),
-    ("fd00::/8:7000", "::", "fd00::/8 7000"),
-    ("eth0", "0.0.0.0", "eth0 0"), ("eth0.100:7000", "::", "eth0.100 7000"),
-    ("a.long.name.example.com", "::", "a.long.name.example.com 0"),
+    (text: "10.0.0.1", bind: "0.0.0.0", parsed: "10.0.0.1:0"),
+    (text: "10.0.0.1:7000", bind: "0.0.0.0", parsed: "10.0.0.1:7000"),
+    (text: "fd00::1", bind: "::", parsed: "[fd00::1]:0"),
+    (text: "10.0.0.1", bind: "::", parsed: "10.0.0.1:0"),
+    (text: "[fd00::1]:7000", bind: "fd00::2", parsed: "[fd00::1]:7000"),
+    (text: "127.0.0.1:1", bind: "127.0.0.2", parsed: "127.0.0.1:1"),
+    (text: "10.0.0.0/8", bind: "0.0.0.0", parsed: "10.0.0.0/8 0"),
+    (text: "fd00::/8:7000", bind: "::", parsed: "fd00::/8 7000"),
+    (text: "eth0", bind: "0.0.0.0", parsed: "eth0 0"),
+    (text: "eth0.100:7000", bind: "::", parsed: "eth0.100 7000"),
+    (text: "a.long.name.example.com", bind: "::", parsed: "a.long.name.example.com 0"),
   ])
-  func anAdvertisedAddressMayLackItsPort(text: String, bind: String, address: String) throws {
-    switch try #require(try agent(["advertise": text, "bind": bind]).advertise) {
-    case .literal(let literal): #expect("\(literal)" == address)
-    case .network(let network, let port): #expect("\(network) \(port)" == address)
-    case .name(let name): #expect("\(name.host) \(name.port)" == address)
+  func `an advertised address is an IP address, a subnet or a name, with port 0 if none is given`(
+    text: String, bind: String, parsed: String
+  ) throws {
+    let advertised = try agent(["advertise": text, "bind": bind]).advertise
+
+    switch try #require(advertised) {
+    case .literal(let literal): #expect("\(literal)" == parsed)
+    case .network(let network, let port): #expect("\(network) \(port)" == parsed)
+    case .name(let name): #expect("\(name.host) \(name.port)" == parsed)
     }
   }
 
   @Test(arguments: [
-    ("0.0.0.0", "0.0.0.0"), ("::", "::"), ("224.0.0.1", "0.0.0.0"), ("255.255.255.255", "0.0.0.0"),
-    ("ff02::1", "::"), ("10.0.0.300", "0.0.0.0"), ("10.0.0.0/33", "::"), ("10.0.0.0/", "::"), ("eth0/8", "::"),
-    ("10.0.0.0:1/8", "::"), ("eth0:x", "::"), ("", "0.0.0.0"), ("0.0.0.0:7946", "0.0.0.0"),
-    // It is of the other address family than the socket, so the node could not respond.
-    ("fd00::1", "0.0.0.0"), ("10.0.0.1", "fd00::1"), ("fd00::/8", "0.0.0.0"),
+    (text: "0.0.0.0", bind: "0.0.0.0"),
+    (text: "::", bind: "::"),
+    (text: "224.0.0.1", bind: "0.0.0.0"),
+    (text: "255.255.255.255", bind: "0.0.0.0"),
+    (text: "ff02::1", bind: "::"),
+    (text: "10.0.0.300", bind: "0.0.0.0"),
+    (text: "10.0.0.0/33", bind: "::"),
+    (text: "10.0.0.0/", bind: "::"),
+    (text: "eth0/8", bind: "::"),
+    (text: "10.0.0.0:1/8", bind: "::"),
+    (text: "eth0:x", bind: "::"),
+    (text: "", bind: "0.0.0.0"),
+    (text: "0.0.0.0:7946", bind: "0.0.0.0"),
+    // These are of another address family than the socket, so the node could not respond.
+    (text: "fd00::1", bind: "0.0.0.0"),
+    (text: "10.0.0.1", bind: "fd00::1"),
+    (text: "fd00::/8", bind: "0.0.0.0"),
   ])
-  func anAdvertisedAddressThatNobodyCanReachIsRefused(text: String, bind: String) {
+  func `an advertised address that nobody can reach is refused`(text: String, bind: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration(["advertise": text, "bind": bind]) }
     #expect(error?.given.hasPrefix("--advertise") == true)
   }
 
   @Test(arguments: [
-    ("a", ["a"]), (" a , b:1 ,, [fd00::1]:2,", ["a", "b:1", "[fd00::1]:2"]), ("a,a", ["a"]), ("none", []),
-    ("none:1", ["none:1"]),
-    ("fd00::1", ["fd00::1"]), ("10.0.0.1,10.0.0.1:7000", ["10.0.0.1", "10.0.0.1:7000"]),
-    ("node-1.example.org.,x_y", ["node-1.example.org.", "x_y"]),
+    (text: "a", hosts: ["a"]),
+    (text: " a , b:1 ,, [fd00::1]:2,", hosts: ["a", "b:1", "[fd00::1]:2"]),
+    (text: "a,a", hosts: ["a"]),
+    (text: "none", hosts: []),
+    (text: "none:1", hosts: ["none:1"]),
+    (text: "fd00::1", hosts: ["fd00::1"]),
+    (text: "10.0.0.1,10.0.0.1:7000", hosts: ["10.0.0.1", "10.0.0.1:7000"]),
+    (text: "node-1.example.org.,x_y", hosts: ["node-1.example.org.", "x_y"]),
   ])
-  func aListOfHostsIsTrimmedAndKeepsItsOrder(text: String, hosts: [String]) throws {
+  func `a list of hosts is trimmed and keeps its order`(text: String, hosts: [String]) throws {
     #expect(try agent(["join": text]).seeds == hosts)
     #expect(try agent(["notify": text]).notify == hosts)
   }
@@ -154,10 +208,12 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     "http://a:8080", "a/b", "a:1:2", "1:2:3", "[a]:1", "a;b", "ok,10.0.0.256", "a:+1", "12345", "é.org",
     ",", " , ,", String(repeating: "a", count: 254), (0...64).map { "h\($0)" }.joined(separator: ","),
   ])
-  func aHostThatNobodyCanReachIsRefused(text: String) {
+  func `a host that nobody can reach is refused`(text: String) {
     for setting in ["join", "notify"] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration([:], [variable(setting): text]) }
-      #expect(error?.given.hasPrefix("\(variable(setting))=") == true)
+      let error = #expect(throws: ConfigurationError.self) {
+        try configuration(environment: [variable(of: setting): text])
+      }
+      #expect(error?.given.hasPrefix("\(variable(of: setting))=") == true)
     }
   }
 
@@ -167,11 +223,17 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     for setting in ["join", "notify"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
       #expect(error?.remedy.hasSuffix("or the word none") == true)
-      #expect(try words(configuration([:], [variable(setting): text])) == words(configuration()))
-      let none = try configuration([setting: "none"], [variable(setting): "a"]).node
-      #expect(none.seeds + none.notifyPeers == [])
-      #expect(none.forgetsMembers == (setting == "join"))
+      #expect(try describe(environment: [variable(of: setting): text]) == describe())
     }
+  }
+
+  @Test(arguments: [(setting: "join", forgetsMembers: true), (setting: "notify", forgetsMembers: false)])
+  func `the word none overrides the hosts of a variable`(setting: String, forgetsMembers: Bool) throws {
+    let node = try configuration([setting: "none"], environment: [variable(of: setting): "a"]).node
+
+    #expect(node.seeds == [])
+    #expect(node.notifyPeers == [])
+    #expect(node.forgetsMembers == forgetsMembers)
   }
 
   @Test func `a size is a whole number from 1 to 10000, and there is none by default`() throws {
@@ -183,17 +245,20 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test(arguments: [
-    ("http", ":99999", "99999"), ("bind", "10.0.0.1:65536", "65536"), ("http", "[::]:70000", "70000"),
-    ("join", "a,node1:79460", "79460"),
+    (setting: "http", text: ":99999", port: "99999"),
+    (setting: "bind", text: "10.0.0.1:65536", port: "65536"),
+    (setting: "http", text: "[::]:70000", port: "70000"),
+    (setting: "join", text: "a,node1:79460", port: "79460"),
   ])
-  func `an impossible port is named with the possible ones`(setting: String, text: String, port: String) {
+  func `the error for an invalid port names that port and the valid range`(setting: String, text: String, port: String)
+  {
     let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
     #expect(error?.problem == "invalid port \(port)")
     #expect(error?.remedy.contains("from 1 to 65535") == true)
   }
 
   @Test(arguments: [String(repeating: "n", count: 64), String(repeating: "é", count: 32), "a b", "名"])
-  func aNameMayHaveSixtyFourBytes(name: String) throws {
+  func `a name may have 64 bytes`(name: String) throws {
     #expect(try agent(["name": name]).name == name)
     #expect(try agent(["cluster": name]).cluster == name)
   }
@@ -201,32 +266,48 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   @Test(arguments: [
     String(repeating: "n", count: 65), String(repeating: "é", count: 33), "", "  ", "a\nb", "a\u{1B}[2J", "a\u{2028}b",
   ])
-  func aNameThatIsBlankTooLongOrForgesLinesIsRefused(name: String) {
+  func `a name that is blank, is too long or has control characters is refused`(name: String) {
     #expect(throws: ConfigurationError.self) { try configuration(["name": name]) }
     #expect(throws: ConfigurationError.self) { try configuration(["cluster": name]) }
   }
 
   @Test(arguments: [("TRACE", Logger.Level.trace), ("critical", .critical), ("Warning", .warning)])
-  func aLogLevelMayBeInCapitals(text: String, level: Logger.Level) throws {
+  func `a log level may be in capitals`(text: String, level: Logger.Level) throws {
     #expect(try configuration(["log-level": text]).log.level == level)
   }
 
   @Test(arguments: [
-    ("log-level", "loud"), ("log-level", ""), ("log-format", "xml"), ("report-interval", "-1"),
-    ("report-interval", "0,5"),
-    ("report-interval", "86401"), ("report-interval", "5x"), ("report-interval", "9223372036854775808"),
-    ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "2d"), ("connections-per-client", "0"),
-    ("connections-per-client", "6%"), ("watchers", "0"), ("expect-watch", "a,"), ("allowed-host", "unum.example:8080"),
-    ("initial", "1.5"), ("initial", "9223372036854775808"), ("allowed-origin", "*"), ("allowed-origin", "a.example"),
-    ("allowed-origin", "https://a.example/"), ("allowed-origin", "https://*.example"),
+    (setting: "log-level", text: "loud"),
+    (setting: "log-level", text: ""),
+    (setting: "log-format", text: "xml"),
+    (setting: "report-interval", text: "-1"),
+    (setting: "report-interval", text: "0,5"),
+    (setting: "report-interval", text: "86401"),
+    (setting: "report-interval", text: "5x"),
+    (setting: "report-interval", text: "9223372036854775808"),
+    (setting: "alone", text: "maybe"),
+    (setting: "alone", text: ""),
+    (setting: "drain", text: "-1"),
+    (setting: "drain", text: "2d"),
+    (setting: "connections-per-client", text: "0"),
+    (setting: "connections-per-client", text: "6%"),
+    (setting: "watchers", text: "0"),
+    (setting: "expect-watch", text: "a,"),
+    (setting: "allowed-host", text: "unum.example:8080"),
+    (setting: "initial", text: "1.5"),
+    (setting: "initial", text: "9223372036854775808"),
+    (setting: "allowed-origin", text: "*"),
+    (setting: "allowed-origin", text: "a.example"),
+    (setting: "allowed-origin", text: "https://a.example/"),
+    (setting: "allowed-origin", text: "https://*.example"),
   ])
-  func aWrongChoiceOrNumberIsRefused(setting: String, text: String) {
+  func `a wrong choice or number is refused`(setting: String, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
   }
 
   @Test func `voters are names, and the word none overrides the variable`() throws {
     #expect(try configuration(["voters": "a, b ,c"]).node.voters == ["a", "b", "c"])
-    #expect(try configuration(["voters": "none"], ["VOTERS": "a,b,c"]).node.voters == [])
+    #expect(try configuration(["voters": "none"], environment: ["VOTERS": "a,b,c"]).node.voters == [])
   }
 
   @Test(arguments: ["", " , ", "3", "a,,", "a,b", "a,a,b", "a,b,c,d,e,f,g"])
@@ -235,47 +316,59 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(error?.given.hasPrefix("--voters") == true)
   }
 
-  @Test func `only voters begin with a generation`() throws {
-    for (text, generation, value) in [
-      ("7.-5", 7 as UInt64, -5 as Int64), ("\"7.5\"", 7, 5), ("-5", 0, -5), ("0x10", 0, 16),
-    ] {
-      let node = try configuration(["voters": "a,b,c", "initial": text]).node
-      #expect(node.initialGeneration == generation)
-      #expect(node.initialValue == value)
-    }
-    let timed = try configuration(["voters": "a,b,c", "initial": "7.1.60000.-2"]).node
-    #expect(timed.initialTimer == Stamp.Timer(duration: .seconds(60), then: -2))
-    let plain = #expect(throws: ConfigurationError.self) { try configuration(["initial": "7.1.60000.0"]) }
-    #expect(plain?.remedy.hasPrefix("restore a timed value") == true)
-    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["initial": "0.5"]) }
-    #expect(lonely?.remedy.hasSuffix("needs --voters") == true)
-    for text in ["7.", "-1.5", "1000000000000001.5", "0.1.1800000.0", "7.1.999.0"] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
-      #expect(error?.given == "--initial \(text)")
-    }
+  @Test(arguments: [
+    (text: "7.-5", stamp: Stamp(generation: 7, value: -5)),
+    (text: "\"7.5\"", stamp: Stamp(generation: 7, value: 5)),
+    (text: "-5", stamp: Stamp(generation: 0, value: -5)),
+    (text: "0x10", stamp: Stamp(generation: 0, value: 16)),
+    (text: "7.1.60000.-2", stamp: Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(60), then: -2))),
+  ])
+  func `voters begin with a value or with a whole stamp`(text: String, stamp: Stamp) throws {
+    let node = try configuration(["voters": "a,b,c", "initial": text]).node
+
+    #expect(node.initialGeneration == stamp.generation)
+    #expect(node.initialValue == stamp.value)
+    #expect(node.initialTimer == stamp.timer)
   }
 
-  @Test func reportsMayBeTurnedOff() throws {
+  @Test func `an initial stamp is refused without voters`() {
+    let timedError = #expect(throws: ConfigurationError.self) { try configuration(["initial": "7.1.60000.0"]) }
+    let untimedError = #expect(throws: ConfigurationError.self) { try configuration(["initial": "0.5"]) }
+
+    #expect(timedError?.remedy.hasPrefix("restore a timed value") == true)
+    #expect(untimedError?.remedy.hasSuffix("needs --voters") == true)
+  }
+
+  @Test(arguments: ["7.", "-1.5", "1000000000000001.5", "0.1.1800000.0", "7.1.999.0"])
+  func `an initial stamp that no write could make is refused`(text: String) {
+    let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
+    #expect(error?.given == "--initial \(text)")
+  }
+
+  @Test func `reports may be turned off`() throws {
     #expect(try agent(["report-interval": "1.5m"]).settings.reportInterval == .seconds(90))
     #expect(try agent(["report-interval": "0"]).settings.reportInterval == .zero)
   }
 
-  @Test func anErrorNamesTheOptionTheValueAndTheRemedy() {
-    let error = #expect(throws: ConfigurationError.self) { try configuration([:], ["BIND_ADDR": "10.0.0.300"]) }
+  @Test func `an error names the option, the value and the remedy`() {
+    let error = #expect(throws: ConfigurationError.self) { try configuration(environment: ["BIND_ADDR": "10.0.0.300"]) }
     #expect(
       error?.description
         == "BIND_ADDR=10.0.0.300: not an IP address and port; "
         + "give ip, ip:port or [ipv6]:port, such as 0.0.0.0:7946 or [::]:7946")
-    let long = #expect(throws: ConfigurationError.self) {
-      try configuration(["bind": String(repeating: "9", count: 5000)])
-    }
-    #expect((long?.description.count ?? .max) < 300)
   }
 
-  /// As `KEY_FILE=$(unum keygen)` does. The error goes to a log.
+  @Test func `an error shortens a long value`() throws {
+    let error = try #require(throws: ConfigurationError.self) {
+      try configuration(["bind": String(repeating: "9", count: 5000)])
+    }
+    #expect(error.description.count < 300)
+  }
+
+  /// A user may type `KEY_FILE=$(unum keygen)` by mistake, and the error would put that key into a log.
   @Test func `a secret in place of the name of its file is not repeated`() throws {
     for secret in ["OZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8=", "/ZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8="] {
-      #expect(try configuration([:], ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
+      #expect(try configuration(environment: ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
     }
     #expect(try configuration(["key-file": "/run/secrets/keys"]).secrets.keys?.given == "--key-file /run/secrets/keys")
   }

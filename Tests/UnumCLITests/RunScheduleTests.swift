@@ -17,16 +17,20 @@ final class RunScheduleTests {
     }
   }
 
+  /// The value for which a run begins; nil if no run is due.
   private func beginRun() -> Int64? { schedule.beginRunIfDue(at: now)?.value }
 
+  /// Returns the pause before the next run.
   private func failRun(for value: Int64) -> Duration { schedule.runFailed(for: value, at: now) }
 
   @Test func `with a file, a change that is taken back during a run causes one more run`() {
     receive(10)
     #expect(beginRun() == 10)
+
     receive(99, 10)
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == 10)
+
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
   }
@@ -35,9 +39,11 @@ final class RunScheduleTests {
     schedule = RunSchedule(hasFile: false)
     receive(10)
     #expect(beginRun() == 10)
+
     receive(99, 10)
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
+
     receive(99, 11)
     #expect(beginRun() == 11)
   }
@@ -45,9 +51,11 @@ final class RunScheduleTests {
   @Test func `a write of the same value causes no run, but a file that has recovered does`() {
     receive(10)
     #expect(beginRun() == 10)
+
     receive(10)
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
+
     schedule.fileRecovered()
     #expect(beginRun() == 10)
   }
@@ -66,7 +74,7 @@ final class RunScheduleTests {
     #expect(failRun(for: 11) == .seconds(1))
   }
 
-  @Test func `after a failed run, even the applied value needs a run at once`() {
+  @Test func `after a failed run, a return to the last successful value causes a run at once`() {
     schedule = RunSchedule(hasFile: false)
     schedule.runSucceeded(for: 10)
     receive(99)
@@ -74,6 +82,7 @@ final class RunScheduleTests {
     _ = failRun(for: 99)
     receive(10)
     #expect(beginRun() == 10)
+
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
   }

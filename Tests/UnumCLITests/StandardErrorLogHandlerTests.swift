@@ -1,3 +1,5 @@
+// The formats of the program's log, and what happens to lines that cannot be written.
+
 import Glibc
 import Logging
 import NIOCore
@@ -25,8 +27,8 @@ import Unum
       _ = fcntl(writer, setPipeSize, 1 << 16)
     }
 
-    /// What has been written so far.
-    func readAll() -> String {
+    /// Closes the writing end, and returns what has been written.
+    func closeAndRead() -> String {
       _ = close(writer)
       return readToEnd()
     }
@@ -45,27 +47,39 @@ import Unum
     }
   }
 
-  private func logger(_ format: LogFormat, _ writer: LogWriter, wall: UInt64 = 1_795_235_872_123_456) -> Logger {
+  /// 2026-11-21T04:37:52.123456Z, in microseconds since 1970.
+  private static let fixedTime: UInt64 = 1_795_235_872_123_456
+
+  private func linesWithoutTimes(_ text: String) -> [Substring] {
+    text.split(separator: "\n").map { $0.dropFirst("2026-11-21T04:37:52.123Z ".count) }
+  }
+
+  private func flush(_ writer: LogWriter) {
+    let isFlushed = writer.flush(within: .unreached)
+    #expect(isFlushed)
+  }
+
+  private func logger(_ format: LogFormat, _ writer: LogWriter, wall: UInt64 = fixedTime) -> Logger {
     Logger(label: "test") { _ in StandardErrorLogHandler(format: format, writer: writer, now: { wall }) }
   }
 
-  /// What the sink writes when `body` logs.
-  private func written(_ format: LogFormat, wall: UInt64 = 1_795_235_872_123_456, _ body: (Logger) -> Void) -> String {
+  /// What the handler writes when `body` logs.
+  private func written(_ format: LogFormat, wall: UInt64 = fixedTime, _ body: (Logger) -> Void) -> String {
     let pipe = Pipe()
     let writer = LogWriter(descriptor: .init(rawValue: pipe.writer))
     defer { writer.close() }
     body(logger(format, writer, wall: wall))
-    #expect(writer.flush(within: .unreached))
-    return pipe.readAll()
+    flush(writer)
+    return pipe.closeAndRead()
   }
 
-  @Test func onlyJSONRepeatsTheFieldsOfAnEvent() {
+  @Test func `only JSON repeats the fields of an event`() {
     let body = { (log: Logger) in log.info("NewVal: 5", metadata: ["event": "e", "value": "5", "client": "c"]) }
     #expect(written(.text, body).hasSuffix(" info NewVal: 5 client=c\n"))
     #expect(written(.json, body).hasSuffix(#""client":"c","event":"e","value":"5"}"# + "\n"))
   }
 
-  @Test func textHasTimeLevelAndMessage() {
+  @Test func `text has time, level and message`() {
     let text = written(.text) { log in
       log.info("Ready")
       log.warning("second", metadata: ["b": "x y", "a": "1"])
@@ -75,19 +89,19 @@ import Unum
       text == "2026-11-21T04:37:52.123Z info Ready\n2026-11-21T04:37:52.123Z warning second a=1 b=\"x y\"\n")
   }
 
-  @Test func aMessageOfTwoLinesIsTwoWholeLines() {
+  @Test func `a message of two lines is two whole lines`() {
     let text = written(.text) { $0.info("one\ntwo\u{1B}[2J") }
     #expect(text == "2026-11-21T04:37:52.123Z info one\n2026-11-21T04:37:52.123Z info two\\u{1B}[2J\n")
   }
 
-  @Test func jsonIsOneObjectALine() {
+  @Test func `JSON is one object on each line`() {
     let text = written(.json) { $0.error("say \"hi\"\nor \\", metadata: ["k\"": "\u{1}"]) }
     #expect(
       text == #"{"time":"2026-11-21T04:37:52.123Z","level":"error","message":"say \"hi\"\nor \\","k\"":"\u0001"}"#
         + "\n")
   }
 
-  /// Tests of processes see that nobody else gets the priorities.
+  /// The system tests check that other outputs get no priorities.
   @Test func `the journal gets the priority of each line of text`() throws {
     let pipe = Pipe()
     let file = try SystemPackage.FileDescriptor(rawValue: pipe.writer).stat()
@@ -97,83 +111,93 @@ import Unum
     var log = logger(.text, writer)
     log.logLevel = .trace
     for level in Logger.Level.allCases { log.log(level: level, "a\nb") }
-    #expect(writer.flush(within: .unreached))
-    let marks = pipe.readAll().split(separator: "\n").map { $0.prefix { $0 != " " }.prefix(4) }
-    #expect(marks == ["<7>t", "<7>d", "<6>i", "<5>n", "<4>w", "<3>e", "<2>c"].flatMap { [$0, $0] })
+    flush(writer)
+
+    let lines = pipe.closeAndRead().split(separator: "\n").map(String.init)
+    let prefixes = ["<7>trace", "<7>debug", "<6>info", "<5>notice", "<4>warning", "<3>error", "<2>critical"]
+    #expect(lines == prefixes.flatMap { ["\($0) a", "\($0) b"] })
   }
 
   @Test(
     arguments: [
-      (0, "1970-01-01T00:00:00.000Z"), (951_782_400_000_000, "2000-02-29T00:00:00.000Z"),
-      (1_709_251_199_999_999, "2024-02-29T23:59:59.999Z"), (1_709_251_200_000_000, "2024-03-01T00:00:00.000Z"),
-      (4_107_542_400_000_000, "2100-03-01T00:00:00.000Z"), (1_798_761_599_000_000, "2026-12-31T23:59:59.000Z"),
+      (0, "1970-01-01T00:00:00.000Z"),
+      (951_782_400_000_000, "2000-02-29T00:00:00.000Z"),
+      (1_709_251_199_999_999, "2024-02-29T23:59:59.999Z"),
+      (1_709_251_200_000_000, "2024-03-01T00:00:00.000Z"),
+      (4_107_542_400_000_000, "2100-03-01T00:00:00.000Z"),
+      (1_798_761_599_000_000, "2026-12-31T23:59:59.000Z"),
     ] as [(UInt64, String)])
-  func timesAreDatesInUTC(wall: UInt64, time: String) {
+  func `times are dates in UTC`(wall: UInt64, time: String) {
     #expect(written(.text, wall: wall) { $0.info("x") } == "\(time) info x\n")
   }
 
-  @Test func aBlockedReaderHoldsNobodyUpAndLosesOnlyWhatDoesNotFit() async throws {
+  @Test func `logging never waits for a blocked reader, and drops only what does not fit`() async throws {
     let pipe = Pipe()
     let capacity = 1 << 20
     let writer = LogWriter(descriptor: .init(rawValue: pipe.writer), capacity: capacity)
     let log = logger(.text, writer)
-    // Many times what the pipe (64 KiB) and the queue hold. If any of these waited, the test would never end.
+
+    // Log far more than the pipe (64 KiB) and the queue hold. If logging waited, the test would never end.
     let message = String(repeating: "x", count: 1000)
     for _ in 0..<3000 { log.info("\(message)") }
     let dropped = writer.dropped
     #expect(dropped > 1000)
     #expect(!writer.flush(within: .milliseconds(20)), "nobody has read")
-    // The first reader gets everything that was queued, and the next line says what is missing.
-    // On its own thread, because a child task could wait for the thread that `flush` blocks here.
+
+    // A reader now gets everything that was queued, and the next line says what is missing.
+    // The reader has its own thread, because a child task could wait for the thread that `flush` blocks here.
     let loop = MultiThreadedEventLoopGroup.singleton.any()
-    let rest = NIOThreadPool.singleton.runIfActive(eventLoop: loop) { pipe.readToEnd() }
-    #expect(writer.flush(within: .unreached))
+    let output = NIOThreadPool.singleton.runIfActive(eventLoop: loop) { pipe.readToEnd() }
+    flush(writer)
     log.info("after")
-    #expect(writer.flush(within: .unreached))
+    flush(writer)
     writer.close()
     _ = close(pipe.writer)
-    let lines = try await rest.get().split(separator: "\n")
-    #expect(lines.count == 3000 - Int(dropped) + 2)
+    let lines = linesWithoutTimes(try await output.get())
+    #expect(lines.dropLast(2).count == 3000 - Int(dropped))
     #expect(
-      lines.suffix(2).map { $0.dropFirst(25) } == [
+      lines.suffix(2) == [
         "warning \(dropped) lines of this log were dropped, because nobody read them", "info after",
       ])
   }
 
   /// A full disk must not silence a node for longer than it is full.
-  @Test func `what cannot be written takes no room`() {
+  @Test func `a line that cannot be written frees its room in the queue`() {
     // Opened for reading, so that every write fails.
-    let number = unsafe open("/dev/null", O_RDONLY)
-    let writer = LogWriter(descriptor: .init(rawValue: number), capacity: 10)
+    let descriptor = unsafe open("/dev/null", O_RDONLY)
+    let writer = LogWriter(descriptor: .init(rawValue: descriptor), capacity: 10)
     for _ in 0..<3 {
-      writer.write("eight...")
-      #expect(writer.flush(within: .unreached))
+      writer.write("8 bytes.")
+      flush(writer)
     }
     #expect(writer.dropped == 3)
     writer.close()
-    _ = close(number)
+    _ = close(descriptor)
   }
 
-  /// While the disk is full, the line that reports the loss is lost too. It must be neither counted nor forgotten.
+  /// While the disk is full, the line that reports the loss is lost too. That line must not count as
+  /// dropped, and must be written later.
   @Test(.enabled(if: TestMachine.isLinux, "needs /dev/full"))
   func `lines lost to a full disk are counted, and reported once there is room`() {
-    let number = unsafe open("/dev/full", O_WRONLY)
-    let writer = LogWriter(descriptor: .init(rawValue: number))
+    let descriptor = unsafe open("/dev/full", O_WRONLY)
+    let writer = LogWriter(descriptor: .init(rawValue: descriptor))
     let log = logger(.text, writer)
     for _ in 0..<3 {
       log.info("lost")
-      #expect(writer.flush(within: .unreached))
+      flush(writer)
     }
     #expect(writer.dropped == 3)
+
+    // Let the descriptor lead to an output that works.
     let pipe = Pipe()
-    #expect(dup2(pipe.writer, number) == number)
+    #expect(dup2(pipe.writer, descriptor) == descriptor)
     log.info("after")
     log.info("later")
-    #expect(writer.flush(within: .unreached))
+    flush(writer)
     writer.close()
-    _ = close(number)
+    _ = close(descriptor)
     #expect(
-      pipe.readAll().split(separator: "\n").map { $0.dropFirst(25) } == [
+      linesWithoutTimes(pipe.closeAndRead()) == [
         "warning 3 lines of this log were dropped, because of a failed write (No space left on device)",
         "info after", "info later",
       ])
@@ -184,30 +208,32 @@ import Unum
   @Test func `a line that was written in part is lost, and does not swallow the next one`() async throws {
     _ = signal(SIGPIPE, SIG_IGN)
     let broken = Pipe()
-    let number = dup(broken.writer)
+    let descriptor = dup(broken.writer)
     _ = close(broken.writer)
-    let writer = LogWriter(descriptor: .init(rawValue: number))
+    let writer = LogWriter(descriptor: .init(rawValue: descriptor))
     writer.write("whole\n")
-    #expect(writer.flush(within: .unreached))
+    flush(writer)
     writer.write(String(repeating: "x", count: 100_000) + "\n")
     try await eventually("the pipe is full") {
-      var room = pollfd(fd: number, events: Int16(POLLOUT), revents: 0)
-      return unsafe poll(&room, 1, 0) == 0
+      var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+      return unsafe poll(&request, 1, 0) == 0
     }
     writer.write("lost as well\n")
     _ = close(broken.reader)
-    #expect(writer.flush(within: .unreached))
+    flush(writer)
     #expect(writer.dropped == 2)
+
+    // Let the descriptor lead to an output that works.
     let pipe = Pipe()
-    #expect(dup2(pipe.writer, number) == number)
+    #expect(dup2(pipe.writer, descriptor) == descriptor)
     logger(.text, writer).info("after")
-    #expect(writer.flush(within: .unreached))
+    flush(writer)
     writer.close()
-    _ = close(number)
-    let text = pipe.readAll()
+    _ = close(descriptor)
+    let text = pipe.closeAndRead()
     #expect(text.hasPrefix("\n"), "the end of the torn line")
     #expect(
-      text.split(separator: "\n").map { $0.dropFirst(25) } == [
+      linesWithoutTimes(text) == [
         "warning 2 lines of this log were dropped, because of a failed write (Broken pipe)", "info after",
       ])
   }

@@ -5,19 +5,41 @@ import Testing
 @testable import UnumCLI
 
 struct SystemdNotifierTests {
-  @Test func `the environment says whom to tell, and how often`() {
-    let manager = { (socket: String?, interval: String?, watched: String?) in
-      SystemdNotifier(socket: socket, interval: interval, watched: watched, process: 7)
-    }
-    for nobody in [nil, "", "relative", "vsock:2:3"] { #expect(manager(nobody, "1000000", nil) == nil) }
-    for (interval, watched, watchdogInterval) in [
-      (nil, nil, nil), ("", nil, nil), ("0", nil, nil), ("-2", nil, nil), ("x", nil, nil),
-      ("30000000", nil, .seconds(15)), ("30000000", "", .seconds(15)), ("30000000", "7", .seconds(15)),
-      ("30000000", "8", nil),
-    ] as [(String?, String?, Duration?)] {
-      let found = manager("/run/systemd/notify", interval, watched)
-      #expect(found?.socket == "/run/systemd/notify")
-      #expect(found?.watchdogInterval == watchdogInterval, "\(interval ?? "nil") \(watched ?? "nil")")
-    }
+  private static let ownProcess = "7"
+  private static let otherProcess = "8"
+  private static let socket = "/run/systemd/notify"
+
+  /// The notifier for these values of NOTIFY_SOCKET, WATCHDOG_USEC and WATCHDOG_PID.
+  private func notifier(socket: String? = socket, timeout: String?, watched: String? = nil) -> SystemdNotifier? {
+    SystemdNotifier(socket: socket, interval: timeout, watched: watched, process: Int(Self.ownProcess)!)
+  }
+
+  @Test(arguments: [nil, "", "relative", "vsock:2:3"])
+  func `there is no notifier without a usable socket`(socket: String?) {
+    #expect(notifier(socket: socket, timeout: "1000000") == nil)
+  }
+
+  @Test(arguments: [nil, "", "0", "-2", "x"])
+  func `the watchdog is off without a positive timeout`(timeout: String?) {
+    let notifier = notifier(timeout: timeout)
+
+    #expect(notifier?.socket == Self.socket)
+    #expect(notifier?.watchdogInterval == nil)
+  }
+
+  @Test(
+    arguments: [
+      (watched: nil, interval: .seconds(15)),
+      (watched: "", interval: .seconds(15)),
+      (watched: ownProcess, interval: .seconds(15)),
+      (watched: otherProcess, interval: nil),
+    ] as [(String?, Duration?)])
+  func `the watchdog is notified at half its timeout, unless it watches another process`(
+    watched: String?, interval: Duration?
+  ) {
+    let notifier = notifier(timeout: "30000000", watched: watched)
+
+    #expect(notifier?.socket == Self.socket)
+    #expect(notifier?.watchdogInterval == interval)
   }
 }
