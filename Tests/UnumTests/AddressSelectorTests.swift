@@ -1,104 +1,183 @@
-// Which address a node takes on which machine, and when it gives one up.
+// Which of its machine's addresses a node advertises, and when it moves to another.
 
 import Testing
 import Unum
 import UnumCore
 
+private func ip(_ text: String) -> Address { Address(ip: text, port: 0)! }
+
+private func interface(
+  _ name: String, _ host: String, _ state: InterfaceAddress.State = .stable, hasCarrier: Bool = true
+) -> InterfaceAddress {
+  InterfaceAddress(name, ip(host), state, hasCarrier: hasCarrier)
+}
+
+private let ethernet = interface("eth0", "10.0.0.2")
+private let secondEthernet = interface("eth1", "10.1.0.2")
+private let bridge = interface("br0", "172.17.0.1")
+private let bridgeWithoutCarrier = interface("br0", "172.17.0.1", hasCarrier: false)
+private let stableIPv6 = interface("eth0", "fd00::2")
+private let temporaryIPv6 = interface("eth0", "fd00::9", .temporary)
+private let linkLocalIPv4 = interface("eth0", "169.254.1.2")
+private let linkLocalIPv6 = interface("eth0", "fe80::2")
+
 struct AddressSelectorTests {
-  private static func ip(_ text: some StringProtocol) -> Address { Address(ip: String(text), port: 0)! }
+  /// A machine's interfaces, including loopback, and its routing table.
+  struct Machine {
+    let interfaces: [InterfaceAddress]
+    /// The source address for each destination.
+    let routes: [String: String]
+    /// The source addresses of the default routes, at most one for each address family.
+    let defaultSources: [Address]
 
-  /// Reads `eth0 10.0.0.2, eth0 fd00::9 temporary, br0 172.17.0.1 idle`. Every machine has loopback.
-  private static func machine(_ text: String) -> [InterfaceAddress] {
-    ("lo 127.0.0.1," + text).split(separator: ",").map { entry in
-      let words = entry.split(separator: " ")
-      let state: InterfaceAddress.State =
-        words.last == "temporary" ? .temporary : words.last == "tentative" ? .tentative : .stable
-      return InterfaceAddress(String(words[0]), ip(words[1]), state, hasCarrier: words.last != "idle")
+    init(_ interfaces: [InterfaceAddress], routes: [String: String] = [:], defaultSources: [String] = []) {
+      self.interfaces = [interface("lo", "127.0.0.1")] + interfaces
+      self.routes = routes
+      self.defaultSources = defaultSources.map(ip)
+    }
+
+    func source(for destination: Address) -> Address? {
+      if let source = routes[destination.host] { return ip(source) }
+      return defaultSources.first { $0.isIPv4 == destination.isIPv4 }
     }
   }
 
-  /// Reads `10.0.0.1 10.0.0.2, default 172.17.0.1`: each target with the source for it.
-  private static func routes(_ text: String) -> (Address) -> Address? {
-    let routes = text.split(separator: ",").map { $0.split(separator: " ") }
-    return { target in
-      routes.first { $0[0] == target.host || $0[0] == "default" && ip($0[1]).isIPv4 == target.isIPv4 }.map { ip($0[1]) }
+  struct StartCase {
+    let machine: Machine
+    var seed: String?
+    /// The host that the node advertises; nil if the node waits for a better address.
+    let expected: String?
+  }
+
+  struct MoveCase {
+    let machine: Machine
+    var isRefused = false
+    /// The host that the node moves to from 10.0.0.2; nil if the node stays.
+    let expected: String?
+  }
+
+  /// A selector whose only seed resolves to this address, or does not resolve.
+  private func makeSelector(seed: String?, scope: AdvertisedAddress.InterfaceFilter? = nil) -> AddressSelector {
+    var addresses: [Address] = []
+    if let seed { addresses = [ip(seed)] }
+    return AddressSelector(bound: ip("::"), port: 7946, scope: scope, seeds: [("seed", addresses)])
+  }
+
+  private static let startCases = [
+    // The route to the seed wins over the default route, unless it is over loopback.
+    StartCase(
+      machine: Machine([bridge, ethernet], routes: ["10.0.0.1": "10.0.0.2"], defaultSources: ["172.17.0.1"]),
+      seed: "10.0.0.1", expected: "10.0.0.2"),
+    StartCase(machine: Machine([bridge, ethernet], defaultSources: ["10.0.0.2"]), expected: "10.0.0.2"),
+    StartCase(
+      machine: Machine([ethernet, interface("eth0", "10.0.0.3")], routes: ["10.0.0.1": "10.0.0.3"]),
+      seed: "10.0.0.1", expected: "10.0.0.3"),
+    StartCase(
+      machine: Machine([ethernet], routes: ["127.0.1.1": "127.0.0.1"]), seed: "127.0.1.1", expected: "10.0.0.2"),
+
+    // An interface needs a carrier, and a route to the seed.
+    StartCase(
+      machine: Machine([bridgeWithoutCarrier, ethernet], defaultSources: ["172.17.0.1"]), expected: "10.0.0.2"),
+    StartCase(machine: Machine([bridgeWithoutCarrier]), expected: nil),
+    StartCase(machine: Machine([bridge]), seed: "10.0.0.1", expected: nil),
+
+    // A link-local address is used only for a link-local seed.
+    StartCase(
+      machine: Machine(
+        [interface("nat0", "169.254.1.2"), linkLocalIPv6, stableIPv6], defaultSources: ["169.254.1.2", "fd00::2"]),
+      expected: "fd00::2"),
+    StartCase(
+      machine: Machine([linkLocalIPv4, linkLocalIPv6], defaultSources: ["169.254.1.2", "fe80::2"]), expected: nil),
+    StartCase(
+      machine: Machine([linkLocalIPv4], routes: ["169.254.1.1": "169.254.1.2"]),
+      seed: "169.254.1.1", expected: "169.254.1.2"),
+
+    // A stable address of the same interface replaces a temporary one. A tentative address is never used.
+    StartCase(
+      machine: Machine([temporaryIPv6, interface("eth0", "2001:db8::2"), stableIPv6], routes: ["fd00::1": "fd00::9"]),
+      seed: "fd00::1", expected: "fd00::2"),
+    StartCase(
+      machine: Machine([temporaryIPv6, interface("eth1", "fd01::2")], routes: ["fd00::1": "fd00::9"]),
+      seed: "fd00::1", expected: "fd00::9"),
+    StartCase(machine: Machine([temporaryIPv6, stableIPv6]), expected: "fd00::2"),
+    StartCase(
+      machine: Machine([interface("eth0", "fd00::2", .tentative)], routes: ["fd00::1": "fd00::2"]),
+      seed: "fd00::1", expected: nil),
+  ]
+
+  @Test(arguments: startCases)
+  func `a node selects a stable address with a route to its seed`(testCase: StartCase) {
+    let selector = makeSelector(seed: testCase.seed)
+
+    let best = selector.best(of: testCase.machine.interfaces, route: testCase.machine.source)
+
+    if let expected = testCase.expected {
+      #expect(!selector.isPremature(best))
+      #expect(best?.address.host == expected)
+    } else {
+      #expect(selector.isPremature(best))
     }
-  }
-
-  /// The seed is a name with this address, or with none.
-  private static func choice(seed: String, scope: AdvertisedAddress.InterfaceFilter? = nil) -> AddressSelector {
-    AddressSelector(bound: ip("::"), port: 7946, scope: scope, seeds: [("seed", seed.isEmpty ? [] : [ip(seed)])])
-  }
-
-  @Test(arguments: [
-    ("br0 172.17.0.1, eth0 10.0.0.2", "10.0.0.1 10.0.0.2, default 172.17.0.1", "10.0.0.1", "10.0.0.2"),
-    ("br0 172.17.0.1, eth0 10.0.0.2", "default 10.0.0.2", "", "10.0.0.2"),
-    ("eth0 10.0.0.2, eth0 10.0.0.3", "10.0.0.1 10.0.0.3", "10.0.0.1", "10.0.0.3"),
-    ("br0 172.17.0.1 idle, eth0 10.0.0.2", "default 172.17.0.1", "", "10.0.0.2"),
-    ("br0 172.17.0.1 idle", "", "", "waits"),
-    ("br0 172.17.0.1", "", "10.0.0.1", "waits"),
-    ("eth0 10.0.0.2", "127.0.1.1 127.0.0.1", "127.0.1.1", "10.0.0.2"),
-    ("nat0 169.254.1.2, eth0 fe80::2, eth0 fd00::2", "default 169.254.1.2, default fd00::2", "", "fd00::2"),
-    ("eth0 169.254.1.2, eth0 fe80::2", "default 169.254.1.2, default fe80::2", "", "waits"),
-    ("eth0 169.254.1.2", "169.254.1.1 169.254.1.2", "169.254.1.1", "169.254.1.2"),
-    ("eth0 fd00::9 temporary, eth0 2001:db8::2, eth0 fd00::2", "fd00::1 fd00::9", "fd00::1", "fd00::2"),
-    ("eth0 fd00::9 temporary, eth1 fd01::2", "fd00::1 fd00::9", "fd00::1", "fd00::9"),
-    ("eth0 fd00::9 temporary, eth0 fd00::2", "", "", "fd00::2"),
-    ("eth0 fd00::2 tentative", "fd00::1 fd00::2", "fd00::1", "waits"),
-  ])
-  func `a node takes a lasting address that leads to its seed`(
-    machine: String, routes: String, seed: String, taken: String
-  ) {
-    let choice = Self.choice(seed: seed)
-    let best = choice.best(of: Self.machine(machine), route: Self.routes(routes))
-    #expect((choice.isPremature(best) ? "waits" : best?.address.host) == taken)
   }
 
   @Test func `a seed that is this machine ranks after other seeds and members, but before the default route`() {
-    let machine = Self.machine("eth0 10.0.0.2, eth1 10.1.0.2, eth2 10.2.0.2")
-    let routes = Self.routes("10.1.0.2 10.1.0.2, 10.2.0.3 10.2.0.2, default 10.0.0.2")
-    func taken(otherSeed: [Address] = [], members: [Address] = []) -> String? {
-      let seeds = [("node1", [Self.ip("10.1.0.2").with(port: 7946)]), ("node2", otherSeed)]
-      let selector = AddressSelector(bound: Self.ip("::"), port: 7946, seeds: seeds, members: members)
-      return selector.best(of: machine, route: routes)?.address.host
+    let machine = Machine(
+      [ethernet, secondEthernet, interface("eth2", "10.2.0.2")],
+      routes: ["10.1.0.2": "10.1.0.2", "10.2.0.3": "10.2.0.2"], defaultSources: ["10.0.0.2"])
+    let localSeed = ip("10.1.0.2").with(port: 7946)
+    func selectedHost(otherSeed: [Address] = [], members: [Address] = []) -> String? {
+      let seeds = [("node1", [localSeed]), ("node2", otherSeed)]
+      let selector = AddressSelector(bound: ip("::"), port: 7946, seeds: seeds, members: members)
+      return selector.best(of: machine.interfaces, route: machine.source)?.address.host
     }
-    #expect(taken(otherSeed: [Self.ip("10.2.0.3")]) == "10.2.0.2")
-    #expect(taken(members: [Self.ip("10.2.0.3")]) == "10.2.0.2")
-    #expect(taken() == "10.1.0.2")
+
+    #expect(selectedHost(otherSeed: [ip("10.2.0.3")]) == "10.2.0.2")
+    #expect(selectedHost(members: [ip("10.2.0.3")]) == "10.2.0.2")
+    #expect(selectedHost() == "10.1.0.2")
   }
 
-  @Test func `an interface or a network limits the choice`() throws {
-    let machine = Self.machine("eth0 10.0.0.2, eth1 fe80::2, eth1 10.1.0.2, eth1 fd00::2, eth2 fe80::3")
-    func taken(_ scope: AdvertisedAddress.InterfaceFilter, seed: String = "10.0.0.1") -> String? {
-      Self.choice(seed: seed, scope: scope).best(of: machine, route: Self.routes("10.0.0.1 10.0.0.2, fd00::1 fd00::2"))?
-        .address.host
+  @Test func `an interface or a network limits the choice`() {
+    let interfaces = [
+      ethernet, interface("eth1", "fe80::2"), secondEthernet, interface("eth1", "fd00::2"),
+      interface("eth2", "fe80::3"),
+    ]
+    let machine = Machine(interfaces, routes: ["10.0.0.1": "10.0.0.2", "fd00::1": "fd00::2"])
+    func selectedHost(in scope: AdvertisedAddress.InterfaceFilter, seed: String = "10.0.0.1") -> String? {
+      let selector = makeSelector(seed: seed, scope: scope)
+      return selector.best(of: machine.interfaces, route: machine.source)?.address.host
     }
-    #expect(taken(.interface("eth1")) == "10.1.0.2")
-    #expect(taken(.interface("eth1"), seed: "fd00::1") == "fd00::2")
-    #expect(taken(.interface("eth2")) == nil)
-    for (base, length, host) in [
-      ("10.1.0.0", 16, "10.1.0.2"), ("10.0.0.0", 15, "10.0.0.2"), ("::", 0, "fd00::2"), ("10.2.0.0", 15, nil),
-    ] {
-      #expect(taken(.network(try #require(Subnet(Self.ip(base), length: length)))) == host)
+    func network(_ base: String, length: Int) -> AdvertisedAddress.InterfaceFilter {
+      .network(Subnet(ip(base), length: length)!)
     }
+
+    #expect(selectedHost(in: .interface("eth1")) == "10.1.0.2")
+    #expect(selectedHost(in: .interface("eth1"), seed: "fd00::1") == "fd00::2")
+    #expect(selectedHost(in: .interface("eth2")) == nil)
+    #expect(selectedHost(in: network("10.1.0.0", length: 16)) == "10.1.0.2")
+    #expect(selectedHost(in: network("10.0.0.0", length: 15)) == "10.0.0.2")
+    #expect(selectedHost(in: network("::", length: 0)) == "fd00::2")
+    #expect(selectedHost(in: network("10.2.0.0", length: 15)) == nil)
   }
 
   @Test(arguments: [
-    ("eth0 10.0.0.3", "default 10.0.0.3", false, "10.0.0.3"),
-    ("eth0 10.0.0.2, eth1 10.1.0.2", "default 10.1.0.2", false, nil),
-    ("eth0 10.0.0.2, eth1 10.1.0.2", "default 10.1.0.2", true, "10.1.0.2"),
-    ("eth0 10.0.0.2, eth1 10.1.0.2", "default 10.0.0.2", true, nil),
-    // Between two leases.
-    ("", "", false, nil), ("br0 172.17.0.1", "", false, nil),
+    MoveCase(machine: Machine([interface("eth0", "10.0.0.3")], defaultSources: ["10.0.0.3"]), expected: "10.0.0.3"),
+    MoveCase(machine: Machine([ethernet, secondEthernet], defaultSources: ["10.1.0.2"]), expected: nil),
+    MoveCase(
+      machine: Machine([ethernet, secondEthernet], defaultSources: ["10.1.0.2"]), isRefused: true,
+      expected: "10.1.0.2"),
+    MoveCase(
+      machine: Machine([ethernet, secondEthernet], defaultSources: ["10.0.0.2"]), isRefused: true, expected: nil),
+    // The machine is between two DHCP leases.
+    MoveCase(machine: Machine([]), expected: nil),
+    MoveCase(machine: Machine([bridge]), expected: nil),
   ])
-  func `a node moves only from a useless address, and only to a useful one`(
-    machine: String, routes: String, isRefused: Bool, next: String?
-  ) {
-    let current = AdvertisedAddress(address: Self.ip("10.0.0.2").with(port: 7946), source: .defaultRoute)
-    let machine = Self.machine(machine)
-    let successor = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused).flatMap { _ in
-      Self.choice(seed: "10.0.0.1").successor(of: current, on: machine, route: Self.routes(routes))
-    }
-    #expect(successor?.address.host == next)
+  func `a node moves only if its address is gone or refused, and only to a usable one`(testCase: MoveCase) {
+    let current = AdvertisedAddress(address: ip("10.0.0.2").with(port: 7946), source: .defaultRoute)
+    let machine = testCase.machine
+
+    let reason = AddressSelector.reasonToMove(from: current, on: machine.interfaces, isRefused: testCase.isRefused)
+    let successor = makeSelector(seed: "10.0.0.1").successor(of: current, on: machine.interfaces, route: machine.source)
+
+    let newHost = reason == nil ? nil : successor?.address.host
+    #expect(newHost == testCase.expected)
   }
 }

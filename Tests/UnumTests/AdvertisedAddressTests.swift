@@ -1,3 +1,5 @@
+// How a node finds the address that it advertises, and how addresses are parsed.
+
 import NIOCore
 import NIOPosix
 import SocketFixtures
@@ -7,83 +9,106 @@ import Unum
 import UnumCore
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct AdvertisedAddressTests {
-  private let any = Address(ipv4: 0, port: 7000)
-  private let anyV6 = Address(high: 0, low: 0, port: 7000)
+  private let anyIPv4 = Address(ip: "0.0.0.0", port: 7000)!
+  private let anyIPv6 = Address(ip: "::", port: 7000)!
+  private let loopbackIPv6 = Address(ip: "::1", port: 7000)!
 
-  private func find(_ configured: String?, bound: Address, seeds: [String] = []) async throws -> AdvertisedAddress {
-    let given = try configured.map { try #require(HostPort($0, defaultPort: 0)) }
-    let address = try given.map { try #require(Address(ip: $0.host, port: $0.port)) }
+  private func find(configured: String, bound: Address) async throws -> AdvertisedAddress {
+    let parsed = try #require(HostPort(configured, defaultPort: 0))
+    let address = try #require(Address(ip: parsed.host, port: parsed.port))
     return try await AdvertisedAddress.find(
-      configured: address.map { .literal($0) }, bound: bound, seeds: seeds, loop: Loopback.group.next(),
-      within: .unreached)
+      configured: .literal(address), bound: bound, seeds: [], loop: Loopback.group.next(), within: .unreached)
   }
 
-  @Test func aConfiguredAddressIsUsedAndDefaultsToTheBoundPort() async throws {
-    let whole = try await find("10.1.2.3:99", bound: any)
-    #expect(whole == AdvertisedAddress(address: Address(ipv4: 0x0A01_0203, port: 99), source: .configured))
-    #expect(try await find("10.1.2.3", bound: any).address == Address(ipv4: 0x0A01_0203, port: 7000))
+  private func find(bound: Address, seeds: [String] = []) async throws -> AdvertisedAddress {
+    try await AdvertisedAddress.find(
+      configured: nil, bound: bound, seeds: seeds, loop: Loopback.group.next(), within: .unreached)
+  }
+
+  @Test func `a configured address is used and defaults to the bound port`() async throws {
+    let withPort = try await find(configured: "10.1.2.3:99", bound: anyIPv4)
+    #expect(withPort == AdvertisedAddress(address: Address(ip: "10.1.2.3", port: 99)!, source: .configured))
+
+    let withoutPort = try await find(configured: "10.1.2.3", bound: anyIPv4)
+    #expect(withoutPort.address == Address(ip: "10.1.2.3", port: 7000))
   }
 
   @Test(arguments: ["0.0.0.0", "224.0.0.1", "255.255.255.255", "::", "ff02::1"])
-  func anUnreachableAddressIsRefused(configured: String) async throws {
+  func `an unreachable address is refused`(configured: String) async throws {
     let address = try #require(Address(ip: configured, port: 7000))
-    await #expect(throws: StartError.notReachable(address)) { try await find(configured, bound: anyV6) }
+    await #expect(throws: StartError.notReachable(address)) { try await find(configured: configured, bound: anyIPv6) }
   }
 
-  @Test func anAddressOfTheOtherFamilyIsRefused() async throws {
-    await #expect(throws: StartError.self) { try await find("fd00::1", bound: any) }
-    await #expect(throws: StartError.self) { try await find("10.1.2.3", bound: Address(high: 0, low: 1, port: 7000)) }
-    #expect(try await find("10.1.2.3", bound: anyV6).source == .configured)
+  @Test func `an address of the other family is refused`() async throws {
+    await #expect(throws: StartError.self) { try await find(configured: "fd00::1", bound: anyIPv4) }
+    await #expect(throws: StartError.self) { try await find(configured: "10.1.2.3", bound: loopbackIPv6) }
+    #expect(try await find(configured: "10.1.2.3", bound: anyIPv6).source == .configured)
   }
 
-  @Test func aSpecificBoundAddressIsAdvertised() async throws {
+  @Test func `a specific bound address is advertised`() async throws {
     let bound = Loopback.address.with(port: 7000)
-    let found = try await find(nil, bound: bound, seeds: ["192.0.2.9"])
+    let found = try await find(bound: bound, seeds: ["192.0.2.9"])
+
     #expect(found == AdvertisedAddress(address: bound, source: .bound))
   }
 
-  @Test func theRouteToTheFirstSeedDecides() async throws {
-    let found = try await find(nil, bound: any, seeds: ["not a host", "127.0.0.1:9999", "127.0.0.2"])
+  @Test func `the route to the first seed decides`() async throws {
+    let found = try await find(bound: anyIPv4, seeds: ["not a host", "127.0.0.1:9999", "127.0.0.2"])
+
     let loopback = Loopback.address.with(port: 7000)
     #expect(found == AdvertisedAddress(address: loopback, source: .route(seed: "127.0.0.1:9999")))
-    #expect(try await find(nil, bound: any, seeds: ["localhost"]).source == .route(seed: "localhost"))
+    #expect(try await find(bound: anyIPv4, seeds: ["localhost"]).source == .route(seed: "localhost"))
   }
 
-  @Test func aSeedOfTheOtherFamilySaysNothing() async throws {
-    let found = try await find(nil, bound: any, seeds: ["::1"])
+  @Test func `a seed of the other address family is ignored`() async throws {
+    let found = try await find(bound: anyIPv4, seeds: ["::1"])
+
     #expect(found.address.isIPv4)
     #expect(found.source != .route(seed: "::1"))
   }
 
   @Test(.needsIPv6) func `an IPv6 seed decides for an IPv6 socket`() async throws {
-    #expect(try await find(nil, bound: anyV6, seeds: ["::1"]).address == Address(high: 0, low: 1, port: 7000))
+    #expect(try await find(bound: anyIPv6, seeds: ["::1"]).address == loopbackIPv6)
   }
 
-  @Test func withoutSeedsSomeAddressOfThisMachineIsFound() async throws {
-    let found = try await find(nil, bound: any)
-    let own = try System.enumerateDevices().compactMap { $0.address.flatMap { Address($0) }?.with(port: 7000) }
-    #expect(own.contains(found.address) || found.source == .loopback)
+  @Test func `without seeds some address of this machine is found`() async throws {
+    let found = try await find(bound: anyIPv4)
+
+    let machineAddresses = try System.enumerateDevices().compactMap(\.address).compactMap { Address($0) }
     #expect(found.address.port == 7000)
     #expect(found.address.isValidDestination)
-    #expect(!found.address.isLoopback || found.source == .loopback)
+    // A machine without a network falls back to loopback.
+    if found.source != .loopback {
+      #expect(machineAddresses.contains { $0.with(port: 7000) == found.address })
+      #expect(!found.address.isLoopback)
+    }
   }
 
-  @Test(arguments: [
-    ("127.0.0.1", "10.0.0.1", false), ("127.9.9.9", "10.0.0.1", false), ("::1", "fd00::1", false),
-    ("127.0.0.1", "127.0.0.1", true), ("127.0.1.5", "127.0.0.1", true), ("::1", "::1", true),
-    ("0.0.0.0", "10.0.0.1", true), ("::", "fd00::1", true), ("10.0.0.1", "10.0.0.1", true),
-    ("172.17.0.2", "10.0.0.1", true),
-  ])
-  func othersAreToldThePortUnlessItIsOnLoopbackAndTheAddressIsNot(bound: String, advertised: String, isTold: Bool)
-    throws
-  {
-    let http = try #require(Address(ip: bound, port: 8080))
-    let address = try #require(Address(ip: advertised, port: 7946))
-    let found = AdvertisedAddress(address: address, source: .configured)
-    #expect(found.httpPort(of: http) == (isTold ? 8080 : 0))
+  /// Port 0 means that the node advertises no HTTP port.
+  @Test(
+    arguments: [
+      ("127.0.0.1", "10.0.0.1", 0),
+      ("127.9.9.9", "10.0.0.1", 0),
+      ("::1", "fd00::1", 0),
+      ("127.0.0.1", "127.0.0.1", 8080),
+      ("127.0.1.5", "127.0.0.1", 8080),
+      ("::1", "::1", 8080),
+      ("0.0.0.0", "10.0.0.1", 8080),
+      ("::", "fd00::1", 8080),
+      ("10.0.0.1", "10.0.0.1", 8080),
+      ("172.17.0.2", "10.0.0.1", 8080),
+    ] as [(String, String, UInt16)])
+  func `an HTTP port on loopback is advertised only with a loopback address`(
+    httpHost: String, advertisedHost: String, expectedPort: UInt16
+  ) throws {
+    let http = try #require(Address(ip: httpHost, port: 8080))
+    let address = try #require(Address(ip: advertisedHost, port: 7946))
+    let advertised = AdvertisedAddress(address: address, source: .configured)
+
+    #expect(advertised.httpPort(of: http) == expectedPort)
   }
 
-  @Test(.needsIPv6) func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
+  @Test(.needsIPv6) func `a dual stack node finds seeds of both families whatever it advertises`() async throws {
     let one = try await TestNode.start {
       $0.bind = "[::]:0"
       $0.advertise = "::1"
@@ -92,6 +117,7 @@ import UnumCore
       $0.bind = "[::]:0"
       $0.advertise = "127.0.0.1"
     }
+
     try await eventually("they know each other") { one.node.members.count == 2 && two.node.members.count == 2 }
     try await two.stop()
     try await one.stop()
@@ -99,10 +125,15 @@ import UnumCore
 
   @Test(
     arguments: [
-      ("10.0.0.1", "10.0.0.1", 7), ("10.0.0.1:80", "10.0.0.1", 80), ("host", "host", 7), ("host:0", "host", 0),
-      ("[fd00::1]:80", "fd00::1", 80), ("[fd00::1]", "fd00::1", 7), ("fd00::1", "fd00::1", 7),
+      ("10.0.0.1", "10.0.0.1", 7),
+      ("10.0.0.1:80", "10.0.0.1", 80),
+      ("host", "host", 7),
+      ("host:0", "host", 0),
+      ("[fd00::1]:80", "fd00::1", 80),
+      ("[fd00::1]", "fd00::1", 7),
+      ("fd00::1", "fd00::1", 7),
     ] as [(String, String, UInt16)])
-  func aHostAndItsPortAreParsed(text: String, host: String, port: UInt16) throws {
+  func `a host and its port are parsed`(text: String, host: String, port: UInt16) throws {
     let parsed = try #require(HostPort(text, defaultPort: 7))
     #expect(parsed.host == host)
     #expect(parsed.port == port)
@@ -112,18 +143,18 @@ import UnumCore
     "", ":80", "host:", "host:65536", "host:-1", "host:+1", "host:x", "a]b", "[::1]:+1", "[fd00::1]80", "[]:80", "a b",
     "ho\nst", "[::1",
   ])
-  func whatIsNoHostIsRefused(text: String) {
+  func `a malformed host or port is refused`(text: String) {
     #expect(HostPort(text, defaultPort: 7) == nil)
   }
 
   @Test(arguments: ["10.0.0.1", "fd00::1:2", "::1", "255.255.255.255", "2001:db8:1:2:3:4:5:6"])
-  func anAddressSurvivesARoundTripThroughASocketAddress(text: String) throws {
+  func `an address survives a round trip through a socket address`(text: String) throws {
     let address = try #require(Address(ip: text, port: 4711))
     #expect(Address(try SocketAddress(address)) == address)
     #expect(address.host == text)
   }
 
-  @Test func aMappedAddressIsIPv4() throws {
+  @Test func `a mapped address is IPv4, and a socket path or a name is no address`() throws {
     #expect(Address(ip: "::ffff:10.0.0.1", port: 1) == Address(ipv4: 0x0A00_0001, port: 1))
     #expect(Address(try SocketAddress(unixDomainSocketPath: "/tmp/x")) == nil)
     #expect(Address(ip: "localhost", port: 1) == nil)

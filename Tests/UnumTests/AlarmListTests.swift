@@ -1,4 +1,4 @@
-// When a fault becomes an alarm, what the log says of it, and that members see it.
+// When a fault becomes an alarm, how alarms are logged, and that other members see them.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -9,15 +9,18 @@ import UnumCore
 @testable import Unum
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct AlarmListTests {
-  private func at(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
+  private let start = Instant(microseconds: 0)
 
   @Test func `an alarm is logged once when it begins, and once when it ends`() {
     var list = AlarmList()
     let fault = Alarm(.diskFailed, "no room", remedy: "Make room")
-    var lines = list.update([fault], at: at(0))
+
+    var lines = list.update([fault], at: start)
     #expect(list.raised == [fault])
-    lines += list.update([fault], at: at(60_000))
-    for time: Int64 in [60_001, 60_002] { lines += list.update([], at: at(time)) }
+    lines += list.update([fault], at: start + .milliseconds(60_000))
+    lines += list.update([], at: start + .milliseconds(60_001))
+    lines += list.update([], at: start + .milliseconds(60_002))
+
     #expect(lines.map(\.message) == ["Alarm disk_failed: no room. Make room", "Alarm disk_failed has ended"])
     #expect(lines.map(\.level) == [.critical, .notice])
     #expect(list.raised.isEmpty)
@@ -26,58 +29,87 @@ import UnumCore
   }
 
   @Test(arguments: [Alarm.Kind.cutOff, .noQuorum, .noSeat, .sendRefused, .duplicateVoter])
-  func `a fault that a normal start shows must last five seconds without a gap`(kind: Alarm.Kind) {
+  func `a fault that also occurs in a normal start becomes an alarm after five seconds without a gap`(kind: Alarm.Kind)
+  {
     var list = AlarmList()
     let fault = Alarm(kind, "facts")
-    for (time, faults) in [(0, [fault]), (4_000, []), (5_000, [fault]), (9_999, [fault])] as [(Int64, [Alarm])] {
-      let lines = list.update(faults, at: at(time))
+    let updates: [(milliseconds: Int, faults: [Alarm])] = [
+      (0, [fault]), (4_000, []), (5_000, [fault]), (9_999, [fault]),
+    ]
+    for update in updates {
+      let lines = list.update(update.faults, at: start + .milliseconds(update.milliseconds))
       #expect(lines.isEmpty)
       #expect(list.raised.isEmpty)
     }
+
     let changed = Alarm(kind, "other facts")
-    let lines = list.update([changed], at: at(10_000))
+    let lines = list.update([changed], at: start + .milliseconds(10_000))
+
     #expect(lines.count == 1)
     #expect(list.raised == [changed])
   }
 
   @Test func `an alarm that has just ended needs its five seconds again`() {
     var list = AlarmList()
-    let raised = (0...12 as ClosedRange<Int64>).filter { second in
-      _ = list.update(second == 6 ? [] : [Alarm(.cutOff, "facts")], at: at(second * 1000))
-      return !list.raised.isEmpty
+    let healthySecond = 6
+    var secondsWithAlarm: [Int] = []
+
+    for second in 0...12 {
+      let faults = second == healthySecond ? [] : [Alarm(.cutOff, "facts")]
+      _ = list.update(faults, at: start + .seconds(second))
+      if !list.raised.isEmpty { secondsWithAlarm.append(second) }
     }
-    #expect(raised == [5, 12])
+
+    #expect(secondsWithAlarm == [5, 12])
   }
 
-  @Test func `new facts show at once, and are logged every five seconds at most`() {
+  @Test func `a changed detail shows at once, and is logged at most every five seconds`() {
     var list = AlarmList()
-    let logged = (0...12 as ClosedRange<Int64>).filter {
-      !list.update([Alarm(.watchFailing, "\($0)")], at: at($0 * 1000)).isEmpty
+    var loggedSeconds: [Int] = []
+
+    for second in 0...12 {
+      let lines = list.update([Alarm(.watchFailing, "\(second)")], at: start + .seconds(second))
+      if !lines.isEmpty { loggedSeconds.append(second) }
     }
-    #expect(logged == [0, 5, 10])
+
+    #expect(loggedSeconds == [0, 5, 10])
     #expect(list.raised.map(\.detail) == ["12"])
   }
 
   @Test func `an alarm that flaps does not flood the log`() {
     var list = AlarmList()
-    let logged = (0...9 as ClosedRange<Int64>).filter {
-      !list.update($0 % 2 == 0 ? [Alarm(.watchFailing, "facts")] : [], at: at($0 * 1000)).isEmpty
+    var loggedSeconds: [Int] = []
+
+    for second in 0...9 {
+      let faults = second.isMultiple(of: 2) ? [Alarm(.watchFailing, "facts")] : []
+      let lines = list.update(faults, at: start + .seconds(second))
+      if !lines.isEmpty { loggedSeconds.append(second) }
     }
-    #expect(logged == [0, 1, 6, 7])
+
+    // The alarm begins and ends twice in the log.
+    #expect(loggedSeconds == [0, 1, 6, 7])
   }
 
   @Test func `another member sees an alarm begin and end`() async throws {
     let (one, two) = try await TestNode.pair()
     let fault = NIOLockedValueBox<Alarm?>(nil)
     two.node.addAlarmSource { _ in fault.withLockedValue { $0 } }
-    for alarms in [[Alarm(.watchFailing, "facts")], []] {
-      fault.withLockedValue { $0 = alarms.first }
+    func expectBothNodesShow(_ alarms: [Alarm]) async throws {
       try await eventually("the member shows \(alarms)") {
-        let member = await one.node.agent?.pollMembers()?.members.first { !$0.isSelf }
+        let status = await one.node.agent?.pollMembers()
+        let member = status?.members.first { !$0.isSelf }
         return member?.convergence == .current && member?.alarms == alarms.map(\.name)
       }
       #expect(two.node.alarms == alarms)
     }
+
+    let alarm = Alarm(.watchFailing, "facts")
+    fault.withLockedValue { $0 = alarm }
+    try await expectBothNodesShow([alarm])
+
+    fault.withLockedValue { $0 = nil }
+    try await expectBothNodesShow([])
+
     try await two.stop()
     try await one.stop()
     #expect(await one.node.agent?.pollMembers() == nil)

@@ -6,11 +6,14 @@ import Testing
 @testable import UnumCore
 
 struct FailureFormatterTests {
-  @Test(arguments: [true, false]) func `a node advises forcing a write only if it can force one`(canForce: Bool) {
+  @Test(arguments: [(true, ["force"]), (false, [])])
+  func `a node advises forcing a write only if it can force one`(canForce: Bool, advisedOptions: [String]) {
     var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
     health.cannotForceReason = canForce ? nil : .beforeRelease
     let formatter = FailureFormatter(name: "n1", health: health)
+
     let error = formatter.notReady(.withoutMajority(met: 1, needed: 2), .notWritten, write: Write(.set(1)))
-    #expect(error.explanation?.missingOptions == (canForce ? ["force"] : []))
+
+    #expect(error.explanation?.missingOptions == advisedOptions)
   }
 }

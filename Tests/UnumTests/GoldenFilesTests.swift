@@ -23,11 +23,16 @@ import Testing
     defer { try? FileManager.default.removeItem(atPath: copy) }
     var settings = Settings()
     settings.voters = voters.map { VoterSet($0) }
+
     let bytes = Array(try #require(FileManager.default.contents(atPath: copy + "/value")))
     let written = try DiskFormat.reading(bytes, cluster: Hash.of(settings.clusterIdentity)).store.image
-    // The newest of the three records is in the middle.
-    let isSame = [4096, 69_632].allSatisfy { written[$0..<$0 + 4096] == bytes[$0..<$0 + 4096] }
-    #expect(isSame)
+    let newestSlot = 1
+    for copyOffset in DiskFormat.copyOffsets {
+      let start = copyOffset + newestSlot * DiskFormat.blockSize
+      let block = start..<start + DiskFormat.blockSize
+      #expect(written[block] == bytes[block])
+    }
+
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
     await disk.close(with: nil, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
     #expect(!disk.restored.wasTorn)
@@ -59,8 +64,9 @@ import Testing
     ]
     #expect(disk.restored.stamp == timed)
     #expect(disk.restored.votes.identity == 0x1111)
-    #expect(disk.restored.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
-    #expect(disk.restored.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
+    // The top byte of a proposer is its seat.
+    #expect(disk.restored.votes.promised == Ballot(counter: 9, proposer: 0x0200_0000_0000_0005))
+    #expect(disk.restored.votes.accepted == Ballot(counter: 8, proposer: 0x0100_0000_0000_0006))
     #expect(disk.restored.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
   }
 
@@ -69,9 +75,12 @@ import Testing
       let encrypted = try datagrams(in: "\(release)/encrypted.txt")
       for (name, plain) in try datagrams(in: "\(release)/datagrams.txt") {
         let ring = try EncryptionFixtures.ring(1)
-        let ours = try EncryptedNode(ring).send(plain).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        let golden = try #require(encrypted[name], "\(release)/encrypted.txt lacks the line: \(name) \(ours)")
-        #expect(EncryptedNode(ring, boot: 2).read(golden) == .success(plain), "\(name) of \(release)")
+        let suggestion = try EncryptedNode(ring).send(plain).hexadecimal
+        let golden = try #require(encrypted[name], "\(release)/encrypted.txt lacks the line: \(name) \(suggestion)")
+
+        let decrypted = EncryptedNode(ring, boot: 2).receive(golden)
+
+        #expect(decrypted == .success(plain), "\(name) of \(release)")
       }
     }
   }
@@ -79,16 +88,18 @@ import Testing
   @Test func `a notify is signed as in the first release`() throws {
     let golden = "wabG19TTb4hSzJd9lBqBI6Xm/ygo8B+V2QjzNjYqerE="
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+
     #expect(notifyKeys.isValidSignature(golden, for: timed, lineage, by: "n1"))
     #expect(notifyKeys.signature(of: timed, lineage, by: "n1") == golden)
   }
 
-  @Test func `the encrypted notifies of the first release decrypt, and their plaintext is still written`() throws {
+  @Test func `the encrypted notifies of the first release decrypt, and encode to the same plaintext today`() throws {
     let golden = try datagrams(in: "0.1.0/notifies.txt")
     let ring = try EncryptionFixtures.ring(1)
     for (name, stamp) in [("untimed", plain), ("timed", timed)] {
-      let body = try #require(golden[name[...]])
+      let body = try #require(golden[name])
       let notify = try #require(NotifyKeys(ring, cluster: "unum").decrypt(body))
+
       #expect(notify.stamp == stamp)
       #expect(notify.lineage == lineage)
       #expect(notify.notifier == "n1")
@@ -96,13 +107,20 @@ import Testing
     }
   }
 
-  private func datagrams(in file: String) throws -> [Substring: [UInt8]] {
-    let lines = try String(contentsOfFile: "\(Self.folder)/\(file)", encoding: .utf8).split(separator: "\n")
-    return try Dictionary(
-      uniqueKeysWithValues: lines.map { $0.split(separator: " ") }.map { words in
-        let digits = Array(words[1])
-        let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
-        return (words[0], try pairs.map { try #require(UInt8($0, radix: 16)) })
-      })
+  /// Reads a file that has a name and a datagram in hexadecimal on each line.
+  private func datagrams(in file: String) throws -> [String: [UInt8]] {
+    let text = try String(contentsOfFile: "\(Self.folder)/\(file)", encoding: .utf8)
+    let entries = try text.split(separator: "\n").map { line in
+      let words = line.split(separator: " ")
+      let name = String(words[0])
+      return (name, try bytes(fromHexadecimal: words[1]))
+    }
+    return Dictionary(uniqueKeysWithValues: entries)
+  }
+
+  private func bytes(fromHexadecimal text: Substring) throws -> [UInt8] {
+    let digits = Array(text)
+    let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
+    return try pairs.map { try #require(UInt8($0, radix: 16)) }
   }
 }

@@ -1,4 +1,6 @@
-// How the history folds repetitions, merges, and is kept in its file. Real processes are for `Tests/System`.
+// How the history folds repetitions, merges, and is saved. `Tests/System` tests it with real processes.
+//
+// Stamps are written as in an ETag: `generation.value`, or `generation.value.milliseconds.then` for a timed write.
 
 import Foundation
 import NIOPosix
@@ -10,24 +12,37 @@ import UnumText
 @testable import Unum
 
 extension History {
-  /// Records a client's write, one second after that of the generation before.
+  /// Records a client's write. Its time in seconds equals its generation.
   fileprivate mutating func write(_ text: String, as token: String = "job", host: Int = 1, isForced: Bool = false) {
     let stamp = Stamp(text: text)!
     let address = Address(ipv4: 0x0A00_0000 + UInt32(host), port: UInt16(truncatingIfNeeded: stamp.generation))
     add(stamp, from: .client((address, token)), isForced: isForced, at: stamp.generation * 1_000_000)
   }
 
-  fileprivate mutating func hear(_ text: String) { add(Stamp(text: text)!, from: .notifier("b", via: nil), at: 0) }
+  /// Records a stamp that the member "b" has gossiped.
+  fileprivate mutating func receive(_ text: String) { add(Stamp(text: text)!, from: .notifier("b", via: nil), at: 0) }
 
-  fileprivate mutating func lose(_ report: Report) { _ = add(report, via: nil, at: 0) }
+  /// Records a stamp that an HTTP client has sent to `/notify`.
+  fileprivate mutating func notify(
+    _ text: String, notifier: String = "", ip: String? = nil, token: String? = nil, atSecond second: UInt64 = 0
+  ) {
+    let address = ip.flatMap { Address(ip: $0, port: 1) }
+    add(Stamp(text: text)!, from: .notifier(notifier, via: (address, token)), at: second * 1_000_000)
+  }
 
+  fileprivate mutating func record(_ report: Report) { _ = add(report, via: nil, at: 0) }
+
+  /// The entries, as the node "a" lists them.
   fileprivate var list: [HistoryEntry] { entries(of: "a") }
 }
 
 extension [HistoryEntry] {
   /// Each entry's stamp, writer, and count of repetitions.
-  fileprivate var brief: [String] {
-    map { "\($0.stamp.text) \($0.token ?? $0.origin.rawValue) +\($0.repetitions.count)" }
+  fileprivate var summaries: [String] {
+    map { entry in
+      let writer = entry.token ?? entry.origin.rawValue
+      return "\(entry.stamp.text) \(writer) +\(entry.repetitions.count)"
+    }
   }
 }
 
@@ -35,22 +50,26 @@ struct HistoryTests {
   @Test func `a notify without a name shows its sender, but only in the history`() {
     var history = History()
     let stamp = Stamp(generation: 20, value: 11)
-    history.add(stamp, from: .notifier("", via: (Address(ipv4: 0x0A00_0001, port: 1), nil)), at: 0)
+
+    history.notify(stamp.text, ip: "10.0.0.1")
+
     #expect(HistoryEntry.table(history.list).contains(" sent by 10.0.0.1 "))
     #expect(history.origin(of: stamp) == "sent to /notify")
   }
 
-  @Test(arguments: [HistoryEntry.WriteStatus.overwritten, .unknown, .replaced])
-  func `the table shows only outcomes in which a write may be lost`(outcome: HistoryEntry.WriteStatus) {
+  @Test(arguments: [(HistoryEntry.WriteStatus.overwritten, true), (.unknown, true), (.replaced, false)])
+  func `the table shows only outcomes in which a write may be lost`(outcome: HistoryEntry.WriteStatus, isShown: Bool) {
     var entry = HistoryEntry(.initial, from: .application, isForced: false, at: 0, on: "a", repeated: nil)
     entry.outcome = outcome
-    #expect(HistoryEntry.table([entry]).contains(outcome.rawValue) == (outcome != .replaced))
+
+    #expect(HistoryEntry.table([entry]).contains(outcome.rawValue) == isShown)
   }
 
-  @Test func `an entry's times are dates, and are text for any encoder`() throws {
+  @Test func `an entry's times are dates, and are encoded as ISO 8601 text`() throws {
     let entry = HistoryEntry(
       .initial, from: .disk, isForced: false, at: 1_500_000, on: "a",
       repeated: (count: 1, generation: 1, time: 2_250_000))
+
     #expect(entry.time == Date(timeIntervalSince1970: 1.5))
     #expect(entry.repeatedUntil?.time == Date(timeIntervalSince1970: 2.25))
     let json = String(decoding: try JSONEncoder().encode(entry), as: UTF8.self)
@@ -61,47 +80,65 @@ struct HistoryTests {
   @Test func `writers and nodes that take turns at repeating a value get one entry each`() {
     var history = History()
     history.write("1.5", as: "alice")
-    for generation in stride(from: 2, to: 1802, by: 3) {
+
+    for turn in 0..<600 {
+      let generation = 2 + 3 * turn
       history.write("\(generation).5")
-      history.hear("\(generation + 1).5")
+      history.receive("\(generation + 1).5")
       history.write("\(generation + 2).5", as: "cron")
     }
-    #expect(history.list.brief == ["1.5 alice +0", "2.5 job +599", "3.5 notifier +599", "4.5 cron +599"])
+
+    #expect(history.list.summaries == ["1.5 alice +0", "2.5 job +599", "3.5 notifier +599", "4.5 cron +599"])
     #expect(HistoryEntry.table(history.list).contains("repeated 599 times until 1970-01-01T00:30:01.000Z"))
   }
 
-  @Test(arguments: [false, true]) func `a job with ever new addresses is known by its token`(isForced: Bool) {
+  @Test(arguments: [false, true])
+  func `repetitions from more than four addresses are folded by their token`(isForced: Bool) {
     var history = History()
     for turn in 1...600 { history.write("\(turn * 7).5", host: turn, isForced: isForced) }
+
     #expect(history.list.map(\.from) == ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", nil])
-    #expect(history.list.brief.last == "35.5 job +595")
+    #expect(history.list.summaries.last == "35.5 job +595")
   }
 
   @Test(arguments: [["1.5", "3.5"], ["1.5", "3.5", "2.6", "4.6"], ["1.5", "2.5.1000.0", "4.5"]])
   func `a write that may have changed the value is not folded`(writes: [String]) {
     var history = History()
     for write in writes { history.write(write) }
+
     #expect(history.list.map(\.stamp.text) == writes.sorted())
   }
 
   @Test func `only a timed repetition is kept out of the log`() {
     var history = History()
-    let stamps = ["1.5", "2.5", "3.5.1000.0", "5.5.1000.0"].map { Stamp(text: $0)! }
-    let areQuiet = stamps.map { history.add($0, from: .application, at: 0) }
-    #expect(areQuiet == [false, false, false, true])
+    let writes = [
+      (stamp: "1.5", isSilent: false),
+      (stamp: "2.5", isSilent: false),
+      (stamp: "3.5.1000.0", isSilent: false),
+      (stamp: "5.5.1000.0", isSilent: true),
+    ]
+
+    for write in writes {
+      let isSilent = history.add(Stamp(text: write.stamp)!, from: .application, at: 0)
+      #expect(isSilent == write.isSilent, "\(write.stamp)")
+    }
   }
 
   @Test func `merging counts each repetition once, across nodes, restarts and copies`() {
-    var (first, other) = (History(), History())
+    var beforeRestart = History()
+    var other = History()
     other.write("1.5", as: "alice")
-    for generation in 2...9 { other.hear("\(generation).5") }
-    for generation in 2...4 { first.write("\(generation).5") }
-    var second = History(restoring: first.list)
-    second.begin(with: Stamp(generation: 4, value: 5), from: .disk, at: 0)
-    for generation in 5...9 { second.write("\(generation).5") }
-    #expect(second.list.brief == ["2.5 job +2", "5.5 job +4"])
-    #expect(HistoryEntry.merged(first.list + second.list + other.list).brief == ["1.5 alice +0", "2.5 job +7"])
-    #expect(HistoryEntry.merged(other.list).brief == ["1.5 alice +0", "9.5 notifier +0"])
+    for generation in 2...9 { other.receive("\(generation).5") }
+    for generation in 2...4 { beforeRestart.write("\(generation).5") }
+    var afterRestart = History(restoring: beforeRestart.list)
+    afterRestart.begin(with: Stamp(generation: 4, value: 5), from: .disk, at: 0)
+    for generation in 5...9 { afterRestart.write("\(generation).5") }
+    #expect(afterRestart.list.summaries == ["2.5 job +2", "5.5 job +4"])
+
+    let merged = HistoryEntry.merged(beforeRestart.list + afterRestart.list + other.list)
+
+    #expect(merged.summaries == ["1.5 alice +0", "2.5 job +7"])
+    #expect(HistoryEntry.merged(other.list).summaries == ["1.5 alice +0", "9.5 notifier +0"])
   }
 
   @Test func `merging does not fold an overwritten write into one that was kept`() {
@@ -109,85 +146,110 @@ struct HistoryTests {
     earlier.write("1.5")
     var history = History(restoring: earlier.list)
     history.write("2.5")
-    history.lose(.writeOverwritten(Stamp(generation: 2, value: 5), by: Stamp(generation: 2, value: 6)))
+    history.record(.writeOverwritten(Stamp(generation: 2, value: 5), by: Stamp(generation: 2, value: 6)))
+
     #expect(HistoryEntry.merged(history.list).map(\.outcome) == [nil, .overwritten])
   }
 
   @Test func `a repetition that wins over another side's write names its writer`() {
-    var (ours, theirs) = (History(), History())
+    var ours = History()
+    var theirs = History()
     for write in ["100.1", "300.1"] { ours.write(write, as: "alice", isForced: true) }
-    theirs.hear("100.1")
+    theirs.receive("100.1")
     theirs.write("200.0", as: "bob", isForced: true)
-    theirs.hear("300.1")
-    #expect(HistoryEntry.merged(ours.list + theirs.list).brief == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
+    theirs.receive("300.1")
+
+    let merged = HistoryEntry.merged(ours.list + theirs.list)
+
+    #expect(merged.summaries == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
   }
 
-  @Test(arguments: ["a", "b"]) func `an earlier repetition names its writer only if it came from that node`(
-    node: String
-  ) {
-    var (ours, theirs) = (History(), History())
+  /// The other side has received the repetitions from the node "b".
+  @Test(arguments: [("a", "300.1 notifier +1"), ("b", "300.1 alice +1")])
+  func `a received repetition names its writer only if it came from the writer's node`(node: String, expected: String) {
+    var ours = History()
+    var theirs = History()
     for write in ["100.1", "300.1", "400.1"] { ours.write(write, as: "alice", isForced: true) }
     theirs.write("200.0", as: "bob", isForced: true)
-    for stamp in ["300.1", "400.1"] { theirs.hear(stamp) }
+    for stamp in ["300.1", "400.1"] { theirs.receive(stamp) }
+
     let merged = HistoryEntry.merged(ours.entries(of: node) + theirs.entries(of: "c"))
-    let expected = node == "b" ? "300.1 alice +1" : "300.1 notifier +1"
-    #expect(merged.brief[2] == expected)
+
+    #expect(merged.summaries[2] == expected)
   }
 
   @Test func `a timed repetition by an unknown writer is credited to nobody`() {
     var history = History()
     history.write("2.1.1000.0", as: "alice")
-    history.hear("4.1.1000.0")
-    #expect(HistoryEntry.merged(history.list).brief == ["2.1.1000.0 alice +0", "4.1.1000.0 notifier +0"])
+    history.receive("4.1.1000.0")
+
+    let merged = HistoryEntry.merged(history.list)
+
+    #expect(merged.summaries == ["2.1.1000.0 alice +0", "4.1.1000.0 notifier +0"])
   }
 
-  @Test func `a notify keeps its token whatever the clocks say, and gets no repetitions of others`() {
-    var (ours, theirs) = (History(), History())
-    ours.add(Stamp(generation: 1, value: 5), from: .notifier("x", via: (nil, "alice")), at: 9_000_000)
-    ours.hear("2.5")
-    theirs.hear("1.5")
-    #expect(HistoryEntry.merged(ours.list + theirs.entries(of: "c")).brief == ["1.5 alice +0", "2.5 notifier +0"])
+  @Test func `merging keeps a notify's token despite clock skew, and does not fold gossip into the notify`() {
+    var ours = History()
+    var theirs = History()
+    ours.notify("1.5", notifier: "x", token: "alice", atSecond: 9)
+    ours.receive("2.5")
+    theirs.receive("1.5")
+
+    let merged = HistoryEntry.merged(ours.list + theirs.entries(of: "c"))
+
+    #expect(merged.summaries == ["1.5 alice +0", "2.5 notifier +0"])
   }
 
-  @Test func `the sender of a notify wins over members that passed it on, whatever the clocks say`() {
-    var (first, byDatagram, byTicker) = (History(), History(), History())
-    let stamp = Stamp(generation: 1, value: 5)
-    first.add(stamp, from: .notifier("", via: (Address(ipv4: 0x0A00_0009, port: 1), nil)), at: 9_000_000)
-    byDatagram.hear("1.5")
-    byTicker.add(stamp, from: .notifier("b", via: (Address(ipv4: 0x0A00_0002, port: 1), nil)), at: 0)
-    let merged = HistoryEntry.merged(byDatagram.list + first.entries(of: "b") + byTicker.entries(of: "c"))
+  @Test func `merging names the original sender of a notify despite clock skew`() {
+    var original = History()
+    original.notify("1.5", ip: "10.0.0.9", atSecond: 9)
+    var relayedByUDP = History()
+    relayedByUDP.receive("1.5")
+    var relayedByHTTP = History()
+    relayedByHTTP.notify("1.5", notifier: "b", ip: "10.0.0.2")
+
+    let merged = HistoryEntry.merged(relayedByUDP.list + original.entries(of: "b") + relayedByHTTP.entries(of: "c"))
+
     #expect(merged.map(\.via) == ["10.0.0.9"])
   }
 
-  @Test func `the losses of a run neither displace older outcomes nor change restored ones`() {
+  @Test func `many lost repetitions do not change the outcomes of older or restored writes`() {
     var earlier = History()
     earlier.write("1.1")
     var history = History(restoring: earlier.list)
     history.write("2.2")
-    history.lose(.writeOverwritten(Stamp(generation: 2, value: 2), by: Stamp(generation: 2, value: 3)))
-    for generation: UInt64 in 3...1200 {
+    history.record(.writeOverwritten(Stamp(generation: 2, value: 2), by: Stamp(generation: 2, value: 3)))
+
+    for generation: UInt64 in 3..<600 {
       history.write("\(generation).5")
-      let stamp = Stamp(generation: generation + 1, value: 5)
-      history.lose(generation < 600 ? .writesUnknown(1, since: stamp) : .writesReplaced(through: stamp))
+      history.record(.writesUnknown(1, since: Stamp(generation: generation + 1, value: 5)))
     }
+    for generation: UInt64 in 600...1200 {
+      history.write("\(generation).5")
+      history.record(.writesReplaced(through: Stamp(generation: generation + 1, value: 5)))
+    }
+
     #expect(history.list.map(\.outcome) == [nil, .overwritten, .unknown])
   }
 
-  @Test func `unknown outcomes of different runs stay with their writes`() {
+  @Test func `an unknown outcome marks only the writes that it was reported for`() {
     var history = History()
     history.write("2.0")
-    history.lose(.writesUnknown(1, since: Stamp(generation: 50, value: 1)))
+    history.record(.writesUnknown(1, since: Stamp(generation: 50, value: 1)))
     for write in ["51.0", "52.1", "53.0"] { history.write(write) }
-    history.lose(.writesUnknown(1, since: Stamp(generation: 90, value: 1)))
+    history.record(.writesUnknown(1, since: Stamp(generation: 90, value: 1)))
+
     #expect(history.list.map(\.outcome) == [.unknown, nil, nil, .unknown])
   }
 
-  @Test func `rival writes are unknown until a node says which has lost`() {
-    var (ours, theirs) = (History(), History())
+  @Test func `concurrent writes are unknown until a node reports which one lost`() {
+    var ours = History()
+    var theirs = History()
     for write in ["1.20", "2.21"] { ours.write(write) }
     theirs.write("1.99")
     #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [.unknown, .unknown, nil])
-    theirs.lose(.writeOverwritten(Stamp(generation: 1, value: 99), by: Stamp(generation: 2, value: 21)))
+
+    theirs.record(.writeOverwritten(Stamp(generation: 1, value: 99), by: Stamp(generation: 2, value: 21)))
     #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [nil, .overwritten, nil])
   }
 
@@ -197,27 +259,42 @@ struct HistoryTests {
     var history = History(restoring: earlier.entriesByAge(of: "a"))
     for generation in 2...499 { history.write("\(generation).\(generation)") }
     #expect(history.list.map(\.stamp.generation) == Array(1...499) + [9000])
+
+    // The history is full at 500 entries, and generation 9000 is the oldest.
     history.write("500.500")
     #expect(history.list.map(\.stamp.generation) == Array(1...500))
     #expect(History(restoring: history.list + history.list).list.count == 500)
   }
 
-  @Test func `a write is still the base of a bit's change if only its repetition was overwritten`() {
+  @Test func `a changed bit is found against the previous write, even if that write's repetition was overwritten`() {
     var history = History()
     for write in ["1.0", "2.4", "3.4"] { history.write(write) }
-    history.hear("3.5")
-    history.lose(.writeOverwritten(Stamp(generation: 3, value: 4), by: Stamp(generation: 3, value: 5)))
+    history.receive("3.5")
+    history.record(.writeOverwritten(Stamp(generation: 3, value: 4), by: Stamp(generation: 3, value: 5)))
+
+    // From 0 to 4 changes bit 2, and from 4 to 5 changes bit 0.
     #expect(history.list.map(\.changedBit) == [nil, 2, 0])
   }
 
-  @Test func `a change of one bit is named, against the value that it was written on`() {
+  @Test func `a write that changes one bit of the previous value names that bit`() {
     var history = History()
-    for write in ["1.0", "2.\(1 << 40)", "3.0", "4.\(Int64.min)", "4.2", "5.3", "6.0"] { history.write(write) }
-    history.lose(.writeOverwritten(Stamp(generation: 4, value: .min), by: Stamp(generation: 4, value: 2)))
-    #expect(history.list.map(\.changedBit) == [nil, 40, 40, 63, 1, 0, nil])
+    let writes: [(stamp: String, changedBit: Int?)] = [
+      ("1.0", nil),
+      ("2.\(1 << 40)", 40),
+      ("3.0", 40),
+      ("4.\(Int64.min)", 63),
+      ("4.2", 1),  // Concurrent with the previous write, so it is compared with 3.0.
+      ("5.3", 0),
+      ("6.0", nil),
+    ]
+
+    for write in writes { history.write(write.stamp) }
+    history.record(.writeOverwritten(Stamp(generation: 4, value: .min), by: Stamp(generation: 4, value: 2)))
+
+    #expect(history.list.map(\.changedBit) == writes.map(\.changedBit))
     let table = HistoryEntry.table(history.list)
     for words in ["1099511627776 (bit 40 on)", " 0 (bit 40 off)", "(bit 63 on)"] { #expect(table.contains(words)) }
-    #expect(!table.contains("(bit 0 on)"))
+    #expect(!table.contains("(bit 0 on)"), "the table names a bit only for values of over three digits")
   }
 }
 
@@ -240,7 +317,7 @@ struct HistoryTests {
     try await withDisk { disk in
       let text = try String(contentsOf: path, encoding: .utf8)
       let entries = HistoryFile(on: disk, node: "b").restored
-      #expect(entries.brief == ["10.1.1800000.-7 alice +3", "17.-2 notifier +0"])
+      #expect(entries.summaries == ["10.1.1800000.-7 alice +3", "17.-2 notifier +0"])
       #expect(text.contains(JSON.text(entries)))
     }
   }
@@ -249,8 +326,11 @@ struct HistoryTests {
     try await withDisk { disk in
       let name = String(repeating: "n", count: Wire.maximumNameLength)
       var history = History()
+      // Each of the 500 values is written twice, so that every entry has a repetition.
       for turn in 0..<1000 {
-        history.write("\(1_000_000_000 + 2 * turn).\(Int.min + turn / 2).3600000.\(Int.min)", as: name, isForced: true)
+        let generation = 1_000_000_000 + 2 * turn
+        let value = Int.min + turn / 2
+        history.write("\(generation).\(value).3600000.\(Int.min)", as: name, isForced: true)
       }
       let file = HistoryFile(on: disk, node: name)
       file.save(history, at: .sinceBoot)
@@ -266,22 +346,34 @@ struct HistoryTests {
       var history = History()
       history.begin(with: .initial, from: .initial, at: 0)
       let start = Instant.sinceBoot
-      let saves = stride(from: 0, to: 500, by: 5).filter { second in
-        if (100..<250).contains(second) { history.write("\(second / 5 * 2).1.10000.0") }
-        if second == 300 { history.lose(.writesReplaced(through: .initial)) }
+      let secondsWithRenewals = 100..<250
+      var savedSeconds: [Int] = []
+
+      for step in 0..<100 {
+        let second = 5 * step
+        // A renewal skips one generation, which is reserved for the end of the timer.
+        if secondsWithRenewals.contains(second) { history.write("\(2 * step).1.10000.0") }
+        if second == 300 { history.record(.writesReplaced(through: .initial)) }
         file.saveIfDue(history, at: start + .seconds(second))
         file.wait()
-        return (try? FileManager.default.removeItem(at: path)) != nil
+        if FileManager.default.fileExists(atPath: path.path) {
+          savedSeconds.append(second)
+          try FileManager.default.removeItem(at: path)
+        }
       }
-      #expect(saves == [100, 160, 220, 280, 300])
+
+      #expect(savedSeconds == [100, 160, 220, 280, 300])
     }
   }
 
   @Test func `a file with any one wrong byte is refused, or is safe to show`() async throws {
     try await withDisk { disk in
       let bytes = try Data(contentsOf: path)
+      // Control characters, JSON syntax, and invalid UTF-8.
+      let wrongBytes = Array("\0\u{1B}\"\\9-e".utf8) + [0xFF]
+
       for index in bytes.indices {
-        for byte in Array("\0\u{1B}\"\\9-e".utf8) + [0xFF] {
+        for byte in wrongBytes {
           var damaged = bytes
           damaged[index] = byte
           try damaged.write(to: path)

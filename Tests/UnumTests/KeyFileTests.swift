@@ -8,46 +8,63 @@ import UnumText
 @testable import Unum
 
 @Suite(.ownThreads) struct KeyFileTests {
-  private static let texts = (1...3).map { number in Base64.text((0..<32).map { $0 &* 7 &+ UInt8(number) }) }
+  private static let keyTexts = [keyText(1), keyText(2)]
+
+  /// A fixed key in base64, which differs for each number.
+  private static func keyText(_ number: UInt8) -> String {
+    let bytes: [UInt8] = (0..<32).map { index in index * 7 + number }
+    return Base64.text(bytes)
+  }
 
   private func ring(_ text: String, mode: EncryptionMode = .require) throws(SecretError) -> KeyRing<ClusterKey> {
     try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
   @Test func `a file has a key on each line, and may name the mode`() throws {
-    let text = "\u{FEFF}# ours\n\n \(Self.texts[0])\t\r\n\(Self.texts[1])\n"
+    let byteOrderMark = "\u{FEFF}"
+    let lines = "# ours\n\n \(Self.keyTexts[0])\t\r\n\(Self.keyTexts[1])\n"
+    let text = byteOrderMark + lines
+
     let keys = try ring(text)
-    let first = try ring(Self.texts[0]).first
+
+    let first = try ring(Self.keyTexts[0]).first
     #expect(keys.keys.count == 2)
     #expect(keys.mode == .require)
     #expect(keys.first == first)
     #expect(try ring(text + "prefer\n").mode == .prefer)
     #expect(try ring(text, mode: .accept).mode == .accept)
-    #expect(try ring("require\n" + text.dropFirst(), mode: .accept).mode == .require)
+    #expect(try ring("require\n" + lines, mode: .accept).mode == .require)
   }
 
   @Test func `a malformed file is refused without being quoted`() throws {
-    let key = Self.texts[0]
+    let key = Self.keyTexts[0]
     let cases = [
-      ("", "has no key"), ("# nothing\naccept\n", "has no key"), (String(key.dropLast()), "line 1 is not a key"),
-      (String(key.dropFirst(4)), "line 1 is not a key"), ("\n" + key + key, "line 2 is not a key"),
-      ("write " + key, "line 1 is not a single word"), (key + "\n" + key, "line 2 repeats a key"),
-      ("Accept\n" + key, "line 1 is not a key"), (key.replacing("=", with: "A"), "line 1 is not a key"),
+      ("", "has no key"),
+      ("# nothing\naccept\n", "has no key"),
+      (String(key.dropLast()), "line 1 is not a key"),
+      (String(key.dropFirst(4)), "line 1 is not a key"),
+      ("\n" + key + key, "line 2 is not a key"),
+      ("write " + key, "line 1 is not a single word"),
+      (key + "\n" + key, "line 2 repeats a key"),
+      ("Accept\n" + key, "line 1 is not a key"),
+      (key.replacing("=", with: "A"), "line 1 is not a key"),
     ]
+
     for (text, problem) in cases {
-      let found = #expect(throws: SecretError.self, "\(text)") { try ring(text) }
-      #expect(found?.problem.hasPrefix(problem) == true, "\(text): \(String(describing: found))")
-      #expect(!"\(String(describing: found))".contains(key.prefix(8)))
+      let error = #expect(throws: SecretError.self, "\(text)") { try ring(text) }
+      #expect(error?.problem.hasPrefix(problem) == true, "\(text): \(String(describing: error))")
+      #expect(!String(describing: error).contains(key.prefix(8)))
     }
   }
 
   /// The vectors of RFC 4648, section 10.
-  @Test func `base64 has one text for each key`() {
+  @Test func `base64 accepts only the canonical encoding`() {
     let vectors = ["": "", "f": "Zg==", "fo": "Zm8=", "foo": "Zm9v", "foob": "Zm9vYg==", "foobar": "Zm9vYmFy"]
     for (bytes, text) in vectors {
       #expect(Base64.text(Array(bytes.utf8)) == text)
       #expect(Base64.bytes(Array(text.utf8)) == Array(bytes.utf8))
     }
+
     for text in ["Zg", "Zg=", "Zh==", "Z===", "====", "Zm9v\n", "Zm9=", "Z=9v", "Zm-v", "=m9v"] {
       #expect(Base64.bytes(Array(text.utf8)) == nil, "\(text)")
     }
@@ -70,29 +87,34 @@ import UnumText
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
     let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
-    let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
-    let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
-    #expect(ours.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
-    #expect(rotated.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
-    let others = [
-      (Stamp(generation: 8, value: -5), Self.lineage, "n1"), (Stamp(generation: 7, value: 5), Self.lineage, "n1"),
-      (Self.stamp, .unknown, "n1"), (Self.stamp, Self.lineage, "n2"), (Self.stamp, Self.lineage, ""),
-    ]
-    for (stamp, lineage, name) in others { #expect(!ours.isValidSignature(text, for: stamp, lineage, by: name)) }
-    for strange in ["", "x", String(text.dropLast()), text + "=", Self.text(of: text, withoutBit: 3)] {
-      #expect(!ours.isValidSignature(strange, for: Self.stamp, Self.lineage, by: "n1"))
+    let signature = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
+    func isValid(
+      _ signature: String, keys: NotifyKeys = ours, stamp: Stamp = Self.stamp, lineage: Lineage = Self.lineage,
+      notifier: String = "n1"
+    ) -> Bool {
+      keys.isValidSignature(signature, for: stamp, lineage, by: notifier)
     }
-    for other in [
-      NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other"),
-      NotifyKeys(try EncryptionFixtures.ring(2), cluster: "unum"),
-    ] {
-      #expect(!other.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
+    let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
+    let otherCluster = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other")
+    let otherKey = NotifyKeys(try EncryptionFixtures.ring(2), cluster: "unum")
+
+    #expect(isValid(signature))
+    #expect(isValid(signature, keys: rotated))
+    #expect(!isValid(signature, keys: otherCluster))
+    #expect(!isValid(signature, keys: otherKey))
+    #expect(!isValid(signature, stamp: Stamp(generation: 8, value: -5)))
+    #expect(!isValid(signature, stamp: Stamp(generation: 7, value: 5)))
+    #expect(!isValid(signature, lineage: .unknown))
+    #expect(!isValid(signature, notifier: "n2"))
+    #expect(!isValid(signature, notifier: ""))
+    for damaged in ["", "x", String(signature.dropLast()), signature + "=", flippingOneBit(of: signature)] {
+      #expect(!isValid(damaged))
     }
   }
 
-  private static func text(of signature: String, withoutBit bit: Int) -> String {
-    var bytes = Base64.bytes(Array(signature.utf8)) ?? []
-    bytes[bit / 8] ^= 1 << (bit % 8)
+  private func flippingOneBit(of signature: String) -> String {
+    var bytes = Base64.bytes(Array(signature.utf8))!
+    bytes[0] ^= 0b1000
     return Base64.text(bytes)
   }
 }

@@ -1,3 +1,5 @@
+// How a node's metrics are reported to a swift-metrics backend.
+
 import CoreMetrics
 import Logging
 import NIOConcurrencyHelpers
@@ -23,11 +25,15 @@ private final class Backend: MetricsFactory {
 
   private let all = NIOLockedValueBox([String: Series]())
 
-  subscript(name: String) -> Double? { all.withLockedValue { $0[name] }?.number.withLockedValue { $0 } }
+  subscript(name: String) -> Double? {
+    let series = all.withLockedValue { $0[name] }
+    return series?.number.withLockedValue { $0 }
+  }
 
-  private func make(_ label: String, _ dimensions: [(String, String)]) -> Series {
+  private func make(_ label: String, _ dimensions: [(name: String, value: String)]) -> Series {
     let series = Series()
-    all.withLockedValue { $0[([label] + dimensions.map(\.1)).joined(separator: " ")] = series }
+    let key = ([label] + dimensions.map(\.value)).joined(separator: " ")
+    all.withLockedValue { $0[key] = series }
     return series
   }
 
@@ -39,7 +45,11 @@ private final class Backend: MetricsFactory {
     make(label, dimensions)
   }
   func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler { make(label, dimensions) }
-  func destroyRecorder(_ handler: any RecorderHandler) { all.withLockedValue { $0 = $0.filter { $1 !== handler } } }
+  func destroyRecorder(_ handler: any RecorderHandler) {
+    all.withLockedValue { series in
+      series = series.filter { $0.value !== handler }
+    }
+  }
   func destroyCounter(_ handler: any CounterHandler) {}
   func destroyTimer(_ handler: any TimerHandler) {}
 }
@@ -47,52 +57,72 @@ private final class Backend: MetricsFactory {
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct MetricsReporterTests {
   private let backend = Backend()
 
-  @Test func aCounterRisesByTheDifferenceAndSurvivesARestart() {
+  @Test func `a counter rises by the difference and survives a restart`() {
     var series = ReportedSeries(factory: backend)
-    for (total, expected) in [(3, 3.0), (3, 3), (5, 5), (1, 6)] {
+    let updates: [(total: Int, expected: Double)] = [
+      (3, 3),
+      (3, 3),
+      (5, 5),
+      (1, 6),  // The source has restarted from zero.
+    ]
+
+    for (total, expected) in updates {
       series.update([.counter("sets", "", total)])
       #expect(backend["sets"] == expected)
     }
   }
 
-  @Test func aGaugeThatIsGoneIsDestroyed() {
+  @Test func `a gauge that is gone is destroyed`() {
     var series = ReportedSeries(factory: backend)
+
     for key in ["old", "new"] { series.update([.gauge("keys", "", 2, labels: [("key", key)])]) }
-    #expect([backend["keys old"], backend["keys new"]] == [nil, 2])
+
+    #expect(backend["keys old"] == nil)
+    #expect(backend["keys new"] == 2)
   }
 
-  @Test func aHistogramBecomesCumulativeCounters() {
+  @Test func `a histogram becomes cumulative counters`() {
     var times = TimeHistogram()
     for time in [Duration.milliseconds(500), .seconds(20)] { times.add(time) }
     var series = ReportedSeries(factory: backend)
+
     series.update([Metric(name: "t", help: "", times)])
-    let names = ["t_bucket 0.25", "t_bucket 0.5", "t_bucket 10", "t_bucket +Inf", "t_sum", "t_count"]
-    #expect(names.map { backend[$0] } == [0, 1, 1, 2, 20.5, 2])
+
+    #expect(backend["t_bucket 0.25"] == 0)
+    #expect(backend["t_bucket 0.5"] == 1)
+    #expect(backend["t_bucket 10"] == 1)
+    #expect(backend["t_bucket +Inf"] == 2)
+    #expect(backend["t_sum"] == 20.5)
+    #expect(backend["t_count"] == 2)
   }
 
-  @Test func theServiceReportsItsNodeAndEndsWhenCancelled() async throws {
+  @Test func `the service reports its node and ends when cancelled`() async throws {
     var configuration = UnumNode.Configuration.test()
     configuration.initialValue = 7
     let node = UnumNode(configuration: configuration, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { try await node.run() }
       try await node.waitUntilStarted()
-      tasks.addTask { [backend] in await MetricsReporter(node: node, factory: backend, interval: .seconds(3600)).run() }
+      tasks.addTask { [backend] in await MetricsReporter(node: node, factory: backend, interval: .unreached).run() }
       tasks.cancelAll()
     }
+
     #expect(backend["unum_value"] == 7)
   }
 
-  @Test(.timeLimit(.minutes(20))) func theServiceReportsOnceMoreWhenItEnds() async throws {
+  @Test func `the service reports once more when it ends`() async throws {
     let one = try await TestNode.start()
     let reporter = MetricsReporter(
-      node: one.node, factory: backend, dimensions: [("use", "shop")], interval: .seconds(3600))
+      node: one.node, factory: backend, dimensions: [("use", "shop")], interval: .unreached)
+
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await reporter.run() }
       try await eventually("it has reported") { backend["unum_value shop"] == 42 }
       try await one.node.set(5)
       tasks.cancelAll()
     }
+
     #expect(backend["unum_value shop"] == 5)
     #expect(backend["unum_sets_total shop"] == 1)
     #expect(backend["unum_ready shop"] == 0)

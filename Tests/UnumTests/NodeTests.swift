@@ -1,4 +1,4 @@
-// A node inside an application, on real sockets, as far as possible through what the library makes public.
+// A node inside an application, on real sockets. The tests use the public API where they can.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -21,26 +21,30 @@ import UnumCore
     let (one, two) = try await TestNode.pair(log: log)
     var updates = two.node.updates.makeAsyncIterator()
     #expect(await updates.next() == .initial)
+
     let stamp = try await one.node.set(5).stamp
     #expect(stamp == Stamp(generation: 1, value: 5))
     #expect(one.node.current == stamp)
     #expect(await updates.next() == stamp)
     #expect(two.node.current == stamp)
-    try await eventually("the reader is told who") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
+    try await eventually("the log names the notifier") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
+
     try await two.stop()
     #expect(await updates.next() == nil, "the updates end with the node")
     try await one.stop()
   }
 
-  @Test func `a slow reader gets the newest value once, and each reader has its own place`() async throws {
+  @Test func `each slow reader gets only the newest value, and only once`() async throws {
     let one = try await TestNode.start()
     var slow = one.node.updates.makeAsyncIterator()
     var other = one.node.updates.makeAsyncIterator()
     #expect(await slow.next() == .initial)
-    for value in 1...100 as ClosedRange<Int64> { try await one.node.set(value) }
+
+    for value: Int64 in 1...100 { try await one.node.set(value) }
     #expect(await slow.next()?.value == 100)
     #expect(await other.next()?.value == 100)
-    // This wakes the readers, and is no news.
+
+    // Merging the current stamp wakes the readers, but must not yield an element.
     try await one.node.notify(one.node.heldStamp, from: "x")
     try await one.stop()
     #expect(await slow.next() == nil)
@@ -49,29 +53,35 @@ import UnumCore
   @Test func `a reader that is cancelled ends, and the node goes on`() async throws {
     let one = try await TestNode.start()
     let reading = Task { for await _ in one.node.updates {} }
+
     reading.cancel()
     await reading.value
-    #expect(try await one.node.set(1).stamp.value == 1)
+
+    let written = try await one.node.set(1)
+    #expect(written.stamp.value == 1)
     try await one.stop()
   }
 
   @Test func `many writers each get a generation of their own`() async throws {
     let one = try await TestNode.start()
+
     let generations = try await withThrowingTaskGroup(of: UInt64.self) { tasks in
-      for value in 1...400 as ClosedRange<Int64> { tasks.addTask { try await one.node.set(value).stamp.generation } }
+      for value: Int64 in 1...400 { tasks.addTask { try await one.node.set(value).stamp.generation } }
       return try await tasks.reduce(into: []) { $0.append($1) }
     }
+
     #expect(generations.sorted() == Array(1...400))
     #expect(one.node.current!.generation == 400)
     try await one.stop()
   }
 
-  @Test func `whoever has merged a stamp reads it, even if two bring it at once`() async throws {
+  @Test func `a merged stamp is readable at once, even with concurrent merges`() async throws {
     let one = try await TestNode.start()
+
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       for _ in 0..<4 {
         tasks.addTask {
-          for generation in 1...5_000 as ClosedRange<UInt64> {
+          for generation: UInt64 in 1...5_000 {
             try await one.node.notify(Stamp(generation: generation, value: 1))
             try #require(one.node.current!.generation >= generation)
           }
@@ -79,24 +89,36 @@ import UnumCore
       }
       try await tasks.waitForAll()
     }
+    try await one.stop()
+  }
+
+  @Test func `a stamp above the ceiling is refused`() async throws {
+    let one = try await TestNode.start()
+
     let error = await #expect(throws: StoreError.self) { try await one.node.notify(Stamp(generation: .max, value: 1)) }
+
     #expect(error?.code == .aboveCeiling)
     try await one.stop()
   }
 
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
     let (one, two) = try await TestNode.pair { $0.size = 3 }
-    let receipt = try #require(try await one.node.set(5, waitFor: .majority, timeout: .unreached).receipt)
-    #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3))
+
+    let written = try await one.node.set(5, waitFor: .majority, timeout: .unreached)
+    let receipt = try #require(written.receipt)
+    #expect(receipt.copies == 2)
+    #expect(receipt.needed == 2)
+    #expect(receipt.members == 3)
     #expect(two.node.current == receipt.stamp)
+
     let error = await #expect(throws: StoreError.self) {
       try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50))
     }
-    let short = try #require(error?.receipt)
+    let partialReceipt = try #require(error?.receipt)
     #expect(error?.code == .tooFewCopies)
-    #expect(short.needed == 3)
-    #expect(one.node.current == short.stamp)
-    #expect(short.stamp.value == 6)
+    #expect(partialReceipt.needed == 3)
+    #expect(one.node.current == partialReceipt.stamp)
+    #expect(partialReceipt.stamp.value == 6)
     try await two.stop()
     try await one.stop()
   }
@@ -105,7 +127,9 @@ import UnumCore
     let one = try await TestNode.start()
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .unreached) }
     try await eventually("it is written") { one.node.current!.value == 5 }
+
     try await one.node.notify(Stamp(generation: 1, value: 9))
+
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
     #expect(replacedError?.code == .overwritten)
     try await one.stop()
@@ -120,33 +144,39 @@ import UnumCore
 
   // MARK: Members
 
-  @Test func `the events begin with the members, and tell of one that leaves`() async throws {
+  @Test func `member events begin with the current members, and report one that leaves`() async throws {
     let (one, two) = try await TestNode.pair { $0.tuning.leaveTimeout = .unreached }
     var events = one.node.memberEvents.makeAsyncIterator()
-    let first = [await events.next(), await events.next()].compactMap {
-      if case .changed(let member) = $0 { member.name } else { nil }
+    var initialNames: [String] = []
+    for _ in 1...2 {
+      if case .changed(let member) = await events.next() { initialNames.append(member.name) }
     }
-    #expect(first.sorted() == ["n1", "n2"])
+    #expect(initialNames.sorted() == ["n1", "n2"])
+
     try await two.stop()
+
     var status: MemberStatus?
     while status == nil, let event = await events.next() {
-      if case .changed(let member) = event, member.name == "n2", !member.isActive { status = member.status }
+      guard case .changed(let member) = event, member.name == "n2" else { continue }
+      if !member.isActive { status = member.status }
     }
     #expect(status == .left)
     try await one.stop()
   }
 
-  @Test func `only a new status, name or incarnation is an event, and so is a member that is gone`() async throws {
+  @Test func `a new status or incarnation and a forgotten member are events, but new statistics are not`() async throws
+  {
     let one = try await TestNode.start()
     let member = try #require(one.node.members.first)
-    var busier = member
+    var withNewStatistics = member
     var restarted = member
     var suspect = member
-    busier.roundTrip = .seconds(1)
-    busier.stamp = Stamp(generation: 1, value: 1)
+    withNewStatistics.roundTrip = .seconds(1)
+    withNewStatistics.stamp = Stamp(generation: 1, value: 1)
     restarted.incarnation += 1
     suspect.status = .suspect
-    #expect(MemberEvent.between([member], and: [busier]) == [])
+
+    #expect(MemberEvent.between([member], and: [withNewStatistics]) == [])
     for other in [restarted, suspect] { #expect(MemberEvent.between([member], and: [other]) == [.changed(other)]) }
     #expect(MemberEvent.between([member], and: []) == [.forgotten(member.address)])
     try await one.stop()
@@ -154,23 +184,26 @@ import UnumCore
 
   // MARK: Start and stop
 
-  @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
+  @Test func `a node is idle before it runs, serves while it runs, and refuses calls afterwards`() async throws {
     let log = Log()
     let node = UnumNode(configuration: .test(name: "n 1"), logger: log.logger)
     #expect(node.readiness == .starting)
     #expect(node.members == [])
     #expect(node.address == nil)
     #expect(log.all == [])
+
+    // A write that comes before the start waits for it.
     async let early = node.set(5)
     let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
     async let running: Void = group.run()
     try await node.waitUntilReady()
     #expect(try await early.stamp.value == 5)
     let address = try #require(node.address)
-    #expect(
-      log.contains(
-        "info Unum \(UnumNode.version): \"n 1\" at \(address) (the bound address), UDP \(address), no HTTP, cluster unum, no seeds"
-      ))
+    let banner =
+      "info Unum \(UnumNode.version): \"n 1\" at \(address) (the bound address), "
+      + "UDP \(address), no HTTP, cluster unum, no seeds"
+    #expect(log.contains(banner))
+
     await group.triggerGracefulShutdown()
     try await running
     #expect(node.readiness == .leaving)
@@ -188,35 +221,43 @@ import UnumCore
       $0.size = 3
       $0.tuning.joinTimeout = .milliseconds(100)
     }
-    for await state in one.node.readinessUpdates where state != .starting {
-      #expect(state == .unready)
-      #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
-      let timed = Write.Change.setTimed(1, for: .seconds(60), then: nil)
-      let advice: [(Write, [String])] = [
-        (Write(.set(1)), ["force"]), (Write(timed), ["force", "then"]), (Write(timed, isForced: true), ["then"]),
-        (Write(.setBit(1, to: true)), []),
-      ]
-      for (write, options) in advice {
-        let error = await #expect(throws: StoreError.self) { try await one.node.write(write) }
-        #expect(error?.code == .notReady)
-        #expect(error?.explanation?.missingOptions == options)
-      }
-      let message = "Not read: \(one.node.name) has just started, and reaches no other node. Start the other nodes."
-      await #expect(throws: StoreError(.notReady, message)) { try await one.node.read() }
-      break
+    let readiness = await one.node.readinessUpdates.first { $0 != .starting }
+    #expect(readiness == .unready)
+    #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
+
+    // Writes and reads are refused with advice.
+    let timed = Write.Change.setTimed(1, for: .seconds(60), then: nil)
+    let cases: [(write: Write, missingOptions: [String])] = [
+      (Write(.set(1)), ["force"]),
+      (Write(timed), ["force", "then"]),
+      (Write(timed, isForced: true), ["then"]),
+      (Write(.setBit(1, to: true)), []),
+    ]
+    for (write, missingOptions) in cases {
+      let error = await #expect(throws: StoreError.self) { try await one.node.write(write) }
+      #expect(error?.code == .notReady)
+      #expect(error?.explanation?.missingOptions == missingOptions)
     }
+    let message = "Not read: \(one.node.name) has just started, and reaches no other node. Start the other nodes."
+    await #expect(throws: StoreError(.notReady, message)) { try await one.node.read() }
+
+    // The wait for readiness can be cancelled.
     let waiting = Task { try await one.node.waitUntilReady() }
     waiting.cancel()
     await #expect(throws: CancellationError.self) { try await waiting.value }
+
+    // A second node completes the majority.
     let two = try await TestNode.start("n2", joining: one) { $0.size = 3 }
     try await one.node.waitUntilReady()
     try await two.stop()
     try await one.stop()
   }
 
-  @Test func `a port in use is an error for whoever runs the node or waits for it, and names no option`() async throws {
+  @Test func `a port in use fails the start, and the error names the setting`() async throws {
     let first = try await TestNode.start()
+
     let error = await #expect(throws: StartError.self) { try await TestNode.start { $0.bind = "\(first.address)" } }
+
     #expect(error?.cause == .portInUse)
     #expect(error?.settings == [.bind])
     #expect(
@@ -227,10 +268,16 @@ import UnumCore
 
   @Test func `a wrong setting is named before anything is opened`() async throws {
     let cases: [(ConfigurationKey, (inout UnumNode.Configuration) -> Void)] = [
-      (.bind, { $0.bind = "localhost" }), (.advertise, { $0.advertise = "0.0.0.0" }), (.seeds, { $0.seeds = ["a b"] }),
-      (.notifyPeers, { $0.notifyPeers = ["a:0"] }), (.name, { $0.name = "" }), (.cluster, { $0.cluster = "a\nb" }),
-      (.size, { $0.size = 0 }), (.dataDirectory, { $0.dataDirectory = "" }),
+      (.bind, { $0.bind = "localhost" }),
+      (.advertise, { $0.advertise = "0.0.0.0" }),
+      (.seeds, { $0.seeds = ["a b"] }),
+      (.notifyPeers, { $0.notifyPeers = ["a:0"] }),
+      (.name, { $0.name = "" }),
+      (.cluster, { $0.cluster = "a\nb" }),
+      (.size, { $0.size = 0 }),
+      (.dataDirectory, { $0.dataDirectory = "" }),
     ]
+
     for (setting, change) in cases {
       let error = await #expect(throws: StartError.self) { try await TestNode.start("n1", change) }
       #expect(error?.cause == .configuration)
@@ -239,42 +286,49 @@ import UnumCore
   }
 
   @Test func `a host name is cut between characters, and never refused`() {
-    #expect(
-      AgentConfiguration.nodeName(from: "x" + String(repeating: "é", count: 40)) == "x"
-        + String(repeating: "é", count: 31))
+    // An é takes two bytes, so the limit of 64 bytes falls inside the 32nd.
+    let longName = "x" + String(repeating: "é", count: 40)
+    let truncatedName = "x" + String(repeating: "é", count: 31)
+
+    #expect(AgentConfiguration.nodeName(from: longName) == truncatedName)
     #expect(AgentConfiguration.nodeName(from: "") == "unnamed")
     #expect(AgentConfiguration.nodeName(from: "a\nb") == "ab")
   }
 
-  @Test func `a node whose loop hangs gives no sign of life`() async throws {
+  @Test func `a liveness check does not return while the node's loop is blocked`() async throws {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let one = try await TestNode.start(on: loops)
     try await one.node.checkLiveness()
-    let isFree = NIOLockedValueBox(false)
-    let end = await loops.block()
-    async let wasFree = { () async throws -> Bool in
+    let isUnblocked = NIOLockedValueBox(false)
+    let unblock = await loops.block()
+
+    @Sendable func checkReturnsAfterUnblocking() async throws -> Bool {
       try await one.node.checkLiveness()
-      return isFree.withLockedValue { $0 }
-    }()
-    // Time enough for a check that does not need the hanging loop.
+      return isUnblocked.withLockedValue { $0 }
+    }
+    async let returnedAfterUnblocking = checkReturnsAfterUnblocking()
+    // Give the check enough time to return, in case it bypasses the blocked loop.
     for _ in 0..<1000 { try await Loopback.group.next().submit {}.get() }
-    isFree.withLockedValue { $0 = true }
-    end.signal()
-    #expect(try await wasFree)
+    isUnblocked.withLockedValue { $0 = true }
+    unblock.signal()
+
+    #expect(try await returnedAfterUnblocking)
     try await one.stop()
     try await loops.shutdownGracefully()
   }
 
   // MARK: Keys
 
-  @Test func `keys can be replaced, and keys that open a node are a warning`() async throws {
+  @Test func `keys can be replaced, with a warning if the new ones allow plain datagrams`() async throws {
     let log = Log()
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
     let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
+
     try two.node.replaceKeys(with: ClusterKeys(text: key + "\n" + ClusterKeys.generate()))
     #expect(log.contains("1 more key is accepted"))
     #expect(!log.contains("warning The new keys open"))
+
     try two.node.replaceKeys(with: ClusterKeys(text: key, mode: .prefer))
     #expect(log.contains("warning The new keys open"))
     try await two.stop()
@@ -286,6 +340,7 @@ import UnumCore
     let plain = try await TestNode.start()
     #expect(throws: SecretError.self) { try plain.node.replaceKeys(with: keys) }
     try await plain.stop()
+
     var configuration = UnumNode.Configuration()
     configuration.keys = keys
     let unstarted = UnumNode(configuration: configuration, logger: Log().logger)
@@ -294,27 +349,33 @@ import UnumCore
 
   // MARK: Sockets
 
-  @Test func `what unverified peers send is counted, and summed up in the log`() async throws {
+  @Test func `invalid datagrams are counted, and summarised in the log`() async throws {
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.reportInterval = .milliseconds(200) }
+
     try await Loopback.send([], to: one.address)
     try await Loopback.send(Array("hello".utf8), to: one.address)
     try await Loopback.send([UInt8](repeating: 0, count: Wire.maximumSize + 1), to: one.address)
     try await Loopback.send([UInt8](repeating: 0, count: 5000), to: one.address)
+
     try await eventually("each is refused") {
       let counters = try #require(one.node.snapshot).counters
-      return counters.dropCount(.oversized) == 2 && DropReason.allCases.map(counters.dropCount).reduce(0, +) == 4
+      let total = DropReason.allCases.map(counters.dropCount).reduce(0, +)
+      return counters.dropCount(.oversized) == 2 && total == 4
     }
-    // Each line counts what came since the one before it.
-    let loggedCount = {
-      log.all.filter { $0.hasPrefix("notice Dropped in the last 0.2 s: ") }
-        .flatMap { $0.matches(of: /(\d+) [a-z]{2,}/) }.reduce(0) { $0 + (Int($1.output.1) ?? 0) }
+
+    // Each summary counts the drops since the previous one, by reason.
+    let prefix = "notice Dropped in the last 0.2 s: "
+    func loggedCount() -> Int {
+      let summaries = log.all.filter { $0.hasPrefix(prefix) }
+      let reasons = summaries.flatMap { $0.matches(of: /(?<dropped>\d+) [a-z]{2,}/) }
+      return reasons.compactMap { Int($0.dropped) }.reduce(0, +)
     }
-    try await eventually("the log tells of all") { loggedCount() >= 4 }
+    try await eventually("the log counts all four") { loggedCount() >= 4 }
     try await Loopback.send(Array("hello".utf8), to: one.address)
-    try await eventually("and of the next one") { loggedCount() >= 5 }
-    #expect(loggedCount() == 5, "of none twice")
-    #expect(!log.all.contains("notice Dropped in the last 0.2 s: "), "a line about nothing")
+    try await eventually("the log counts the fifth") { loggedCount() >= 5 }
+    #expect(loggedCount() == 5, "no datagram is counted twice")
+    #expect(!log.all.contains(prefix), "no summary is empty")
     #expect(one.node.current == .initial)
     try await one.stop()
   }
@@ -328,6 +389,7 @@ import UnumCore
     }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { two.node.members.count == 2 }
+
     let members = two.node.members.sorted { $0.name < $1.name }
     #expect(members.map(\.httpPort) == [port, nil])
     #expect(two.node.members.map(\.version) == [UnumNode.version, UnumNode.version])
@@ -342,29 +404,37 @@ import UnumCore
     let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
     let counts = Collected<UInt64?>()
     let sampleCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
-    // The core never hears of this request, so only the result below ends it.
-    let request = agent.request(for: AgentState.Client(request: .read) { _ in sampleCount() }) { _ in .timePassed }
+    let client = AgentState.Client(request: .read) { _ in sampleCount() }
+    // The core gets an unrelated event instead of this request, so only the effect below completes the request.
+    let request = agent.request(for: client) { _ in .timePassed }
+
     try await agent.loop.submit {
       agent.perform(AgentState.PendingWork(effects: [send, .complete(request, .done(.initial)), send]))
       sampleCount()
     }.get()
-    #expect(counts.all == [1, 2])
+
+    #expect(counts.all == [1, 2], "one datagram is sent before the result, and one after it")
     try await one.stop()
   }
 
-  @Test func `timers that were cancelled too late do not multiply`() async throws {
+  @Test func `callbacks of cancelled timers do not start extra timers`() async throws {
     let one = try await TestNode.start { $0.traceMemory = 1 << 24 }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { one.node.members.count == 2 }
-    let (agent, late) = (try #require(one.node.agent), 1000)
+    let agent = try #require(one.node.agent)
+    let staleCallbacks = 1000
+
     // The loop calls a cancelled timer all the same if it has already taken the timer from its queue.
     let since = try await agent.loop.submit {
-      for _ in 0..<late { agent.handleScheduledCallback(eventLoop: agent.loop) }
+      for _ in 0..<staleCallbacks { agent.handleScheduledCallback(eventLoop: agent.loop) }
       return Instant.sinceBoot + .microseconds(1)
     }.get()
+
+    // The trace shows when the timer has fired since then.
     let firings: @Sendable () -> [Instant] = {
       var times: [Instant] = []
-      _ = agent.read { $0.recorder }.replay(since: since) { entry, _ in
+      let recorder = agent.read { $0.recorder }
+      _ = recorder.replay(since: since) { entry, _ in
         if case .timePassed = entry.event { times.append(entry.now.monotonic) }
       }
       return times
@@ -372,31 +442,36 @@ import UnumCore
     try await eventually("the timer has fired a few times") { firings().count >= 3 }
     // Only the first seconds count, because ordinary firings go on for as long as this test is kept waiting.
     let times = try await agent.loop.submit(firings).get()
-    #expect(times.count { $0 < times[0] + .seconds(5) } < late / 2)
+    let earlyFirings = times.count { $0 < times[0] + .seconds(5) }
+    #expect(earlyFirings < staleCallbacks / 2)
     try await two.stop()
     try await one.stop()
   }
 
   @Test func `a node that loses its socket stays a member`() async throws {
     let (one, two) = try await TestNode.pair()
+
     try await one.node.agent?.datagrams.currentChannel()?.close()
-    try await eventually("it is bound anew, and says so") {
-      one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.samples[0].value == 1 }
-    }
+    try await eventually("the socket is bound again") { one.node.metricValues("unum_datagram_rebinds_total") == [1] }
+
     try await one.node.set(9)
-    try await eventually("it is heard again") { two.node.current!.value == 9 }
+    try await eventually("the node sends again") { two.node.current!.value == 9 }
     try await two.node.set(10)
-    try await eventually("and hears") { one.node.current!.value == 10 }
+    try await eventually("the node receives again") { one.node.current!.value == 10 }
     try await two.stop()
     try await one.stop()
   }
 
   // MARK: Traces
 
-  private func lines(of node: UnumNode, about: String? = nil) throws -> [String] {
+  /// Reads a whole trace. Also expects that a concurrent trace is refused, and that the replay is exact.
+  private func traceLines(of node: UnumNode, about: String? = nil) throws -> [String] {
     let trace = try node.trace(last: .seconds(600), about: about)
     #expect(throws: Trace.UnavailableError.busy) { try node.trace(last: .seconds(1), about: nil) }
-    let lines = sequence(state: trace) { $0.nextLines() }.joined().map { "\($0.mark) \($0.text)" }
+    var lines: [String] = []
+    while let batch = trace.nextLines() {
+      lines += batch.map { "\($0.mark) \($0.text)" }
+    }
     #expect(trace.finish().isExact)
     return lines
   }
@@ -404,15 +479,19 @@ import UnumCore
   @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
     let (one, two) = try await TestNode.pair { $0.traceMemory = 1 << 20 }
     try await one.node.set(5, waitFor: .all, timeout: .unreached)
-    let all = try lines(of: one.node)
-    #expect(all.contains { $0.hasPrefix("<< request ") && $0.hasSuffix(": set 5") }, "\(all)")
-    #expect(all.contains { $0.hasPrefix(">> ") && $0.contains("holds 5 of generation 1") }, "\(all)")
+
+    let all = try traceLines(of: one.node)
+    let requests = all.filter { $0.hasPrefix("<< request ") }
+    let effects = all.filter { $0.hasPrefix(">> ") }
+    #expect(requests.contains { $0.hasSuffix(": set 5") }, "\(all)")
+    #expect(effects.contains { $0.contains("holds 5 of generation 1") }, "\(all)")
     #expect(all.contains { $0.contains("Member: n2") }, "\(all)")
-    let about = try lines(of: one.node, about: "n2")
-    #expect(!about.isEmpty)
-    #expect(about.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
-    #expect(try lines(of: one.node, about: "n").isEmpty, "a part of a name is none")
-    #expect(one.node.metrics.filter { $0.name == "unum_replays_total" }.map(\.samples[0].value) == [3, 0])
+
+    let aboutTwo = try traceLines(of: one.node, about: "n2")
+    #expect(!aboutTwo.isEmpty)
+    #expect(aboutTwo.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
+    #expect(try traceLines(of: one.node, about: "n").isEmpty, "a prefix of a name does not match")
+    #expect(one.node.metricValues("unum_replays_total") == [3, 0], "three replays were exact, and none diverged")
     try await two.stop()
     try await one.stop()
   }
@@ -420,18 +499,21 @@ import UnumCore
   @Test func `the writes of a batch are pushed at its end, without waiting for a timer`() async throws {
     let (one, two) = try await TestNode.pair()
     let agent = try #require(one.node.agent)
+
     // Nothing else runs on the loop meanwhile, so only these writes can change the counts of datagrams.
     let counts = try await agent.loop.submit {
-      let sent = { one.node.metrics.filter { $0.name == "unum_datagrams_total" }.flatMap { $0.samples.map(\.value) } }
-      var counts = [sent()]
+      let before = one.node.metricValues("unum_datagrams_total")
+      var during: [Double] = []
       one.node.batchRequests {
         for value: Int64 in 1...3 { one.node.submit(Write(.set(value)), by: .application) { _ in } }
-        counts.append(sent())
+        during = one.node.metricValues("unum_datagrams_total")
       }
-      return counts + [sent()]
+      let after = one.node.metricValues("unum_datagrams_total")
+      return (before: before, during: during, after: after)
     }.get()
-    #expect(counts[1] == counts[0])
-    #expect(counts[2] != counts[1])
+
+    #expect(counts.during == counts.before)
+    #expect(counts.after != counts.during)
     #expect(agent.read(\.openBatches) == 0)
     try await two.stop()
     try await one.stop()

@@ -1,3 +1,5 @@
+// How the notifier posts stamps over HTTP, and how it treats each kind of response.
+
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -10,24 +12,25 @@ import UnumSystem
 @testable import Unum
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct NotifierTests {
-  private static let empty = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
   private let member = Address(ipv4: 0x0A00_0001, port: 7946)
+  private let events = Collected<Event>()
 
-  /// A notifier that does not give up even on a busy machine, unless the test says when.
-  private func make(
-    peers: [String] = [], name: String = "n1", response: TimeAmount = .unreached,
+  /// A notifier that never times out, unless the test sets a timeout.
+  private func makeNotifier(
+    peers: [String] = [], name: String = "n1", responseTimeout: TimeAmount = .unreached,
     loop: any EventLoop = Loopback.group.next()
-  ) -> (Notifier, Collected<Event>) {
-    let events = Collected<Event>()
-    let times = NotifyTimeouts.unreached(response: response)
-    return (Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }, events)
+  ) -> Notifier {
+    let times = NotifyTimeouts.unreached(response: responseTimeout)
+    return Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }
   }
 
-  @Test func aMemberIsToldInTheOriginalsWordsAndWithTheClustersName() async throws {
-    let server = try await RawHTTPServer(response: NotifierTests.empty)
-    let (notifier, events) = make(name: "a b/ü&")
+  @Test func `a notify has the Go tutorial's format, and adds the cluster's name`() async throws {
+    let server = try await RawHTTPServer()
+    let notifier = makeNotifier(name: "a b/ü&")
+
     notifier.post(Stamp(generation: 3, value: -7), to: .member(member, http: server.address))
-    try await eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
+
+    try await eventually("the notify is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
       server.requests.all[0].text
         == "POST /notify/-7/3?notifier=a%20b/%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
@@ -37,53 +40,73 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test(arguments: [("ETag: \"1.5\"\r\n", true), ("", false)])
-  func `a 409 is a sign of life only from a member that names its stamp`(field: String, isMember: Bool) async throws {
-    let server = try await RawHTTPServer(response: "HTTP/1.1 409 Conflict\r\n\(field)Content-Length: 2\r\n\r\nno")
-    let (notifier, events) = make()
-    for round in 1...2 as ClosedRange<UInt64> {
+  @Test func `a 409 with a stamp comes from a member, and counts as delivered`() async throws {
+    let response = "HTTP/1.1 409 Conflict\r\nETag: \"1.5\"\r\nContent-Length: 2\r\n\r\nno"
+
+    try await notifyTwiceOnOneConnection(response: response, expecting: .delivered)
+
+    #expect(events.all == [.notifyDelivered(member), .notifyDelivered(member)])
+  }
+
+  @Test func `a 409 without a stamp counts as rejected`() async throws {
+    let response = "HTTP/1.1 409 Conflict\r\nContent-Length: 2\r\n\r\nno"
+
+    try await notifyTwiceOnOneConnection(response: response, expecting: .rejected)
+
+    #expect(events.all.isEmpty)
+  }
+
+  private func notifyTwiceOnOneConnection(response: String, expecting outcome: Notifier.PostResult) async throws {
+    let server = try await RawHTTPServer(response: response)
+    let notifier = makeNotifier()
+    for round: UInt64 in 1...2 {
       notifier.post(Stamp(generation: round, value: 1), to: .member(member, http: server.address))
-      try await eventually("the response arrives") { notifier.count(of: isMember ? .delivered : .rejected) == round }
+      try await eventually("the response arrives") { notifier.count(of: outcome) == round }
     }
     await notifier.close()
-    #expect(events.all == (isMember ? [.notifyDelivered(member), .notifyDelivered(member)] : []))
     #expect(server.requests.all.map(\.connection) == [1, 1])
     try await server.close()
   }
 
   /// Without brackets the port looks like a part of the address, and strict servers refuse the request.
   @Test(.needsIPv6) func `a notify names an IPv6 address in brackets`() async throws {
-    let server = try await RawHTTPServer(response: NotifierTests.empty, host: "::1")
-    let (notifier, _) = make()
+    let server = try await RawHTTPServer(host: "::1")
+    let notifier = makeNotifier()
+
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
+
+    try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
     #expect(server.requests.all[0].text.contains("\r\nHost: [::1]:\(server.address.port)\r\n"))
     await notifier.close()
     try await server.close()
   }
 
-  @Test func aConnectionThatThePeerClosedIsReplacedSilently() async throws {
-    let closing = try await RawHTTPServer(
-      response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-    let (notifier, events) = make()
+  @Test func `a connection that the peer closed is replaced silently`() async throws {
+    let server = try await RawHTTPServer(
+      response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", closing: .afterResponse)
+    let notifier = makeNotifier()
+
     for round in 1...3 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: closing.address))
-      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
-    #expect(closing.requests.all.map(\.connection) == [1, 2, 3])
+
+    #expect(server.requests.all.map(\.connection) == [1, 2, 3])
     #expect(notifier.count(of: .failed) == 0, "a response that ends its connection is still a response")
     #expect(events.all.allSatisfy { $0 == .notifyDelivered(member) })
     await notifier.close()
-    try await closing.close()
+    try await server.close()
   }
 
-  @Test func aKeptConnectionThatClosesUnderTheRequestIsNoFailure() async throws {
-    let server = try await RawHTTPServer(response: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
-    let (notifier, _) = make()
+  @Test func `a notify is retried if its reused connection closes`() async throws {
+    let server = try await RawHTTPServer(closing: .onSecondRequest)
+    let notifier = makeNotifier()
+
     for round in 1...2 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
+
     #expect(server.requests.all.map(\.connection) == [1, 1, 2])
     #expect(notifier.count(of: .failed) == 0)
     await notifier.close()
@@ -91,76 +114,90 @@ import UnumSystem
   }
 
   @Test(.needsRandomHost)
-  func aRefusedPortIsCounted() async throws {
-    let server = try await RawHTTPServer(response: NotifierTests.empty)
-    let nobody = server.address
+  func `a refused port is counted`() async throws {
+    let server = try await RawHTTPServer()
+    let closedPort = server.address
     try await server.close()
-    let (notifier, events) = make()
-    notifier.post(.initial, to: .member(member, http: nobody))
-    try await eventually("it is refused") { notifier.count(of: .refused) == 1 }
+    let notifier = makeNotifier()
+
+    notifier.post(.initial, to: .member(member, http: closedPort))
+
+    try await eventually("the notify is refused") { notifier.count(of: .refused) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
   }
 
-  @Test func onlyTheNewestStampWaitsForAPeerThatIsSlow() async throws {
-    let server = try await RawHTTPServer(response: NotifierTests.empty, isHolding: true)
+  @Test func `only the newest stamp is queued for a slow member`() async throws {
+    let server = try await RawHTTPServer(isHolding: true)
     let loop = Loopback.group.next()
-    let (notifier, _) = make(loop: loop)
+    let notifier = makeNotifier(loop: loop)
+
     for generation in [1, 3, 2] as [UInt64] {
       notifier.post(Stamp(generation: generation, value: 0), to: .member(member, http: server.address))
     }
-    // After all three: a loop reads before it runs tasks, so a response could come before it knows of the last notify.
+    // Wait until the loop has run all three posts. It reads before it runs tasks, so a response could overtake them.
     try await loop.submit {}.get()
-    try await eventually("the first is asked") { server.requests.all.count == 1 }
+    try await eventually("the first request arrives") { server.requests.all.count == 1 }
     server.release()
+
     try await eventually("both are delivered") { notifier.count(of: .delivered) == 2 }
-    #expect(server.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/1", "POST /notify/0/3"])
+    #expect(server.requests.all.map(\.methodAndPath) == ["POST /notify/0/1", "POST /notify/0/3"])
     await notifier.close()
     try await server.close()
   }
 
-  @Test(arguments: [false, true]) func aPeerThatStaysSilentTimesOut(isEncrypted: Bool) async throws {
+  @Test(arguments: [false, true]) func `a peer that stays silent times out`(isEncrypted: Bool) async throws {
     let server = try await RawHTTPServer(response: nil)
-    let (notifier, events) = make(response: .milliseconds(50))
+    let notifier = makeNotifier(responseTimeout: .milliseconds(50))
     if isEncrypted { notifier.use(NotifyKeys(try EncryptionFixtures.ring(1), cluster: "our own")) }
+
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await eventually("it is given up") { notifier.count(of: .failed) == 1 }
+
+    try await eventually("the notify times out") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty, "silence is no evidence of anything")
-    try await eventually("its connection is closed, and costs no file") { server.closed.all == [1] }
+    try await eventually("the connection is closed") { server.closedConnections.all == [1] }
     await notifier.close()
     try await server.close()
   }
 
-  @Test func aResponseOtherThan200IsNoDelivery() async throws {
+  @Test func `a 400 counts as rejected`() async throws {
     let server = try await RawHTTPServer(response: "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
-    let (notifier, events) = make()
+    let notifier = makeNotifier()
+
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await eventually("it is counted") { notifier.count(of: .rejected) == 1 }
+
+    try await eventually("the notify is counted") { notifier.count(of: .rejected) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
     try await server.close()
   }
 
   @Test(arguments: [
-    "nonsense\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n" + String(repeating: "x", count: 99999),
+    "nonsense\r\n\r\n",
+    "HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n" + String(repeating: "x", count: 99999),
     "HTTP/1.1 200 OK\r\nX: " + String(repeating: "x", count: 99999) + "\r\n\r\n",
   ])
-  func aMalformedOrOverlongResponseIsAFailure(response: String) async throws {
+  func `a malformed or overlong response is a failure`(response: String) async throws {
     let server = try await RawHTTPServer(response: response)
-    let (notifier, events) = make()
+    let notifier = makeNotifier()
+
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await eventually("it is counted") { notifier.count(of: .failed) == 1 }
+
+    try await eventually("the notify is counted") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
     try await server.close()
   }
 
-  @Test func anExtraPeerIsFoundByNameAndReportsNothing() async throws {
-    let server = try await RawHTTPServer(response: NotifierTests.empty, host: "127.0.0.1")
-    let (notifier, events) = make(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
+  @Test func `a peer is found by its name, and causes no event`() async throws {
+    let server = try await RawHTTPServer(host: "127.0.0.1")
+    let notifier = makeNotifier(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
+
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
-    notifier.post(Stamp(generation: 1, value: 2), to: .peer(9))
-    try await eventually("both are decided") {
+    let unknownPeerIndex = 9
+    notifier.post(Stamp(generation: 1, value: 2), to: .peer(unknownPeerIndex))
+
+    try await eventually("one notify is delivered and one fails") {
       notifier.count(of: .delivered) == 1 && notifier.count(of: .failed) == 1
     }
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/2/1?notifier=n1&cluster=our%20own HTTP/1.1\r\n"))
@@ -170,59 +207,70 @@ import UnumSystem
   }
 
   @Test(.needsRandomHost)
-  func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
+  func `a peer is asked at its next address if nobody listens at the first`() async throws {
     let gone = try await RawHTTPServer(response: nil)
     try await gone.close()
-    let server = try await RawHTTPServer(response: NotifierTests.empty)
+    let server = try await RawHTTPServer()
     let loop = Loopback.group.next()
-    let response = try await NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
-      .flatMap { connection in connection.post("/notify/2/1", within: .unreached).always { _ in connection.close() } }
-      .get()
+
+    let posting = NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
+      .flatMap { connection in
+        connection.post("/notify/2/1", within: .unreached).always { _ in connection.close() }
+      }
+    let response = try await posting.get()
+
     #expect(response.status.code == 200)
     try await server.close()
   }
 
-  @Test func membersAreNotKeptWaitingByPeersNorTakenBeyondTheLimit() async throws {
+  @Test func `notifies in flight to members are limited, and peers do not count towards the limit`() async throws {
     let silent = try await RawHTTPServer(response: nil)
-    let (notifier, _) = make(peers: (0..<64).map { _ in "\(silent.address)" })
-    for index in 0..<64 { notifier.post(.initial, to: .peer(index)) }
-    for index in 0..<65 {
+    let limit = 64
+    let notifier = makeNotifier(peers: Array(repeating: "\(silent.address)", count: limit))
+
+    for index in 0..<limit { notifier.post(.initial, to: .peer(index)) }
+    for index in 0..<limit + 1 {
       let other = Address(ipv4: 0x0A00_0100 + UInt32(index), port: 7946)
       notifier.post(.initial, to: .member(other, http: silent.address))
     }
-    try await eventually("one member is too many") { notifier.count(of: .dropped) > 0 }
+
+    try await eventually("a notify is dropped") { notifier.count(of: .dropped) > 0 }
     #expect(notifier.count(of: .dropped) == 1)
     await notifier.close()
     try await silent.close()
   }
 
-  @Test func aMemberThatMovesToAnotherPortIsToldThere() async throws {
-    let old = try await RawHTTPServer(response: NotifierTests.empty)
-    let new = try await RawHTTPServer(response: NotifierTests.empty)
-    let (notifier, _) = make()
+  @Test func `a member that moves to another port is notified there`() async throws {
+    let old = try await RawHTTPServer()
+    let new = try await RawHTTPServer()
+    let notifier = makeNotifier()
     notifier.post(.initial, to: .member(member, http: old.address))
-    try await eventually("it is notified") { notifier.count(of: .delivered) == 1 }
+    try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
+
     notifier.post(.initial, to: .member(member, http: new.address))
-    try await eventually("it is notified") { notifier.count(of: .delivered) == 2 }
+
+    try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.count == 1)
     await notifier.close()
     try await old.close()
     try await new.close()
   }
 
-  @Test func `a member that moves while its old port is asked is told at the new one`() async throws {
-    let old = try await RawHTTPServer(response: NotifierTests.empty, isHolding: true)
-    let new = try await RawHTTPServer(response: NotifierTests.empty)
+  @Test func `a member that moves during a notify gets the next one at its new port`() async throws {
+    let old = try await RawHTTPServer(isHolding: true)
+    let new = try await RawHTTPServer()
     let loop = Loopback.group.next()
-    let (notifier, _) = make(loop: loop)
+    let notifier = makeNotifier(loop: loop)
+
     notifier.post(Stamp(generation: 1, value: 0), to: .member(member, http: old.address))
     notifier.post(Stamp(generation: 2, value: 0), to: .member(member, http: new.address))
-    // After both: a loop reads before it runs tasks, so a response could come before it knows of the second notify.
+    // Wait until the loop has run both posts. It reads before it runs tasks, so a response could overtake them.
     try await loop.submit {}.get()
     try await eventually("the old port is asked") { old.requests.all.count == 1 }
     old.release()
+
     try await eventually("both are delivered") { notifier.count(of: .delivered) == 2 }
-    #expect(new.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/2"])
+    #expect(new.requests.all.map(\.methodAndPath) == ["POST /notify/0/2"])
     #expect(old.requests.all.count == 1)
     await notifier.close()
     try await old.close()

@@ -1,3 +1,5 @@
+// The readiness and the current value that a node publishes to its application.
+
 import Testing
 import UnumCore
 
@@ -10,24 +12,28 @@ struct PublishedStateTests {
     return PublishedState(configuration)
   }
 
-  @Test func `a node that is shown as stopped stays so`() {
+  @Test func `a stopped node ignores later states of the core`() {
     var state = published()
     state.showStopped()
+
     state.show(NodeState())
+
     #expect(state.node.readiness == .leaving)
   }
 
-  @Test func `a draining node stays so, while its value's state goes on changing`() {
+  @Test func `a draining node stays unready, but its value state is still updated`() {
     var state = published()
     state.beginDraining()
     var node = NodeState()
     node.waitReason = nil
+
     state.show(node)
+
     #expect(state.node.unreadyReason == .leaving)
     #expect(state.node.valueState == .alone)
   }
 
-  @Test func `the initial value counts at once only if no other can come`() {
+  @Test func `the initial value is current at once only without other members or a disk`() {
     #expect(published().current == .initial)
     #expect(published { $0.size = 1 }.current == .initial)
     #expect(published { $0.size = 2 }.current == nil)
@@ -35,20 +41,25 @@ struct PublishedStateTests {
     #expect(published { $0.dataDirectory = "data" }.current == nil)
   }
 
-  @Test func `the initial value counts once the node has been ready, not when its wait ends`() {
+  @Test func `the initial value is current once the node has been ready, not when its wait ends`() {
     var state = published { $0.size = 3 }
     var node = NodeState()
     node.waitReason = nil
     state.show(node)
     #expect(state.current == nil)
+
     node.hasBeenReady = true
     state.show(node)
     #expect(state.current == .initial)
   }
 
-  @Test func `only a stamp above the initial generation counts while the node waits`() {
-    var state = published { ($0.size, $0.initialGeneration) = (3, 7) }
+  @Test func `only a stamp above the initial generation is current while the node waits`() {
+    var state = published {
+      $0.size = 3
+      $0.initialGeneration = 7
+    }
     #expect(state.current == nil)
+
     state.stamp = Stamp(generation: 8, value: 1)
     #expect(state.current == state.stamp)
   }

@@ -1,4 +1,4 @@
-// What messages hide because it looks like a token, and what they must go on showing.
+// Messages redact text that looks like a token, and keep all other text.
 
 import Testing
 import UnumText
@@ -9,18 +9,19 @@ struct SecretWordsTests {
     "wwwwwwwwwwwwwwwwwwwwwwww", "/X9vkQe2LmZ7aaTb4RcY8wNd3HsJ6uPf",
     "unum_0123456789abcdef0123456789abcdef", "Abcd.efGH12.ijKL34.mnOP56.qrST78",
   ])
-  func `a token is cut wherever it stands`(token: String) {
-    for (before, after) in [
-      ("", ""), ("--join ", ":8080"), ("TOKEN=", "; é"), ("/etc/unum/", ": missing"), ("\"", "\""),
-    ] {
+  func `a token is redacted wherever it appears`(token: String) {
+    let contexts = [("", ""), ("--join ", ":8080"), ("TOKEN=", "; é"), ("/etc/unum/", ": missing"), ("\"", "\"")]
+
+    for (before, after) in contexts {
       let shown = UntrustedText.withoutSecrets(before + token + after)
-      #expect(!shown.contains(token.suffix(8)) && shown.hasSuffix("…" + after), "\(shown)")
+      #expect(!shown.contains(token.suffix(8)), "\(shown)")
+      #expect(shown.hasSuffix("…" + after), "\(shown)")
     }
   }
 
-  @Test func `a token with the prefix is cut, whatever else it may be`() {
+  @Test func `a token with the unum prefix is always redacted`() {
     let token = "unum_" + String(repeating: "1", count: 32)
-    let shown = UntrustedText.withoutSecrets("/a/\(token)/b=\(token)") { _ in false }
+    let shown = UntrustedText.withoutSecrets("/a/\(token)/b=\(token)", mayBeSecret: { _ in false })
     #expect(shown == "/a/unum_…/b=unum_…")
   }
 
@@ -31,5 +32,5 @@ struct SecretWordsTests {
     "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30", "unum_secrets_refused",
     "/volumes/3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30/value",
   ])
-  func `paths, names and numbers stay`(text: String) { #expect(UntrustedText.withoutSecrets(text) == text) }
+  func `paths, names and numbers are not redacted`(text: String) { #expect(UntrustedText.withoutSecrets(text) == text) }
 }

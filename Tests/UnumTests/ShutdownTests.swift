@@ -1,4 +1,4 @@
-// Services that follow a node, in one group with it.
+// Graceful shutdown of services that use a node, and share a service group with it.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -12,43 +12,47 @@ import Unum
   enum Source: CaseIterable { case updates, states, memberEvents }
 
   private struct Reader: Service {
+    enum State { case starting, reading, endedByShutdown, endedOtherwise }
+
     let node: UnumNode
     let source: Source
-    let hasRead = NIOLockedValueBox(false)
-    /// Whether its loop ended because it was told to stop; nil until the end.
-    let wasTold = NIOLockedValueBox<Bool?>(nil)
+    let state = NIOLockedValueBox(State.starting)
+    var currentState: State { state.withLockedValue { $0 } }
 
     func run() async {
       switch source {
-      case .updates: for await _ in node.updates { hasRead.withLockedValue { $0 = true } }
-      case .states: for await _ in node.readinessUpdates { hasRead.withLockedValue { $0 = true } }
-      case .memberEvents: for await _ in node.memberEvents { hasRead.withLockedValue { $0 = true } }
+      case .updates: for await _ in node.updates { state.withLockedValue { $0 = .reading } }
+      case .states: for await _ in node.readinessUpdates { state.withLockedValue { $0 = .reading } }
+      case .memberEvents: for await _ in node.memberEvents { state.withLockedValue { $0 = .reading } }
       }
-      wasTold.withLockedValue { $0 = Task.isShuttingDownGracefully }
+      let end: State = Task.isShuttingDownGracefully ? .endedByShutdown : .endedOtherwise
+      state.withLockedValue { $0 = end }
     }
   }
 
   @Test(arguments: Source.allCases)
-  func `readers that are listed after the node end when they are told to`(source: Source) async throws {
+  func `readers that are listed after the node end at a graceful shutdown`(source: Source) async throws {
     let node = UnumNode(configuration: .test(), logger: Log().logger)
     let readers = (0..<2).map { _ in Reader(node: node, source: source) }
     let services: [any Service] = [node] + readers
     let group = ServiceGroup(services: services, logger: Log().logger)
     async let running: Void = group.run()
-    try await eventually("all read") { readers.allSatisfy { $0.hasRead.withLockedValue { $0 } } }
+    try await eventually("all readers read") { readers.allSatisfy { $0.currentState == .reading } }
+
     await group.triggerGracefulShutdown()
-    try await eventually("all end") {
-      readers.allSatisfy { $0.wasTold.withLockedValue { $0 } != nil }
-    }
+
+    try await eventually("all readers end") { readers.allSatisfy { $0.currentState != .reading } }
     try await running
-    #expect(readers.allSatisfy { $0.wasTold.withLockedValue { $0 } == true })
+    #expect(readers.allSatisfy { $0.currentState == .endedByShutdown })
   }
 
-  @Test func `a reader that is no service ends with the node`() async throws {
+  @Test func `a reader outside the service group ends with the node`() async throws {
     let node = UnumNode(configuration: .test(), logger: Log().logger)
     let group = ServiceGroup(services: [node], logger: Log().logger)
     async let running: Void = group.run()
     try await node.waitUntilStarted()
+
+    // The first value triggers the shutdown, which must then end this loop.
     for await _ in node.updates { await group.triggerGracefulShutdown() }
     try await running
   }
@@ -66,7 +70,9 @@ import Unum
     let group = ServiceGroup(services: [node, Waiter(node: node)], logger: Log().logger)
     async let running: Void = group.run()
     try await node.waitUntilStarted()
+
     await group.triggerGracefulShutdown()
+
     try await eventually("the node leaves") { node.readiness == .leaving }
     try await running
   }

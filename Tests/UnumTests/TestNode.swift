@@ -9,6 +9,23 @@ import Testing
 import Unum
 import UnumCore
 
+struct ReceivedDatagram {
+  let bytes: [UInt8]
+  let from: Address
+  let moreFollow: Bool
+}
+
+extension UDPTransport {
+  /// Starts to read, and collects all datagrams that arrive.
+  func openAndCollect() -> Collected<ReceivedDatagram> {
+    let received = Collected<ReceivedDatagram>()
+    open { bytes, sender, moreFollow in
+      received.add(ReceivedDatagram(bytes: bytes, from: sender, moreFollow: moreFollow))
+    }
+    return received
+  }
+}
+
 enum Loopback {
   static let address = Address(ipv4: 0x7F00_0001, port: 0)
   static let group = MultiThreadedEventLoopGroup.singleton
@@ -19,14 +36,24 @@ enum Loopback {
   /// Waits until a UDP port can be bound again.
   static func expectFree(_ address: Address) async throws {
     try await eventually("\(address) is free again") {
-      await (try? UDPTransport.bind(to: address, loop: group.next()))?.close() != nil
+      guard let transport = try? await UDPTransport.bind(to: address, loop: group.next()) else { return false }
+      await transport.close()
+      return true
     }
   }
 
-  /// A UDP socket for tests that sends raw bytes.
+  /// Binds and opens a transport, and collects what it receives.
+  static func openTransport(at address: Address = randomAddress()) async throws -> (
+    UDPTransport, Collected<ReceivedDatagram>
+  ) {
+    let transport = try await UDPTransport.bind(to: address, loop: group.next())
+    return (transport, transport.openAndCollect())
+  }
+
+  /// Sends one datagram from a new socket.
   static func send(_ bytes: [UInt8], to address: Address) async throws {
-    let any = address.isIPv4 ? "127.0.0.1" : "::1"
-    let channel = try await DatagramBootstrap(group: group).bind(host: any, port: 0).get()
+    let localHost = address.isIPv4 ? "127.0.0.1" : "::1"
+    let channel = try await DatagramBootstrap(group: group).bind(host: localHost, port: 0).get()
     let envelope = AddressedEnvelope(
       remoteAddress: try SocketAddress(address), data: ByteBuffer(bytes: bytes))
     try await channel.writeAndFlush(envelope)
@@ -39,7 +66,7 @@ extension TimeAmount {
 }
 
 extension NotifyTimeouts {
-  /// Timeouts that no test meets, except for those that it names.
+  /// Timeouts that never expire in a test, except for those that the caller passes.
   static func unreached(response: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
     var times = NotifyTimeouts()
     times.connect = .unreached
@@ -74,7 +101,7 @@ struct TestNode {
     return TestNode(node: node, address: try #require(node.address), running: running)
   }
 
-  /// Two nodes that know each other.
+  /// Two ready nodes that know each other. `log` gets the second node's lines.
   static func pair(log: Log = Log(), _ change: (inout UnumNode.Configuration) -> Void = { _ in }) async throws -> (
     TestNode, TestNode
   ) {
@@ -88,10 +115,20 @@ struct TestNode {
 }
 
 extension UnumNode {
+  /// The values of all series of a metric.
+  func metricValues(_ name: String) -> [Double] {
+    metrics.filter { $0.name == name }.flatMap(\.samples).map(\.value)
+  }
+
+  /// Waits until a quorum of the voters serves this node's reads.
+  func waitForQuorum() async throws {
+    try await eventually("the voters respond") { (try? await readLinearizable()) != nil }
+  }
+
   /// Does what `/notify` does.
   func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
-    _ = try await withCheckedThrowingContinuation { waiting in
-      merge(stamp, .unknown, from: notifier, via: nil) { waiting.resume(with: $0) }
+    _ = try await withCheckedThrowingContinuation { continuation in
+      merge(stamp, .unknown, from: notifier, via: nil) { continuation.resume(with: $0) }
     }
   }
 }

@@ -14,20 +14,23 @@ import UnumCore
     .path
 
   @Test(arguments: [[], ["n1"]])
-  func `the log and the history call the end the end of that write`(voters: [String]) async throws {
+  func `the log and the history attribute the end of a timed write to its timer`(voters: [String]) async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let log = Log()
     let one = try await TestNode.start(log: log) {
       $0.voters = voters
       $0.dataDirectory = directory
     }
-    if !voters.isEmpty { try await eventually("it votes") { (try? await one.node.readLinearizable()) != nil } }
+    if !voters.isEmpty { try await one.node.waitForQuorum() }
+
     try await one.node.set(1, for: .seconds(1))
-    try await eventually("it ends") {
+
+    try await eventually("the timer ends") {
       log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write 1.1.1000.42)")
     }
     #expect(log.contains("(for 1s, then 42)"))
-    #expect(one.node.metrics.first { $0.name == "unum_timed_sets_total" }?.samples.first?.text == "1")
+    let timedSets = one.node.metrics.first { $0.name == "unum_timed_sets_total" }
+    #expect(timedSets?.samples.first?.text == "1")
     #expect(one.node.history.suffix(2).map(\.origin) == [.application, .timer])
     #expect(one.node.current == Stamp(generation: 2, value: 42))
     #expect(one.node.timeLeft == nil)
@@ -36,15 +39,17 @@ import UnumCore
 
   @Test func `a duration or a bit that is out of range is refused`() async throws {
     let one = try await TestNode.start()
+
     for change in [Write.Change.setTimed(1, for: .zero, then: nil), .setBit(64, to: true), .setBit(-1, to: true)] {
       let error = await #expect(throws: StoreError.self) { try await one.node.write(Write(change)) }
       #expect(error?.code == .invalid)
     }
+
     #expect(one.node.current == .initial)
     try await one.stop()
   }
 
-  @Test func `a node goes on from the time that its disk has left`() async throws {
+  @Test func `a starting node resumes a timer with the time left that its disk has stored`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(86_400), then: 0))
     let settings = try AgentConfiguration(.test()).settings
@@ -52,6 +57,7 @@ import UnumCore
       with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .unreached, on: Loopback.group.next())
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
+
     let left = try #require(one.node.timeLeft)
     #expect(one.node.current == stamp)
     #expect(left > .seconds(1800))
@@ -62,8 +68,16 @@ import UnumCore
 
   @Test func `a signature covers the timer`() throws {
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
-    let timers = [(1, 0), (2, 0), (1, 1)].map { Stamp.Timer(duration: .seconds($0.0), then: Int64($0.1)) } + [nil]
-    let texts = timers.map { notifyKeys.signature(of: Stamp(generation: 1, value: 5, timer: $0), .unknown, by: "n1") }
-    #expect(Set(texts).count == timers.count)
+    let timers = [
+      Stamp.Timer(duration: .seconds(1), then: 0),
+      Stamp.Timer(duration: .seconds(2), then: 0),
+      Stamp.Timer(duration: .seconds(1), then: 1),
+      nil,
+    ]
+    let stamps = timers.map { Stamp(generation: 1, value: 5, timer: $0) }
+
+    let signatures = stamps.map { notifyKeys.signature(of: $0, .unknown, by: "n1") }
+
+    #expect(Set(signatures).count == timers.count)
   }
 }

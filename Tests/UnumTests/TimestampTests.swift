@@ -1,4 +1,4 @@
-// Times as text, checked against Foundation, which the program does without.
+// Timestamps as text. The program does not link all of Foundation, so these tests compare its dates with Foundation's.
 
 import Foundation
 import TestHelpers
@@ -8,7 +8,7 @@ import UnumText
 @testable import Unum
 
 @Suite(.ownThreads) struct TimestampTests {
-  @Test func `a timestamp equals its decoded copy in each millisecond`() {
+  @Test func `a timestamp survives a JSON round trip in each millisecond of a second`() {
     for millisecond: UInt64 in 0..<1000 {
       let timestamp = Timestamp(microseconds: 1_795_235_872_000_999 + millisecond * 1000)
       #expect(JSON.value(Timestamp.self, from: JSON.text(timestamp)) == timestamp)
@@ -20,15 +20,20 @@ import UnumText
     #expect(JSON.value(Timestamp.self, from: JSON.text(text)) == nil)
   }
 
-  @Test func `dates are those of the calendar`() throws {
+  @Test func `HTTP dates equal those of Foundation`() throws {
     let http = DateFormatter()
     http.locale = Locale(identifier: "en_US_POSIX")
     http.timeZone = TimeZone(identifier: "GMT")
     http.dateFormat = "EEE, dd MMM yyyy HH:mm:ss 'GMT'"
-    // Every 37 days and some hours for two centuries: each weekday, month and kind of leap year.
-    for second in stride(from: 0, to: 200 * 365 * 86_400, by: 37 * 86_400 + 12_345) {
+    let day = 86_400
+    let twoCenturies = 200 * 365 * day
+    // This uneven step reaches each weekday, month and kind of leap year.
+    let step = 37 * day + 12_345
+
+    for second in stride(from: 0, to: twoCenturies, by: step) {
       let date = Date(timeIntervalSince1970: TimeInterval(second))
-      #expect(Timestamp.http(microseconds: UInt64(second) * 1_000_000 + 999_999) == http.string(from: date))
+      let lastMicrosecond = UInt64(second) * 1_000_000 + 999_999
+      #expect(Timestamp.http(microseconds: lastMicrosecond) == http.string(from: date))
     }
   }
 }

@@ -1,5 +1,5 @@
-// A value without a description of its own is printed as Swift code. So these tests put every case of the enums that a
-// trace shows into words, and compare their samples with the sources, so that a new case cannot be forgotten.
+// A trace must be plain text, but Swift prints a value without a description as code. These tests describe a sample of
+// every enum case that a trace shows. They also compare the samples with the sources, so that no new case is forgotten.
 
 import TestHelpers
 import Testing
@@ -18,19 +18,31 @@ private let request = RequestID(1)
 private let identity = Identity(address: peer, name: "n1", httpPort: 8080)
 private let votes = VoterRecord(identity: 1)
 private let connectivities: [Connectivity] = [.synchronised, .first, .alone]
-private let incompatiblePeers = [IncompatiblePeer.Reason.version(9), .cluster, .otherKey, .noKey, .peerIsItselfBlocked]
-  .map {
-    IncompatiblePeer($0, peer)
-  }
+private let incompatibilities: [IncompatiblePeer.Reason] = [
+  .version(9), .cluster, .otherKey, .noKey, .peerIsItselfBlocked,
+]
+private let incompatiblePeers = incompatibilities.map { IncompatiblePeer($0, peer) }
 
 private var events: [Event] {
   var events: [Event] = [
-    .timePassed, .received([1], from: peer), .notified(stamp, by: "n1", request),
+    .timePassed,
+    .received([1], from: peer),
+    .notified(stamp, by: "n1", request),
     .operationRequested(ConsensusOperation(.read, if: stamp), request, within: .seconds(1)),
-    .resolved(seed: 0, [peer], failure: nil), .resolved(seed: 0, [], failure: "no such name"), .notifyDelivered(peer),
-    .connectionEnded(peer), .dialCompleted(peer, isOpen: true), .copiesUnwanted(request), .statusRequested,
-    .copiesWanted(stamp, .count(2), within: .seconds(1), request), .alarmsChanged(AlarmSet(rawValue: .max)), .stored,
-    .storeFailed("full"), .moved(to: identity), .drainRequested, .leaveRequested,
+    .resolved(seed: 0, [peer], failure: nil),
+    .resolved(seed: 0, [], failure: "no such name"),
+    .notifyDelivered(peer),
+    .connectionEnded(peer),
+    .dialCompleted(peer, isOpen: true),
+    .copiesUnwanted(request),
+    .statusRequested,
+    .copiesWanted(stamp, .count(2), within: .seconds(1), request),
+    .alarmsChanged(AlarmSet(rawValue: .max)),
+    .stored,
+    .storeFailed("full"),
+    .moved(to: identity),
+    .drainRequested,
+    .leaveRequested,
   ]
   for reason in DropReason.allCases { events.append(.datagramDropped(reason, from: peer)) }
   for change in [Write.Change.set(1), .setTimed(1, for: .seconds(1), then: 2), .setBit(1, to: true), .add(1)] {
@@ -49,9 +61,15 @@ private var unreadyReasons: [UnreadyReason] {
 
 private var results: [RequestResult] {
   var results: [RequestResult] = [
-    .done(stamp), .conditionFailed(stamp), .overflow(stamp), .timerRunning(stamp), .notAgreed(current: stamp),
+    .done(stamp),
+    .conditionFailed(stamp),
+    .overflow(stamp),
+    .timerRunning(stamp),
+    .notAgreed(current: stamp),
     .copied(Receipt(stamp: stamp, copies: 1, onDisk: 1, needed: 2, members: 2, behind: ["n1"], waited: .zero)),
-    .aboveCeiling(9), .overloaded, .notStored("full"),
+    .aboveCeiling(9),
+    .overloaded,
+    .notStored("full"),
   ]
   for problem in ConsensusProblem.allCases { results += [.notApplied(problem), .unknown(problem)] }
   return results + unreadyReasons.map(RequestResult.notReady)
@@ -59,13 +77,23 @@ private var results: [RequestResult] {
 
 private var reports: [Report] {
   var reports: [Report] = [
-    .valueChanged(from: stamp, to: stamp, notifier: "n1"), .timerEnded(stamp), .stampGivenUp(stamp, for: stamp),
-    .note(.clocksDiffer(name: "n1", peer, by: .seconds(1))), .note(.sizeTooSmall(size: 1)),
-    .memberElsewhere(name: "n1", peer, source: peer), .writeOverwritten(stamp, by: stamp),
-    .writesUnknown(1, since: stamp), .writesReplaced(through: stamp), .memberForgotten(name: "n1", peer),
-    .summary(members: [], active: 1, stamp: stamp), .stalled(.seconds(1)), .seedUnresolved(seed: 0, failure: "no"),
-    .unknownGroup(through: peer, member: peer), .refuted(.dead, incarnation: 1),
-    .consensus(.seated), .consensus(.proposing(ballot: 1)),
+    .valueChanged(from: stamp, to: stamp, notifier: "n1"),
+    .timerEnded(stamp),
+    .stampGivenUp(stamp, for: stamp),
+    .note(.clocksDiffer(name: "n1", peer, by: .seconds(1))),
+    .note(.sizeTooSmall(size: 1)),
+    .memberElsewhere(name: "n1", peer, source: peer),
+    .writeOverwritten(stamp, by: stamp),
+    .writesUnknown(1, since: stamp),
+    .writesReplaced(through: stamp),
+    .memberForgotten(name: "n1", peer),
+    .summary(members: [], active: 1, stamp: stamp),
+    .stalled(.seconds(1)),
+    .seedUnresolved(seed: 0, failure: "no"),
+    .unknownGroup(through: peer, member: peer),
+    .refuted(.dead, incarnation: 1),
+    .consensus(.seated),
+    .consensus(.proposing(ballot: 1)),
   ]
   let reasons: [StatusChangeReason] = [
     .localNode, .joined, .reported(by: peer), .presumed(reportedBy: peer), .refuted, .probeFailed, .connectionLost,
@@ -77,10 +105,20 @@ private var reports: [Report] {
 
 private var effects: [Effect] {
   var effects: [Effect] = [
-    .send([1], to: peer), .notify(.member(peer, http: peer), stamp, .unknown), .notify(.peer(0), stamp, .unknown),
-    .keepConnections([peer]), .dial(peer, http: peer), .publish(stamp), .retract(stamp), .publishMembers,
-    .publishStatus(round: 1), .confirmFresh, .store(stamp, .unknown, timeLeft: .seconds(1)),
-    .storeVotes(votes, stamp, timeLeft: .seconds(1)), .resolve(seed: 0), .left(confirmed: 1),
+    .send([1], to: peer),
+    .notify(.member(peer, http: peer), stamp, .unknown),
+    .notify(.peer(0), stamp, .unknown),
+    .keepConnections([peer]),
+    .dial(peer, http: peer),
+    .publish(stamp),
+    .retract(stamp),
+    .publishMembers,
+    .publishStatus(round: 1),
+    .confirmFresh,
+    .store(stamp, .unknown, timeLeft: .seconds(1)),
+    .storeVotes(votes, stamp, timeLeft: .seconds(1)),
+    .resolve(seed: 0),
+    .left(confirmed: 1),
   ]
   for result in results { effects.append(.complete(request, result)) }
   return effects + [.publishState(NodeState())] + reports.map(Effect.report)
@@ -92,9 +130,14 @@ private var consensusMessages: [ConsensusMessage] {
   let operations = [ConsensusOperation(.read)]
   var token = ForwardingToken(process: 1, expires: time)
   var messages: [ConsensusMessage] = [
-    .prepare(.zero), .accept(.zero, .blank), .vote(votes), .commit(ConsensusState(round: 1, stamp: stamp, seats: [])),
-    .submit(identity: 1, Batch(id: 1, after: 1, operations: operations)), .poll(nonce: 1, sentAt: time),
-    .forwardingTokenWanted(sentAt: time), .verdict(id, .applied(before: stamp), token),
+    .prepare(.zero),
+    .accept(.zero, .blank),
+    .vote(votes),
+    .commit(ConsensusState(round: 1, stamp: stamp, seats: [])),
+    .submit(identity: 1, Batch(id: 1, after: 1, operations: operations)),
+    .poll(nonce: 1, sentAt: time),
+    .forwardingTokenWanted(sentAt: time),
+    .verdict(id, .applied(before: stamp), token),
     .forward(ForwardedBatch(id: id, forwardingToken: token, timeout: .zero, operations: operations)),
   ]
   for problem in ConsensusProblem.allCases {
@@ -135,13 +178,17 @@ struct TraceWordingTests {
     let mirror = Mirror(reflecting: value)
     let inner = mirror.children.flatMap { cases(in: $0.value) }
     guard mirror.displayStyle == .enum else { return inner }
-    return inner + ["\(mirror.subjectType).\(mirror.children.first?.label ?? "\(value)")"]
+    // A case with a payload is the label of its only child. A case without one prints as its name.
+    let caseName = mirror.children.first?.label ?? "\(value)"
+    return inner + ["\(mirror.subjectType).\(caseName)"]
   }
 
   @Test func `no event, effect or message reads like Swift code`() {
+    // First make sure that the check recognises values without a description.
     for code in ["\(UnreadyReason.notStoring("full"))", "\(ConsensusProblem.noSeat)", "\(request)"] {
       #expect(looksLikeSwift(code))
     }
+
     var lines = events.map(\.description) + effects.map(\.description) + messages.map(\.description)
     for report in reports { lines += LogFormatter(seeds: ["n1"]).lines(for: report).map(\.message) }
     #expect(lines.filter(looksLikeSwift) == [])
@@ -156,12 +203,14 @@ struct TraceWordingTests {
     var type: Substring = ""
     var declared: Set<String> = []
     for line in source.split(separator: "\n") {
-      if let match = line.prefixMatch(of: /\s*package enum (\w+)/) { type = match.1 }
+      if let match = line.prefixMatch(of: /\s*package enum (?<name>\w+)/) { type = match.name }
       // A message does not store its kind, which follows from its body.
-      guard type != "Kind", let match = line.prefixMatch(of: /\s*(?:indirect )?case (\w+)/) else { continue }
-      declared.insert("\(type).\(match.1)")
+      guard type != "Kind", let match = line.prefixMatch(of: /\s*(?:indirect )?case (?<name>\w+)/) else { continue }
+      declared.insert("\(type).\(match.name)")
     }
+
+    let sampled = cases(in: events) + cases(in: effects) + cases(in: messages)
     #expect(!declared.isEmpty)
-    #expect(declared.subtracting(cases(in: (events, effects, messages))) == [])
+    #expect(declared.subtracting(sampled) == [])
   }
 }

@@ -6,8 +6,13 @@ import UnumText
 
 struct UntrustedTextTests {
   @Test(arguments: [
-    ("node-1", "node-1"), ("Zürich 東京", "Zürich 東京"), ("a\nState: Val: 7", "a\\u{A}State: Val: 7"),
-    ("\u{1B}[31m", "\\u{1B}[31m"), ("\u{202E}evil", "\\u{202E}evil"), ("a\\u{A}", "a\\\\u{A}"), ("", ""),
+    ("node-1", "node-1"),
+    ("Zürich 東京", "Zürich 東京"),
+    ("a\nState: Val: 7", "a\\u{A}State: Val: 7"),
+    ("\u{1B}[31m", "\\u{1B}[31m"),
+    ("\u{202E}evil", "\\u{202E}evil"),
+    ("a\\u{A}", "a\\\\u{A}"),
+    ("", ""),
     ("\u{85}\u{2028}\u{7F}", "\\u{85}\\u{2028}\\u{7F}"),
   ])
   func `untrusted text is made harmless before it is shown`(text: String, shown: String) {

@@ -1,4 +1,4 @@
-// Clusters with voters, on real sockets and disks. The simulation has the faults; these have what the library adds.
+// Clusters with voters, on real sockets and disks. The simulation tests faults; these tests cover the library's API.
 
 import Foundation
 import NIOConcurrencyHelpers
@@ -20,7 +20,7 @@ import UnumCore
   deinit { try? FileManager.default.removeItem(atPath: directory) }
 
   private func start(
-    _ name: String, of voters: [String] = ["a", "b", "c"], joining seed: TestNode? = nil, log: Log = Log(),
+    _ name: String, voters: [String] = ["a", "b", "c"], joining seed: TestNode? = nil, log: Log = Log(),
     on loops: any EventLoopGroup = Loopback.group, _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) async throws -> TestNode {
     try await TestNode.start(name, joining: seed, log: log, on: loops) { configuration in
@@ -30,61 +30,76 @@ import UnumCore
     }
   }
 
-  private func waitUntilAgreeing(_ nodes: TestNode...) async throws {
-    for one in nodes { try await eventually("the voters respond") { (try? await one.node.readLinearizable()) != nil } }
+  private func waitForQuorum(on nodes: TestNode...) async throws {
+    for one in nodes { try await one.node.waitForQuorum() }
   }
 
   private func stop(_ nodes: TestNode...) async throws { for one in nodes { try await one.stop() } }
 
   // MARK: Operations
 
-  @Test func `clients of all nodes, voters or not, each get a number of their own`() async throws {
+  @Test func `concurrent additions on voters and a follower each return a distinct sum`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let log = Log()
     let a = try await start("a") { $0.keys = keys }
     let b = try await start("b", joining: a) { $0.keys = keys }
     let c = try await start("c", joining: a) { $0.keys = keys }
     let d = try await start("d", joining: a, log: log) { $0.keys = keys }
-    try await waitUntilAgreeing(a, b, c, d)
+    try await waitForQuorum(on: a, b, c, d)
+
     let values = try await withThrowingTaskGroup(of: Int64.self) { tasks in
-      for node in [a, b, c, d].map(\.node) { for _ in 0..<25 { tasks.addTask { try await node.add(1).stamp.value } } }
+      for node in [a, b, c, d].map(\.node) {
+        for _ in 0..<25 {
+          tasks.addTask { try await node.add(1).stamp.value }
+        }
+      }
       return try await tasks.reduce(into: []) { $0.append($1) }
     }
+
+    // The initial value is 42.
     #expect(values.sorted() == Array(43...142))
     #expect(try await d.node.readLinearizable() == Stamp(generation: 100, value: 142))
     for one in [a, b, c, d] {
       let history = one.node.history
       #expect(history.count(where: \.isWrite) == 25)
-      #expect(!zip(history, history.dropFirst()).contains { $0.stamp == $1.stamp }, "no value is there twice")
+      for (entry, next) in zip(history, history.dropFirst()) {
+        #expect(entry.stamp != next.stamp)
+      }
     }
     #expect(log.all.first?.hasSuffix("voters a, b, c: this node does not vote") == true)
     try await stop(d, a, b, c)
   }
 
-  @Test func `a refusal has the present stamp, and a write is logged once`() async throws {
+  @Test func `a refused write returns the current stamp, and only accepted writes are logged`() async throws {
     let log = Log()
     let first = Stamp(generation: 1, value: 5)
-    let a = try await start("a", of: ["a"], log: log)
-    try await waitUntilAgreeing(a)
-    #expect(try await a.node.set(5, ifCurrent: .initial).stamp == first && a.node.current == first)
+    let a = try await start("a", voters: ["a"], log: log)
+    try await waitForQuorum(on: a)
+
+    let written = try await a.node.set(5, ifCurrent: .initial)
+    #expect(written.stamp == first)
+    #expect(a.node.current == first)
+
     await #expect(throws: StoreError.conditionFailed(current: first)) { try await a.node.set(6, ifCurrent: .initial) }
     await #expect(throws: StoreError.overflow(current: first)) { try await a.node.add(.max, ifCurrent: first) }
     await #expect(throws: StoreError.notAgreed(current: first)) {
       try await a.node.notify(Stamp(generation: 9, value: 9))
     }
-    #expect(try await a.node.set(7, waitFor: .majority, timeout: Settings.maximumConsensusTimeout).receipt?.onDisk == 1)
+
+    let copied = try await a.node.set(7, waitFor: .majority, timeout: Settings.maximumConsensusTimeout)
+    #expect(copied.receipt?.onDisk == 1)
+
     try await stop(a)
     #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
-    #expect(
-      log.all.filter { $0.contains("NewVal") } == [
-        "info NewVal: 5 Gen: 1 Notifier: self", "info NewVal: 7 Gen: 2 Notifier: self",
-      ])
+    let valueLines = log.all.filter { $0.contains("NewVal") }
+    #expect(valueLines == ["info NewVal: 5 Gen: 1 Notifier: self", "info NewVal: 7 Gen: 2 Notifier: self"])
   }
 
-  @Test func `a condition that no datagram could carry fails like any other`() async throws {
-    let a = try await start("a", of: ["a"])
-    let d = try await start("d", of: ["a"], joining: a)
-    try await waitUntilAgreeing(d)
+  @Test func `a condition whose generation is too high for a datagram fails like any other`() async throws {
+    let a = try await start("a", voters: ["a"])
+    let d = try await start("d", voters: ["a"], joining: a)
+    try await waitForQuorum(on: d)
+
     await #expect(throws: StoreError.conditionFailed(current: .initial)) {
       try await d.node.add(1, ifCurrent: Stamp(generation: .max, value: 42))
     }
@@ -93,6 +108,7 @@ import UnumCore
 
   @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
     let one = try await TestNode.start()
+
     await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
     await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
     await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
@@ -101,9 +117,10 @@ import UnumCore
   }
 
   @Test(arguments: [Duration.zero, .seconds(121)])
-  func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
-    let a = try await start("a", of: ["a"])
+  func `a timeout that is out of range is refused`(timeout: Duration) async throws {
+    let a = try await start("a", voters: ["a"])
     let refusal = StoreError.invalidTimeout(timeout)
+
     await #expect(throws: refusal) { try await a.node.add(1, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.set(1, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.set(1, ifCurrent: .initial, timeout: timeout) }
@@ -119,12 +136,16 @@ import UnumCore
     let log = Log()
     let a = try await start("a", log: log)
     let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .unreached }
-    try await eventually("it names c") { log.contains("have not all met yet, which they must do once (c is away)") }
+    try await eventually("the log names c") {
+      log.contains("have not all met yet, which they must do once (c is away)")
+    }
+
     let c = try await start("c", joining: a) { $0.tuning.leaveTimeout = .unreached }
-    try await waitUntilAgreeing(a)
+    try await waitForQuorum(on: a)
+
     try await stop(b, c)
     let reason = "the voters have no quorum (b is away, c is away)"
-    try await eventually("it names both") { log.contains(reason) }
+    try await eventually("the log names both") { log.contains(reason) }
     let message =
       "Not written: a reaches no quorum of the voters (b is away, c is away). "
       + "Use a node that reaches a majority, or bring the missing voters back. "
@@ -138,32 +159,38 @@ import UnumCore
     let a = try await start("a")
     let b = try await start("b", joining: a, on: loops)
     let c = try await start("c", joining: a, on: loops)
-    try await waitUntilAgreeing(b, c, a)
-    let end = await loops.block()
+    try await waitForQuorum(on: b, c, a)
+    let unblock = await loops.block()
     let errors = Collected<StoreError>()
-    a.node.submit(Write(.add(1)), by: .application) {
-      if case .failure(let one) = $0 { errors.add(one) }
+
+    a.node.submit(Write(.add(1)), by: .application) { result in
+      if case .failure(let error) = result { errors.add(error) }
     }
     try await stop(a)
-    end.signal()
-    #expect(errors.all.count == 1 && "\(errors.all)".contains("may have taken effect"), "\(errors.all)")
+    unblock.signal()
+
+    #expect(errors.all.count == 1, "\(errors.all)")
+    #expect("\(errors.all)".contains("may have taken effect"), "\(errors.all)")
     try await stop(b, c)
   }
 
   // MARK: Starting
 
-  @Test func `a voter goes on from its disk, which no other cluster may use`() async throws {
-    let before = try await start("a", of: ["a"]) { $0.initialGeneration = 70 }
+  @Test func `a voter restarts from its disk, but only with the same cluster settings`() async throws {
+    let before = try await start("a", voters: ["a"]) { $0.initialGeneration = 70 }
     #expect(before.node.current == Stamp(generation: 70, value: 42))
-    try await waitUntilAgreeing(before)
+    try await waitForQuorum(on: before)
     try await before.node.add(1)
     try await stop(before)
-    for (voters, generation, advice) in [
-      (["a"], 71 as UInt64, "Runbooks.md"), (["a", "b", "c"], 70, "Runbooks.md"),
+
+    let otherSettings: [(voters: [String], generation: UInt64, advice: String)] = [
+      (["a"], 71, "Runbooks.md"),
+      (["a", "b", "c"], 70, "Runbooks.md"),
       ([], 0, "with the name unum, the voters a and the initial stamp 70.42, and this node has the name unum;"),
-    ] {
+    ]
+    for (voters, generation, advice) in otherSettings {
       let error = try await #require(throws: StartError.self) {
-        try await start("a", of: voters) {
+        try await start("a", voters: voters) {
           $0.initialGeneration = generation
           $0.dataDirectory = directory + "/a"
         }
@@ -172,8 +199,9 @@ import UnumCore
       #expect(error.description.contains(advice))
       #expect(!error.description.contains("rm -f"))
     }
-    let after = try await start("a", of: ["a"]) { $0.initialGeneration = 70 }
-    try await waitUntilAgreeing(after)
+
+    let after = try await start("a", voters: ["a"]) { $0.initialGeneration = 70 }
+    try await waitForQuorum(on: after)
     #expect(try await after.node.add(1).stamp == Stamp(generation: 72, value: 44))
     try await stop(after)
   }
@@ -181,12 +209,15 @@ import UnumCore
   @Test func `a seed with the same key and other voters is not blamed for its key`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let log = Log()
-    let a = try await start("a", of: ["a"]) { $0.keys = keys }
+    let a = try await start("a", voters: ["a"]) { $0.keys = keys }
     let d = try await start("d", joining: a, log: log) {
       $0.keys = keys
       $0.tuning.joinTimeout = .seconds(1)
     }
-    try await eventually("it says why") { log.contains("equal: the setting cluster, the setting voters") }
+
+    try await eventually("the log names the settings") {
+      log.contains("equal: the setting cluster, the setting voters")
+    }
     #expect(!log.contains("uses a key"))
     #expect(a.node.members.count == 1)
     try await stop(d, a)
@@ -194,20 +225,26 @@ import UnumCore
 
   @Test(
     arguments: [
-      (["a", "b"], 0, "voters: a cluster cannot have 2 voters"), (["a", "b", "a"], 0, "voters: a is named twice"),
-      (["b", "", "c"], 0, "voters: name number 2 is blank"), (["3"], 0, "voters: 3 is a number"),
-      (["b,c,d"], 0, "has a comma"), (["b c d"], 0, "a space"), (["b:7946"], 0, "a colon"),
+      (["a", "b"], 0, "voters: a cluster cannot have 2 voters"),
+      (["a", "b", "a"], 0, "voters: a is named twice"),
+      (["b", "", "c"], 0, "voters: name number 2 is blank"),
+      (["3"], 0, "voters: 3 is a number"),
+      (["b,c,d"], 0, "has a comma"),
+      (["b c d"], 0, "a space"),
+      (["b:7946"], 0, "a colon"),
       (["b\n"], 0, "voters: has control"),
       (["a"], 0, "dataDirectory: a is a voter"),
       ([], 7, "voters: only a cluster with voters can begin at generation 7"),
       (["b"], 1_000_000_000_000_001, "initialGeneration: generation 1000000000000001 is too high"),
     ] as [([String], UInt64, String)])
-  func `a wrong setting is one line`(voters: [String], generation: UInt64, words: String) {
+  func `invalid voter settings are refused with the reason`(voters: [String], generation: UInt64, reason: String) {
     var configuration = UnumNode.Configuration(name: "a")
     configuration.voters = voters
     configuration.initialGeneration = generation
+
     let error = #expect(throws: StartError.self) { try configuration.validate() }
-    #expect(
-      error?.cause == .configuration && error?.description.contains(words) == true, "\(String(describing: error))")
+
+    #expect(error?.cause == .configuration)
+    #expect(error?.description.contains(reason) == true, "\(String(describing: error))")
   }
 }
