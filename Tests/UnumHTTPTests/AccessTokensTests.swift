@@ -6,36 +6,50 @@ import UnumHTTP
 import UnumText
 
 struct AccessTokensTests {
-  private static let good = "abcdefghijklmnopqrstuv"
+  private static let token = "abcdefghijklmnopqrstuv"
 
   @Test func `a file has a scope and a token on each line`() throws {
-    let text = "\u{FEFF}# ours\r\n\nread \(Self.good)\r\n\twrite   \(Self.good)+/=\n"
+    let byteOrderMark = "\u{FEFF}"
+    let writeToken = Self.token + "+/="
+    let text = "\(byteOrderMark)# ours\r\n\nread \(Self.token)\r\n\twrite   \(writeToken)\n"
+
     let tokens = try AccessTokens.tokens(in: Array(text.utf8))
+
     #expect(tokens.map(\.scope) == [.read, .write])
-    #expect(tokens.map { $0.bytes.count } == [22, 25])
+    #expect(tokens.map(\.bytes.count) == [Self.token.count, writeToken.count])
   }
 
   @Test(arguments: [
-    ("", "has no token"), ("# read \(good)", "has no token"), (good, "line 1 is not a scope and a token"),
-    ("\nwrites \(good)", "line 2 is not"), ("read \(good) x y", "line 1 is not"),
-    ("read \(good) \(good)", "is not a name"), ("read \(good) #ours", "is not a name"),
+    ("", "has no token"),
+    ("# read \(token)", "has no token"),
+    (token, "line 1 is not a scope and a token"),
+    ("\nwrites \(token)", "line 2 is not"),
+    ("read \(token) x y", "line 1 is not"),
+    ("read \(token) \(token)", "is not a name"),
+    ("read \(token) #ours", "is not a name"),
     ("read short", "has 5 characters"),
-    ("read \(good)\"", "no request may carry"), ("read " + String(repeating: "x", count: 257), "has 257 characters"),
+    ("read \(token)\"", "no request may carry"),
+    ("read " + String(repeating: "x", count: 257), "has 257 characters"),
     ("read " + String(repeating: "aF0", count: 10), "has 30 hexadecimal digits"),
   ])
   func `an error names the line, and never the token`(text: String, problem: String) {
-    let found = #expect(throws: SecretError.self) { try AccessTokens.tokens(in: Array(text.utf8)) }
-    #expect(found?.problem.contains(problem) == true)
-    #expect(found.map { "\($0)".contains(Self.good) } == false)
+    let error = #expect(throws: SecretError.self) { try AccessTokens.tokens(in: Array(text.utf8)) }
+    #expect(error?.problem.contains(problem) == true)
+    #expect(!String(describing: error).contains(Self.token))
   }
 
-  /// The letter w is the byte 119, which is how an array would show it.
+  /// Both secrets consist of the letter w, which a printed array of bytes shows as 119.
   @Test func `a configuration that somebody prints shows no secret`() throws {
     var node = UnumNode.Configuration()
     node.keys = try ClusterKeys(text: Base64.text([UInt8](repeating: 119, count: 32)))
     let routes = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write " + String(repeating: "w", count: 24)))
-    var text = "\((node, routes))\n\(String(reflecting: (node, routes)))\n"
-    dump((node, routes), to: &text)
+
+    var text = ""
+    print(node, routes, to: &text)
+    debugPrint(node, routes, to: &text)
+    dump(node, to: &text)
+    dump(routes, to: &text)
+
     #expect(text.contains("AccessToken"))
     #expect(text.contains("ClusterKey"))
     #expect(!text.contains("119, 119"))

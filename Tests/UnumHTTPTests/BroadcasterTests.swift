@@ -1,4 +1,4 @@
-// Passes and slices, in virtual time.
+// The broadcaster, in virtual time. A pass visits all watchers, and is split into time slices with pauses between them.
 
 import NIOCore
 import NIOEmbedded
@@ -8,7 +8,7 @@ import Testing
 @testable import Unum
 @testable import UnumHTTP
 
-/// A broadcaster with watchers that each take a tenth of a slice.
+/// A broadcaster with numbered watchers. Each visit takes a tenth of a slice.
 private final class Fixture {
   final class FakeWatcher: Watcher {
     let action: () -> Void
@@ -18,24 +18,24 @@ private final class Fixture {
 
   let loop = EmbeddedEventLoop()
   let node = UnumNode(logger: Log().logger)
-  lazy var broadcaster = Broadcaster(node: node, loop: loop) { [unowned self] in loop.now + busy }
+  lazy var broadcaster = Broadcaster(node: node, loop: loop) { [unowned self] in loop.now + busyTime }
   var watchers: [FakeWatcher] = []
   /// The time that the loop has spent computing.
-  var busy = TimeAmount.zero
+  var busyTime = TimeAmount.zero
   private var visited: [Int] = []
 
   init(watchers count: Int) {
     for number in 0..<count {
-      watchers.append(
-        FakeWatcher { [unowned self] in
-          visited.append(number)
-          busy += .nanoseconds(Broadcaster.sliceTime.nanoseconds / 10)
-        })
-      broadcaster.add(watchers[number], of: .value)
+      let watcher = FakeWatcher { [unowned self] in
+        visited.append(number)
+        busyTime += .nanoseconds(Broadcaster.sliceTime.nanoseconds / 10)
+      }
+      watchers.append(watcher)
+      broadcaster.add(watcher, of: .value)
     }
   }
 
-  /// The watchers that are visited within this time.
+  /// Advances the time, and returns the numbers of the watchers that were visited.
   func visits(within time: TimeAmount = .seconds(1)) -> [Int] {
     visited = []
     loop.advanceTime(by: time)
@@ -48,36 +48,44 @@ struct BroadcasterTests {
     let fixture = Fixture(watchers: 25)
     fixture.node.published.change(.value)
     #expect(fixture.visits(within: .zero) == Array(0..<10))
+
     for _ in 0..<3 { fixture.node.published.change(.value) }
     fixture.broadcaster.visitAll()
     fixture.broadcaster.visitSoon(fixture.watchers[3])
+
     #expect(fixture.visits(within: .zero) == [])
     #expect(fixture.visits(within: Broadcaster.minimumPause) == Array(10..<20))
-    #expect(fixture.visits() == Array(20..<25) + Array(0..<25))
+    let restOfPass = Array(20..<25)
+    let nextPass = Array(0..<25)
+    #expect(fixture.visits() == restOfPass + nextPass)
   }
 
   @Test func `each change has a pass, and a pause lies between two passes`() {
     let fixture = Fixture(watchers: 2)
     fixture.node.published.change(.value)
     #expect(fixture.visits(within: .zero) == [0, 1])
+
     fixture.node.published.change(.value)
     #expect(fixture.visits(within: .zero) == [])
     #expect(fixture.visits() == [0, 1])
   }
 
   @Test(arguments: [(1, 10), (8, 40), (1000, 400)])
-  func `on a busy loop a slice grows, up to its limit`(milliseconds: Int64, visits: Int) {
+  func `on a busy loop a slice grows, up to its limit`(delayMilliseconds: Int64, visitsInSlice: Int) {
     let fixture = Fixture(watchers: 1000)
     fixture.broadcaster.visitAll()
-    fixture.busy += .milliseconds(milliseconds)
-    #expect(fixture.visits(within: .zero).count == visits)
-    #expect(fixture.visits().count == 1000 - visits)
+
+    fixture.busyTime += .milliseconds(delayMilliseconds)
+
+    #expect(fixture.visits(within: .zero).count == visitsInSlice)
+    #expect(fixture.visits().count == 1000 - visitsInSlice)
   }
 
   @Test func `only the topics that somebody watches cause a pass`() {
     let fixture = Fixture(watchers: 2)
     fixture.node.published.change(.log)
     #expect(fixture.visits() == [])
+
     fixture.broadcaster.remove(fixture.watchers[1])
     fixture.broadcaster.add(fixture.watchers[1], of: .log)
     for topic in [ChangeKinds.log, .value] {
@@ -86,13 +94,22 @@ struct BroadcasterTests {
     }
   }
 
-  @Test func `watchers leave in any order, and a new one is heard after all have left`() {
+  @Test func `watchers can be removed in any order, and added after all were removed`() {
     let fixture = Fixture(watchers: 4)
-    for (leaving, staying) in [(0, [1, 2, 3]), (3, [1, 2]), (3, [1, 2]), (1, [2]), (2, [])] {
+    let steps: [(leaving: Int, staying: [Int])] = [
+      (0, [1, 2, 3]),
+      (3, [1, 2]),
+      (3, [1, 2]),  // Removing a watcher twice does no harm.
+      (1, [2]),
+      (2, []),
+    ]
+
+    for (leaving, staying) in steps {
       fixture.broadcaster.remove(fixture.watchers[leaving])
       fixture.node.published.change(.value)
       #expect(fixture.visits().sorted() == staying)
     }
+
     fixture.broadcaster.add(fixture.watchers[0], of: .value)
     fixture.node.published.change(.value)
     #expect(fixture.visits() == [0])
@@ -100,7 +117,9 @@ struct BroadcasterTests {
 
   @Test func `a watcher that asks for a visit gets one, and nobody else does`() {
     let fixture = Fixture(watchers: 3)
+
     for _ in 0..<2 { fixture.broadcaster.visitSoon(fixture.watchers[1]) }
+
     #expect(fixture.visits() == [1])
   }
 }

@@ -30,11 +30,13 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     router.get("/") { _, _ in "Open" }
     var app = Application(router: router, services: [node], logger: logger)
     app.beforeServerStarts { try await node.waitUntilReady() }
+
     try await app.test(.router) { client in
       let before = try await client.execute(uri: "/", method: .get)
       try await node.set(0, force: true)
       let after = try await client.execute(uri: "/", method: .get)
-      #expect([before.status, after.status] == [.ok, .serviceUnavailable])
+      #expect(before.status == .ok)
+      #expect(after.status == .serviceUnavailable)
     }
   }
 
@@ -43,20 +45,25 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
     async let _ = server.run()
     try await node.waitUntilReady()
-    var configuration = ClusterClient.Configuration(addresses: ["\(try #require(server.address))"])
+
+    let address = try #require(server.address)
+    var configuration = ClusterClient.Configuration(addresses: ["\(address)"])
     configuration.timeout = .unreached
     let client = try ClusterClient(configuration: configuration, logger: logger)
+
     let router = Router()
     router.add(middleware: KillSwitch(store: client))
     router.get("/") { _, _ in "Open" }
     var app = Application(router: router, services: [client], logger: logger)
     app.beforeServerStarts { _ = try await client.read() }
+
     try await app.test(.router) { visitor in
       try await eventually("the client's service runs") { client.current != nil }
       let before = try await visitor.execute(uri: "/", method: .get)
       try await client.set(0, force: true)
       let after = try await visitor.execute(uri: "/", method: .get)
-      #expect([before.status, after.status] == [.ok, .serviceUnavailable])
+      #expect(before.status == .ok)
+      #expect(after.status == .serviceUnavailable)
     }
   }
 
@@ -64,9 +71,11 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     let keyFile = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID())").path
     try (ClusterKeys.generate() + "\n").write(toFile: keyFile, atomically: false, encoding: .utf8)
     defer { try? FileManager.default.removeItem(atPath: keyFile) }
+
     var configuration = UnumNode.Configuration(seeds: ["unum-peers"], size: 5, cluster: "limits")
     configuration.keys = try ClusterKeys(text: String(contentsOfFile: keyFile, encoding: .utf8))
     try configuration.validate()
+
     #expect(UnumNode(configuration: configuration, logger: logger).current == nil)
   }
 }

@@ -13,14 +13,16 @@ import UnumText
   @Test func `the list of members is JSON with exact integers`() throws {
     var sample = Sample()
     sample.stamp = Stamp(generation: 3, value: .min)
-    sample.members = [Sample.member("a\"\n", 1, isSelf: true), Sample.member("b", 2, status: .suspect)]
+    sample.members = [Sample.member("a\"\n", host: 1, isSelf: true), Sample.member("b", host: 2, status: .suspect)]
     sample.members[1].stamp = nil
     sample.members[1].httpPort = nil
     sample.members[1].roundTrip = nil
     sample.members[1].lastHeard = nil
     sample.members[1].version = nil
     sample.overwrittenWrites = 1
+
     let text = JSON.text(JSON.Status(status: sample.report()))
+
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     let members = try #require(json["members"] as? [[String: Any]])
@@ -31,33 +33,53 @@ import UnumText
     #expect(members[0]["rtt_ms"] as? Double == 1.204)
     #expect(members[0]["last_heard_ms"] as? Double == 250)
     #expect(members[0]["generation"] as? Int == 3)
-    #expect(members[0]["version"] as? String == "0.1.0" && members[1]["version"] is NSNull)
-    #expect(members[0]["http_port"] as? Int == 8080 && members[1]["http_port"] is NSNull)
-    #expect(members[1]["generation"] is NSNull && members[1]["rtt_ms"] is NSNull)
+    #expect(members[0]["version"] as? String == "0.1.0")
+    #expect(members[1]["version"] is NSNull)
+    #expect(members[0]["http_port"] as? Int == 8080)
+    #expect(members[1]["http_port"] is NSNull)
+    #expect(members[1]["generation"] is NSNull)
+    #expect(members[1]["rtt_ms"] is NSNull)
     #expect(json["healthy"] == nil)
-    #expect((json["node"] as? [String: Int])?["overwritten_writes"] == 1)
+    let node = try #require(json["node"] as? [String: Int])
+    #expect(node["overwritten_writes"] == 1)
   }
 
   private func text(of sample: Sample) -> String { MembersText.text(sample.report()) }
 
+  /// The lines of a table that show a member.
+  private func memberRows(in text: String) -> [Substring] {
+    text.split(separator: "\n").filter { $0.contains(":7946") }
+  }
+
+  private func statusColumn(of text: String) -> [String] {
+    let statusIndex = 3
+    return memberRows(in: text).map { row in String(row.split(separator: " ")[statusIndex]) }
+  }
+
   @Test func `the table of members is aligned and ends with the value, without a count`() {
     var sample = Sample()
-    sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
+    sample.members = [Sample.member("a\nb", host: 1, isSelf: true), Sample.member("longer-name", host: 200)]
     sample.members[1].version = nil
-    let lines = Array(text(of: sample).split(separator: "\n", omittingEmptySubsequences: false).dropFirst(2))
-    #expect(
-      lines[..<3] == [
-        "NAME         ADDRESS          HTTP  STATUS  VERSION  GENERATION  VALUE  RTT       COPY",
-        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    3           -5     1.204 ms  this node",
-        "longer-name  10.0.0.200:7946  8080  alive   unknown  3           -5     1.204 ms  current",
-      ])
-    #expect(lines[4...] == ["Value 42, generation 0.", ""])
+
+    let lines = text(of: sample).components(separatedBy: "\n")
+
+    let titleLineCount = 2
+    let expected = [
+      "NAME         ADDRESS          HTTP  STATUS  VERSION  GENERATION  VALUE  RTT       COPY",
+      "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    3           -5     1.204 ms  this node",
+      "longer-name  10.0.0.200:7946  8080  alive   unknown  3           -5     1.204 ms  current",
+      "",
+      "Value 42, generation 0.",
+      "",
+    ]
+    #expect(Array(lines.dropFirst(titleLineCount)) == expected)
   }
 
   @Test func `the last line names a key only if all active members use it`() {
     var sample = sample([.alive, .dead])
     sample.members[0].encryptionKey = KeyID(1)
     #expect(!text(of: sample).contains("Keys:"))
+
     sample.members[1].encryptionKey = KeyID(1)
     #expect(text(of: sample).hasSuffix("\nKeys: 2 active members use \(KeyID(1)).\n"))
   }
@@ -66,31 +88,37 @@ import UnumText
     var sample = sample([.alive, .alive, .dead])
     sample.members[1].convergence = .behind
     sample.members[2].convergence = .unheard
-    let rows = text(of: sample).split(separator: "\n").filter { $0.contains(":7946") }
-    #expect(rows.map { $0.contains(" -5 ") } == [true, true, false, false])
+
+    let rows = memberRows(in: text(of: sample))
+
+    let showsValue = rows.map { $0.contains(" -5 ") }
+    #expect(showsValue == [true, true, false, false])
   }
 
   @Test func `a long table has the active members first, and the others only on request`() {
     let statuses: [MemberStatus] = [.dead, .left, .dead, .suspect] + Array(repeating: .alive, count: 16)
-    func column(_ text: String) -> [String] {
-      text.split(separator: "\n").filter { $0.contains(":7946") }.map { String($0.split(separator: " ")[3]) }
-    }
     let active = ["alive", "suspect"] + Array(repeating: "alive", count: 16)
+
     let folded = text(of: sample(statuses))
-    #expect(column(folded) == active)
+    #expect(statusColumn(of: folded) == active)
     #expect(folded.contains("\nNot shown: 2 dead, 1 left. "))
+
     let all = MembersText.text(sample(statuses).report(), showsAll: true)
-    #expect(column(all) == active + ["dead", "left", "dead"])
+    #expect(statusColumn(of: all) == active + ["dead", "left", "dead"])
     #expect(!all.contains("Not shown"))
-    #expect(column(text(of: sample(statuses.dropLast()))) == ["alive"] + statuses.dropLast().map(\.rawValue))
+
+    // With one member fewer, the table is complete and keeps its order. This node comes first.
+    let fewer = Array(statuses.dropLast())
+    let short = text(of: sample(fewer))
+    #expect(statusColumn(of: short) == ["alive"] + fewer.map(\.rawValue))
   }
 
   /// This node, and one other member for each status.
   private func sample(_ statuses: [MemberStatus]) -> Sample {
     var sample = Sample()
-    sample.members = [Sample.member("a", 1, isSelf: true)]
+    sample.members = [Sample.member("a", host: 1, isSelf: true)]
     for (number, status) in zip(UInt32(2)..., statuses) {
-      var member = Sample.member("m\(number)", number, status: status)
+      var member = Sample.member("m\(number)", host: number, status: status)
       if !member.isActive { member.convergence = nil }
       sample.members.append(member)
     }
@@ -99,17 +127,22 @@ import UnumText
 
   /// The last two have letters of Hangul that look like spaces, and a quote with an invisible mark behind it.
   @Test(arguments: [
-    ("a  10.0.0.1:7946  8080  alive", "\"a  10.0.0.1:7946  8080  alive\""), ("", "\"\""), ("a\"  b", "\"a\\\"  b\""),
-    ("größe-1", "größe-1"), ("a\u{3164}\u{3164}b", #""a\u{3164}\u{3164}b""#),
+    ("a  10.0.0.1:7946  8080  alive", "\"a  10.0.0.1:7946  8080  alive\""),
+    ("", "\"\""),
+    ("a\"  b", "\"a\\\"  b\""),
+    ("größe-1", "größe-1"),
+    ("a\u{3164}\u{3164}b", #""a\u{3164}\u{3164}b""#),
     ("a\"\u{FE0F}  x", #""a\"\u{FE0F}  x""#),
   ])
   func `a name cannot forge a column of the table of members`(name: String, shown: String) {
     var sample = Sample()
-    sample.members = [Sample.member(name, 2), Sample.member("b", 3)]
+    sample.members = [Sample.member(name, host: 2), Sample.member("b", host: 3)]
+
     let lines = Array(text(of: sample).split(separator: "\n").dropFirst())
+
     #expect(lines[1].hasPrefix("\(shown)  "))
-    // Two spaces after the widest name, which may be the heading, the address begins in each line.
-    let width = max(4, shown.count) + 2
+    // In each line, the address begins two spaces after the widest name or the heading.
+    let width = max("NAME".count, shown.count) + 2
     #expect(lines[0].dropFirst(width).hasPrefix("ADDRESS"))
     #expect(lines[1].dropFirst(width).hasPrefix("10.0.0.2:7946"))
     #expect(lines[2].dropFirst(width).hasPrefix("10.0.0.3:7946"))

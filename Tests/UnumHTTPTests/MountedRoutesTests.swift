@@ -1,4 +1,4 @@
-// The routes in somebody else's router. `Tests/System` has their responses, as the program serves them.
+// The routes, mounted in an application's own router. `Tests/System` tests them as the program serves them.
 
 import HTTPTypes
 import Hummingbird
@@ -20,11 +20,20 @@ extension HTTPField.Name {
   fileprivate static let unumSignature = Self("Unum-Signature")!
 }
 
+extension TestClientProtocol {
+  fileprivate func get(_ uri: String) async throws -> TestResponse { try await execute(uri: uri, method: .get) }
+  fileprivate func post(_ uri: String) async throws -> TestResponse { try await execute(uri: uri, method: .post) }
+}
+
+extension TestResponse {
+  fileprivate var text: String { String(buffer: body) }
+}
+
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct MountedRoutesTests {
   private let token = String(repeating: "w", count: 24)
 
   /// Runs an application that has a node, its routes under `/unum`, and a route of its own.
-  private func run(
+  private func withApplication(
     keys: ClusterKeys? = nil, _ configuration: UnumRoutes.Configuration = .init(),
     only: Set<Route> = Set(Route.allCases),
     _ test: @Sendable (any TestClientProtocol, UnumNode) async throws -> Void
@@ -43,105 +52,146 @@ extension HTTPField.Name {
   }
 
   @Test func `the routes work under a prefix, beside the application's own`() async throws {
-    try await run(only: [.get, .set, .trace]) { client, _ in
-      let written = try await client.execute(uri: "/unum/set/5", method: .post)
-      #expect(String(buffer: written.body) == "5" && written.headers[.eTag] == #""1.5""#)
-      #expect(written.headers[.unumState] == "ready" && written.headers[.unumCluster] == "unum")
-      #expect(String(buffer: try await client.execute(uri: "/hello", method: .get).body) == "hello 5")
-      #expect(try await client.execute(uri: "/unum/get?sen=1.5", method: .get).status == .badRequest)
-      #expect(try await client.execute(uri: "/unum/metrics", method: .get).status == .notFound, "it was left out")
-      #expect(
-        try await client.execute(uri: "/unum/trace", method: .get).status == .forbidden,
-        "the client's address is unknown")
+    try await withApplication(only: [.get, .set, .trace]) { client, _ in
+      let written = try await client.post("/unum/set/5")
+
+      #expect(written.text == "5")
+      #expect(written.headers[.eTag] == #""1.5""#)
+      #expect(written.headers[.unumState] == "ready")
+      #expect(written.headers[.unumCluster] == "unum")
+      #expect(try await client.get("/hello").text == "hello 5")
+      #expect(try await client.get("/unum/get?sen=1.5").status == .badRequest, "a misspelt parameter")
+      #expect(try await client.get("/unum/metrics").status == .notFound, "it was left out")
+      #expect(try await client.get("/unum/trace").status == .forbidden, "the client's address is unknown")
     }
   }
 
-  @Test func `flags name their stream under the prefix, and the history knows the application's writes`() async throws {
-    try await run { client, node in
-      let flags = try await client.execute(uri: "/unum/ofrep/v1/evaluate/flags", method: .post)
-      #expect(String(buffer: flags.body).contains(#""requestUri":"/unum/watch?flags""#))
-      let description = try await client.execute(uri: "/unum/openapi.json", method: .get)
-      #expect(String(buffer: description.body).contains(#""servers": [{ "url": "/unum","#))
+  @Test func `the flags and the OpenAPI description include the prefix in their links`() async throws {
+    try await withApplication { client, _ in
+      let flags = try await client.post("/unum/ofrep/v1/evaluate/flags")
+      #expect(flags.text.contains(#""requestUri":"/unum/watch?flags""#))
+
+      let description = try await client.get("/unum/openapi.json")
+      #expect(description.text.contains(#""servers": [{ "url": "/unum","#))
+    }
+  }
+
+  @Test func `the history tells the application's writes from a client's`() async throws {
+    try await withApplication { client, node in
       try await node.set(7)
-      _ = try await client.execute(uri: "/unum/set/8", method: .post)
-      let history = String(buffer: try await client.execute(uri: "/unum/history", method: .get).body)
+      _ = try await client.post("/unum/set/8")
+
+      let history = try await client.get("/unum/history").text
       #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by a client/))
     }
   }
 
-  @Test func `a status does not wait for its round once the server ends the waits`() async throws {
-    try await run { _, node in
-      let (routes, client) = (UnumRoutes(node: node), Client(address: nil))
+  @Test func `a status request is refused once the server has ended its client's waits`() async throws {
+    try await withApplication { _, node in
+      let routes = UnumRoutes(node: node)
+      let client = Client(address: nil)
       let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/status")
-      for code in [200, 503] {
-        let response = await routes.response(to: head, for: .status, argumentCount: 0, body: ByteBuffer(), from: client)
-        #expect(response.status.code == code)
-        client.endAllWaits()
-      }
+
+      let before = await routes.response(to: head, for: .status, argumentCount: 0, body: ByteBuffer(), from: client)
+      client.endAllWaits()
+      let after = await routes.response(to: head, for: .status, argumentCount: 0, body: ByteBuffer(), from: client)
+
+      #expect(before.status.code == 200)
+      #expect(after.status.code == 503)
     }
   }
 
   @Test func `a long poll ends with a write inside the application`() async throws {
-    try await run { client, node in
-      async let poll = client.execute(uri: "/unum/get?after=0.42&wait=300s", method: .get)
+    try await withApplication { client, node in
+      async let poll = client.get("/unum/get?after=0.42&wait=300s")
       try await eventually("the poll waits") {
-        let metrics = try await client.execute(uri: "/unum/metrics", method: .get)
-        return String(buffer: metrics.body).contains("\nunum_http_watchers 1\n")
+        let metrics = try await client.get("/unum/metrics")
+        return metrics.text.contains("\nunum_http_watchers 1\n")
       }
+
       try await node.set(7)
-      #expect(String(buffer: try await poll.body) == "7")
+
+      #expect(try await poll.text == "7")
     }
   }
 
-  /// The status of a notify to a node with these keys and rules.
-  private func status(_ keys: ClusterKeys?, _ rules: UnumRoutes.Configuration, _ fields: HTTPFields, is expected: Int)
-    async throws
-  {
-    try await run(keys: keys, rules) { client, node in
-      let response = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
-      #expect(response.status.code == expected && (node.current!.value == -5) == (expected == 200), "\(fields)")
+  private enum NotifyOutcome { case accepted, refused }
+
+  /// Sends a notify to a new node with these keys and this access, and checks the response and the node's value.
+  private func expectNotify(
+    _ outcome: NotifyOutcome, keys: ClusterKeys?, access: UnumRoutes.Configuration = .init(), headers: HTTPFields = [:],
+    sourceLocation: SourceLocation = #_sourceLocation
+  ) async throws {
+    try await withApplication(keys: keys, access) { client, node in
+      let response = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: headers)
+      switch outcome {
+      case .accepted:
+        #expect(response.status == .ok, sourceLocation: sourceLocation)
+        #expect(node.current?.value == -5, sourceLocation: sourceLocation)
+      case .refused:
+        #expect(response.status == .unauthorized, sourceLocation: sourceLocation)
+        #expect(node.current == .initial, sourceLocation: sourceLocation)
+      }
     }
   }
 
-  @Test func `mounted routes take an encrypted notify without a token, and respond with the status alone`() async throws
-  {
+  @Test func `an encrypted notify needs no token, and its response reveals no state`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
-    let body = try #require(NotifyKeys(keys.ring, cluster: "unum").encrypt((stamp, .unknown, "n2")))
-    try await run(keys: keys, .init(tokens: try AccessTokens(text: "write \(token)"))) { client, node in
+    let notifyKeys = NotifyKeys(keys.ring, cluster: "unum")
+    let body = try #require(notifyKeys.encrypt((stamp: stamp, lineage: .unknown, notifier: "n2")))
+    let access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
+
+    try await withApplication(keys: keys, access) { client, node in
       let response = try await client.execute(
         uri: "/unum/notify", method: .post, headers: [.contentType: NotifyBody.mediaType], body: ByteBuffer(bytes: body)
       )
-      #expect(response.status == .ok && response.headers[.unumState] == nil)
+      #expect(response.status == .ok)
+      #expect(response.headers[.unumState] == nil)
       #expect(node.current == stamp)
     }
   }
 
-  @Test func `a node with a key takes notifies from members, and from those with a token`() async throws {
-    let key = ClusterKeys.generate()
-    let keys = try ClusterKeys(text: key)
-    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(
-      of: Stamp(generation: 7, value: -5), .unknown, by: "n1")
-    let tokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
-    for rules in [UnumRoutes.Configuration(), tokens] {
-      try await status(keys, rules, [:], is: 401)
-      try await status(keys, rules, [.unumSignature: signature], is: 200)
-      try await status(keys, rules, [.unumSignature: String(signature.reversed())], is: 401)
+  @Test func `a node with a key accepts a notify only with a signature or a token`() async throws {
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
+    let stamp = Stamp(generation: 7, value: -5)
+    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: stamp, .unknown, by: "n1")
+    let wrongSignature = String(signature.reversed())
+    let withTokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
+
+    for access in [UnumRoutes.Configuration(), withTokens] {
+      try await expectNotify(.refused, keys: keys, access: access)
+      try await expectNotify(.accepted, keys: keys, access: access, headers: [.unumSignature: signature])
+      try await expectNotify(.refused, keys: keys, access: access, headers: [.unumSignature: wrongSignature])
     }
-    try await status(keys, tokens, [.authorization: "Bearer \(token)"], is: 200)
-    try await status(nil, tokens, [.unumSignature: signature], is: 401)
-    var open = UnumRoutes.Configuration()
-    open.opensNotify = true
-    try await status(keys, open, [:], is: 200)
-    try await status(try ClusterKeys(text: key, mode: .prefer), UnumRoutes.Configuration(), [:], is: 200)
+    try await expectNotify(.accepted, keys: keys, access: withTokens, headers: [.authorization: "Bearer \(token)"])
+    try await expectNotify(.refused, keys: nil, access: withTokens, headers: [.unumSignature: signature])
   }
 
-  @Test(arguments: [[.get, .watch], [.get, .set, .notify]] as [Set<Route>], [false, true])
-  func `routes that let anybody write get a warning`(routes: Set<Route>, hasTokens: Bool) throws {
+  @Test func `an unsigned notify is accepted if the route is open or encryption is optional`() async throws {
+    let key = ClusterKeys.generate()
+    var open = UnumRoutes.Configuration()
+    open.opensNotify = true
+
+    try await expectNotify(.accepted, keys: ClusterKeys(text: key), access: open)
+    try await expectNotify(.accepted, keys: ClusterKeys(text: key, mode: .prefer))
+  }
+
+  @Test(arguments: [
+    (routes: [Route.get, .watch], hasTokens: false, warningCount: 0),
+    (routes: [.get, .watch], hasTokens: true, warningCount: 0),
+    (routes: [.get, .set, .notify], hasTokens: false, warningCount: 1),
+    (routes: [.get, .set, .notify], hasTokens: true, warningCount: 0),
+  ])
+  func `routes that let anybody write get a warning`(routes: [Route], hasTokens: Bool, warningCount: Int) throws {
     let log = Log()
+    let node = UnumNode(logger: log.logger)
     let tokens = hasTokens ? try AccessTokens(text: "write \(token)") : nil
-    UnumRoutes(node: UnumNode(logger: log.logger), configuration: .init(tokens: tokens)).add(to: Router(), only: routes)
+
+    UnumRoutes(node: node, configuration: .init(tokens: tokens)).add(to: Router(), only: Set(routes))
+
     let warning = "warning Anyone who can reach /notify or /set can replace the value"
-    #expect(log.all.map { $0.hasPrefix(warning) } == (routes.contains(.set) && !hasTokens ? [true] : []))
+    #expect(log.all.count == warningCount)
+    #expect(log.all.allSatisfy { $0.hasPrefix(warning) })
   }
 }

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumHTTP
 
 struct RouteErrorTests {
-  @Test func `an interrupted write begins with its outcome, and its advice needs no voters`() {
+  @Test func `the error of an interrupted write begins with its outcome, and does not advise If-Match`() {
     let detail = RouteError.interrupted(by: .stopped).detail
     #expect(detail.hasPrefix("Outcome unknown: this node is stopping."))
     #expect(!detail.contains("If-Match"))

@@ -1,4 +1,4 @@
-// What an application hears of a configuration of routes that cannot work.
+// The warnings about a configuration of the routes that cannot work.
 
 import TestHelpers
 import Testing
@@ -6,12 +6,14 @@ import Unum
 import UnumHTTP
 
 struct RoutesConfigurationTests {
-  @Test func `a host or an origin that can match no request is warned of`() {
+  @Test func `a host or an origin that can match no request causes a warning`() {
     let log = Log()
     var configuration = UnumRoutes.Configuration()
     configuration.allowedHosts = ["unum.example", "unum.example:80"]
     configuration.allowedOrigins = ["https://shop.example", "shop.example"]
+
     _ = UnumRoutes(node: UnumNode(configuration: .init(), logger: log.logger), configuration: configuration)
+
     #expect(log.all.count == 2)
     #expect(log.contains("allowedHosts: unum.example:80"))
     #expect(log.contains("allowedOrigins: shop.example"))

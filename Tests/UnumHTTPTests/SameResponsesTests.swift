@@ -1,5 +1,5 @@
-// A request has one way through the routes. So its response depends neither on the server that has read it, nor on
-// fields that no route reads.
+// All requests take the same code path through the routes. So a response depends neither on which server has read the
+// request, nor on header fields that no route reads.
 
 import Foundation
 import Hummingbird
@@ -16,59 +16,113 @@ import UnumText
 @testable import UnumHTTP
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct SameResponsesTests {
-  private typealias Row = (status: Int, line: String, fields: [String], body: String)
+  /// A request, and the status that it must get.
+  private struct Row {
+    let line: String
+    let fields: [String]
+    let body: String
+    let status: Int
+
+    init(_ line: String, _ fields: [String] = [], body: String = "", status: Int) {
+      self.line = line
+      self.fields = fields
+      self.body = body
+      self.status = status
+    }
+  }
 
   private static let token = String(repeating: "w", count: 24)
-  private static let writer = "Authorization: Bearer \(token)"
+  private static let authorization = "Authorization: Bearer \(token)"
   private static let json = "Accept: application/json"
   private static let flags = "POST /ofrep/v1/evaluate/flags"
   private static let user = #"{"context":{"targetingKey":"user-1234"}}"#
 
-  /// In this order, because the writes count.
+  /// The order matters, because later rows depend on the stamps that earlier rows write.
   private static let rows: [Row] = [
-    (200, "GET /get", [], ""), (200, "GET //get/?_=1", [json], ""), (200, "HEAD /get?format=json", [], ""),
-    (401, "GET /set/5", [], ""), (401, "GET /set/5", ["Authorization: Bearer wrong", json], ""),
-    (200, "GET /set/5", [writer], ""), (200, "PUT /set/%2B6", [writer, json], ""),
-    (200, "POST /set", [writer], " 50\n"),
-    (400, "POST /set", [writer], ""), (400, "POST /set/1/2", [writer, json], ""), (405, "GET /set", [writer], ""),
-    (405, "HEAD /set/5", [writer], ""), (405, "DELETE /get", [json], ""), (200, "OPTIONS /set/5", [], ""),
-    (400, "POST /add/1", [writer], ""), (400, "POST /set/1", [writer, #"If-Match: "3.50""#], ""),
-    (304, "GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "3.50""#], ""),
-    (204, "GET /get?after=3.50&wait=1ms", [], ""), (200, "GET /get?after=1.5&wait=1s", [], ""),
-    (503, "GET /get?seen=9.7", [], ""), (503, "POST /set/1?seen=9.7", [writer], ""), (400, "GET /get?seen=x", [], ""),
-    (400, "GET /get?sen=1.5", [], ""), (400, "GET /get?seen=1.5&seen=1.5", [], ""),
-    (409, "GET /get?cluster=an+other", [json], ""), (200, "GET /get?cluster=%75num", [], ""),
-    (200, "POST /notify/50/20?notifier=a%20b", [writer], ""), (400, "POST /notify/1", [writer], ""),
-    (200, "POST /set/50?wait=1", [writer], ""), (403, "GET /set/1", [writer, "Sec-Fetch-Site: cross-site"], ""),
-    (200, "GET /get", ["Origin: https://shop.example"], ""),
-    (200, "OPTIONS /get", ["Origin: https://shop.example", "Access-Control-Request-Headers: a, b"], ""),
-    (200, "\(flags)/rollout", [], user), (400, "\(flags)/rollout", [], ""), (400, "\(flags)/rollout", [], "{"),
-    (200, "\(flags)/bit-1", [], "{"), (404, "\(flags)/bit-64", [], ""), (200, flags, [], user), (200, flags, [], "{}"),
-    (200, "GET /livez", [json], ""), (200, "GET /readyz", [], ""), (200, "GET /", [], ""),
-    (401, "GET /history", [], ""),
+    Row("GET /get", status: 200),
+    Row("GET //get/?_=1", [json], status: 200),
+    Row("HEAD /get?format=json", status: 200),
+
+    // Writes, and their methods.
+    Row("GET /set/5", status: 401),
+    Row("GET /set/5", ["Authorization: Bearer wrong", json], status: 401),
+    Row("GET /set/5", [authorization], status: 200),
+    Row("PUT /set/%2B6", [authorization, json], status: 200),
+    Row("POST /set", [authorization], body: " 50\n", status: 200),
+    Row("POST /set", [authorization], status: 400),
+    Row("POST /set/1/2", [authorization, json], status: 400),
+    Row("GET /set", [authorization], status: 405),
+    Row("HEAD /set/5", [authorization], status: 405),
+    Row("DELETE /get", [json], status: 405),
+    Row("OPTIONS /set/5", status: 200),
+    Row("POST /add/1", [authorization], status: 400),
+    Row("POST /set/1", [authorization, #"If-Match: "3.50""#], status: 400),
+
+    // Conditions and query parameters. The stamp is now 3.50.
+    Row("GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "3.50""#], status: 304),
+    Row("GET /get?after=3.50&wait=1ms", status: 204),
+    Row("GET /get?after=1.5&wait=1s", status: 200),
+    Row("GET /get?seen=9.7", status: 503),
+    Row("POST /set/1?seen=9.7", [authorization], status: 503),
+    Row("GET /get?seen=x", status: 400),
+    Row("GET /get?sen=1.5", status: 400),
+    Row("GET /get?seen=1.5&seen=1.5", status: 400),
+    Row("GET /get?cluster=an+other", [json], status: 409),
+    Row("GET /get?cluster=%75num", status: 200),
+    Row("POST /notify/50/20?notifier=a%20b", [authorization], status: 200),
+    Row("POST /notify/1", [authorization], status: 400),
+    Row("POST /set/50?wait=1", [authorization], status: 200),
+    Row("GET /set/1", [authorization, "Sec-Fetch-Site: cross-site"], status: 403),
+
+    // Cross-origin requests.
+    Row("GET /get", ["Origin: https://shop.example"], status: 200),
+    Row("OPTIONS /get", ["Origin: https://shop.example", "Access-Control-Request-Headers: a, b"], status: 200),
+
+    // Feature flags.
+    Row("\(flags)/rollout", body: user, status: 200),
+    Row("\(flags)/rollout", status: 400),
+    Row("\(flags)/rollout", body: "{", status: 400),
+    Row("\(flags)/bit-1", body: "{", status: 200),
+    Row("\(flags)/bit-64", status: 404),
+    Row(flags, body: user, status: 200),
+    Row(flags, body: "{}", status: 200),
+
+    Row("GET /livez", [json], status: 200),
+    Row("GET /readyz", status: 200),
+    Row("GET /", status: 200),
+    Row("GET /history", status: 401),
   ]
 
-  private static let form = [writer, "Content-Type: application/x-www-form-urlencoded"]
-  private static let multipart = [writer, "Content-Type: multipart/form-data; boundary=b"]
-  private static let text = [writer, "Content-Type: text/plain"]
+  private static let form = [authorization, "Content-Type: application/x-www-form-urlencoded"]
+  private static let multipart = [authorization, "Content-Type: multipart/form-data; boundary=b"]
+  private static let text = [authorization, "Content-Type: text/plain"]
 
-  /// Forms with a field that belongs in the query, and bodies that only resemble them.
-  private static let bodies: [Row] = [
-    (400, "POST /set/5", form, "force&for=30m"), (400, "POST /set/5", form, "why=a b&force"),
-    (400, "POST /set/5", form, "%66orce\r\n"), (400, "POST /set/bit-3/on", form, "cluster=other"),
-    (400, "POST /set/5", form, #"{"a":1}&for=30m"#), (400, "POST /set/5", text, "a=1&wait=all"),
-    (400, "POST /notify/1/99", form, "for=1h&then=0"), (400, "GET /get", form, "linearizable"),
-    (400, flags, form, "cluster=other"), (400, "POST /set/5", multipart, parts(#"name="a""#, #"name="force""#)),
-    (400, "POST /set/5", multipart, parts("NAME=for")), (400, "POST /set/5", text, "for=30m&why=shop closed"),
-    (400, "POST /set/5", form, #"{"a":1}&for="30m""#), (200, "POST /set/5", text, "for the night"),
-    (200, "POST /set/5", multipart, parts(#"filename="force"; name="a""#)),
-    (200, "POST /set/5", form, "forced=1&text=force&a=%26for%3D1"),
-    (200, "POST /set/5", form, #" {"cluster":"a","link":"http://a/?b&cluster=c&for=1"}"# + "\n"),
-    (200, "POST /set/5", text, "See http://a/?b&cluster=c"),
+  /// A form is refused if it has a field that belongs in the query. Bodies that only resemble such a form are accepted.
+  private static let formRows: [Row] = [
+    Row("POST /set/5", form, body: "force&for=30m", status: 400),
+    Row("POST /set/5", form, body: "why=a b&force", status: 400),
+    Row("POST /set/5", form, body: "%66orce\r\n", status: 400),
+    Row("POST /set/bit-3/on", form, body: "cluster=other", status: 400),
+    Row("POST /set/5", form, body: #"{"a":1}&for=30m"#, status: 400),
+    Row("POST /set/5", text, body: "a=1&wait=all", status: 400),
+    Row("POST /notify/1/99", form, body: "for=1h&then=0", status: 400),
+    Row("GET /get", form, body: "linearizable", status: 400),
+    Row(flags, form, body: "cluster=other", status: 400),
+    Row("POST /set/5", multipart, body: multipartBody(#"name="a""#, #"name="force""#), status: 400),
+    Row("POST /set/5", multipart, body: multipartBody("NAME=for"), status: 400),
+    Row("POST /set/5", text, body: "for=30m&why=shop closed", status: 400),
+    Row("POST /set/5", form, body: #"{"a":1}&for="30m""#, status: 400),
+    Row("POST /set/5", text, body: "for the night", status: 200),
+    Row("POST /set/5", multipart, body: multipartBody(#"filename="force"; name="a""#), status: 200),
+    Row("POST /set/5", form, body: "forced=1&text=force&a=%26for%3D1", status: 200),
+    Row("POST /set/5", form, body: #" {"cluster":"a","link":"http://a/?b&cluster=c&for=1"}"# + "\n", status: 200),
+    Row("POST /set/5", text, body: "See http://a/?b&cluster=c", status: 200),
   ]
 
-  private static func parts(_ names: String...) -> String {
-    names.map { "--b\r\nContent-Disposition: form-data; \($0)\r\n\r\na&for=1\r\n" }.joined() + "--b--\r\n"
+  /// A body with one part for each of these `Content-Disposition` parameters.
+  private static func multipartBody(_ parameters: String...) -> String {
+    let parts = parameters.map { "--b\r\nContent-Disposition: form-data; \($0)\r\n\r\na&for=1\r\n" }
+    return parts.joined() + "--b--\r\n"
   }
 
   private let node: UnumNode
@@ -83,54 +137,66 @@ import UnumText
     access.disconnectDetectionDelay = .unreached
   }
 
-  /// All responses, without their dates and with their fields in order.
-  private func responses(atPort port: Int, adding unknown: [String] = []) async throws -> [String] {
+  /// Sends all rows and checks their statuses. Returns the responses as text, with sorted fields and without dates.
+  private func responses(atPort port: Int, adding extraFields: [String] = []) async throws -> [String] {
     var responses: [String] = []
-    for row in Self.rows + Self.bodies {
-      let response = try await RawResponse(to: row.line, unknown + row.fields + unknown, body: row.body, atPort: port)
+    for row in Self.rows + Self.formRows {
+      let response = try await RawResponse(
+        to: row.line, extraFields + row.fields + extraFields, body: row.body, atPort: port)
       #expect(response.status == row.status, "\(row): \(response)")
       let lines = response.head.components(separatedBy: "\r\n").filter { !$0.hasPrefix("Date: ") }
       responses.append("\(row.line): \(lines.sorted()) \(response.body)")
     }
     let tooLong = try await RawResponse(
-      to: "POST /set/1", unknown, body: String(repeating: " ", count: 4097), atPort: port)
-    #expect(tooLong.has(413, "the limit is 4096 bytes"))
+      to: "POST /set/1", extraFields, body: String(repeating: " ", count: 4097), atPort: port)
+    tooLong.expect(status: 413, containing: "the limit is 4096 bytes")
     return responses
   }
 
-  private func responsesOfServer(of node: UnumNode, adding unknown: [String] = []) async throws -> [String] {
+  private func responsesOfServer(of node: UnumNode, adding extraFields: [String] = []) async throws -> [String] {
     let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0", routes: access))
     let running = Task { try await server.run() }
     defer { running.cancel() }
     try await node.waitUntilReady()
-    return try await responses(atPort: Int(try #require(server.address).port), adding: unknown)
+    let address = try #require(server.address)
+    return try await responses(atPort: Int(address.port), adding: extraFields)
   }
 
   @Test func `the server and the mounted routes give the same responses`() async throws {
     let router = Router()
     UnumRoutes(node: otherNode, configuration: access).add(to: router)
-    let port = NIOLockedValueBox<Int?>(nil)
+    let boundPort = NIOLockedValueBox<Int?>(nil)
     let application = Application(
       router: router, configuration: .init(address: .hostname("127.0.0.1", port: 0)), services: [otherNode],
-      onServerRunning: { channel in port.withLockedValue { $0 = channel.localAddress?.port } }, logger: Log().logger)
+      onServerRunning: { channel in boundPort.withLockedValue { $0 = channel.localAddress?.port } },
+      logger: Log().logger)
     let running = Task { try await application.run() }
     defer { running.cancel() }
     try await otherNode.waitUntilReady()
-    let mounted = try await responses(atPort: waitFor("the server listens") { port.withLockedValue { $0 } })
-    let stream = try await RawResponse(to: "HEAD /watch", [], body: "", atPort: #require(port.withLockedValue { $0 }))
+    let port = try await waitFor("the server listens") { boundPort.withLockedValue { $0 } }
+
+    let fromMountedRoutes = try await responses(atPort: port)
+    let fromServer = try await responsesOfServer(of: node)
+
+    for (expected, actual) in zip(fromServer, fromMountedRoutes) { #expect(actual == expected) }
+
+    // HEAD of a stream is checked for the mounted routes only.
+    let stream = try await RawResponse(to: "HEAD /watch", [], atPort: port)
     #expect(stream.status == 204)
     #expect(stream.body.isEmpty)
     #expect(!stream.head.contains("Content-Length"))
-    for (own, other) in zip(try await responsesOfServer(of: node), mounted) { #expect(own == other) }
   }
 
   @Test func `fields that no route reads change no response`() async throws {
-    let unknown = [
+    let extraFields = [
       "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "X-Request-Id: 5f0c7f0e", "Cookie: a=b",
       "Accept-Encoding: gzip", "Acceptance: application/json", "X-Origin: http://a", "Hosts: b", "If-Matches: *",
     ]
-    let changed = try await responsesOfServer(of: otherNode, adding: unknown)
-    for (plain, other) in zip(try await responsesOfServer(of: node), changed) { #expect(plain == other) }
+
+    let withExtraFields = try await responsesOfServer(of: otherNode, adding: extraFields)
+    let plain = try await responsesOfServer(of: node)
+
+    for (expected, actual) in zip(plain, withExtraFields) { #expect(actual == expected) }
   }
 
   @Test(arguments: [Stamp.initial, Stamp(generation: .max, value: .min)])
@@ -138,19 +204,24 @@ import UnumText
     #expect(RouteResponse(stamp, .json).body == JSON.text(stamp) + "\n")
   }
 
-  @Test func `a prepared response is made again for another stamp, state or kind, and only then`() {
+  @Test func `a prepared response is rebuilt only for another stamp, state or format`() {
     let prepared = PreparedResponses()
-    var made = 0
-    func ask(_ format: ResponseFormat, _ generation: UInt64, _ state: Readiness) -> String {
-      prepared.response(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
-        made += 1
-        return RouteResponse("\(made)")
-      }.body
+    var buildCount = 0
+    func body(_ format: ResponseFormat, generation: UInt64, state: Readiness = .ready) -> String {
+      let stamp = Stamp(generation: generation, value: 5)
+      let response = prepared.response(.value(isJSON: format == .json), at: stamp, in: state) {
+        buildCount += 1
+        return RouteResponse("build \(buildCount)")
+      }
+      return response.body
     }
-    let bodies = [
-      ask(.text, 1, .ready), ask(.json, 1, .ready), ask(.text, 1, .ready), ask(.text, 2, .ready),
-      ask(.json, 2, .ready), ask(.json, 2, .alone), ask(.text, 2, .alone),
-    ]
-    #expect(bodies == ["1", "2", "1", "3", "4", "5", "6"])
+
+    #expect(body(.text, generation: 1) == "build 1")
+    #expect(body(.json, generation: 1) == "build 2")
+    #expect(body(.text, generation: 1) == "build 1")
+    #expect(body(.text, generation: 2) == "build 3")
+    #expect(body(.json, generation: 2) == "build 4")
+    #expect(body(.json, generation: 2, state: .alone) == "build 5")
+    #expect(body(.text, generation: 2, state: .alone) == "build 6")
   }
 }

@@ -1,4 +1,4 @@
-// A made-up state of a node, for tests of what is written about it.
+// A made-up state of a node, for the tests of the status, the member list and the metrics.
 
 @testable import UnumCore
 
@@ -7,13 +7,12 @@ struct Sample {
   var isReady = true
   var members: [Member] = []
   var overwrittenWrites: UInt64 = 0
-  var unknownWrites: UInt64 = 0
 
   func status() -> StatusSnapshot {
     StatusSnapshot(
       stamp: stamp, state: NodeState(), members: members,
       convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7,
-      overwrittenWrites: overwrittenWrites, unknownWrites: unknownWrites, clocksAhead: 0, retractions: 0,
+      overwrittenWrites: overwrittenWrites, unknownWrites: 0, clocksAhead: 0, retractions: 0,
       localHealth: 2, counters: Counters())
   }
 
@@ -22,13 +21,13 @@ struct Sample {
       cluster: "demo", size: nil, stamp: stamp, timeLeft: nil, members: members, own: [], voters: [], proposer: nil)
     report.node.sets = 7
     report.node.overwrittenWrites = overwrittenWrites
-    report.node.unknownWrites = unknownWrites
     return report
   }
 
-  static func member(_ name: String, _ last: UInt32, status: MemberStatus = .alive, isSelf: Bool = false) -> Member {
+  /// A member at 10.0.0.`host`.
+  static func member(_ name: String, host: UInt32, status: MemberStatus = .alive, isSelf: Bool = false) -> Member {
     Member(
-      name: name, address: Address(ipv4: 0x0A00_0000 + last, port: 7946), httpPort: 8080, status: status,
+      name: name, address: Address(ipv4: 0x0A00_0000 + host, port: 7946), httpPort: 8080, status: status,
       incarnation: 1_795_219_200_000_000, stamp: Stamp(generation: 3, value: -5), lastHeard: .milliseconds(250),
       roundTrip: .microseconds(1204), convergence: isSelf ? nil : .current, isSelf: isSelf, version: "0.1.0")
   }

@@ -1,4 +1,4 @@
-// What only an application can do with a certificate. Handshakes and renewals are for `Tests/System`.
+// The library's API for certificates. `Tests/System` tests handshakes and renewals.
 
 import Foundation
 import TestHelpers
@@ -8,11 +8,12 @@ import UnumHTTP
 
 private let openssl = "/usr/bin/openssl"
 
-@Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: openssl), "needs openssl"))
+@Suite(.ownThreads, .enabled(if: FileManager.default.isExecutableFile(atPath: openssl), "needs openssl"))
 struct ServerCertificateTests {
   private func certificateForTenDays() throws -> ServerCertificate {
     let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=test -days 10"
-    let (process, output) = (Process(), Pipe())
+    let process = Process()
+    let output = Pipe()
     process.executableURL = URL(fileURLWithPath: openssl)
     process.arguments = arguments.components(separatedBy: " ")
     process.standardOutput = output
@@ -23,7 +24,11 @@ struct ServerCertificateTests {
   }
 
   @Test func `the expiry is the end of the validity`() throws {
-    let days = try certificateForTenDays().expiry.timeIntervalSinceNow / 86_400
+    let certificate = try certificateForTenDays()
+    let secondsPerDay = 86_400.0
+
+    let days = certificate.expiry.timeIntervalSinceNow / secondsPerDay
+
     #expect(days.rounded() == 10)
   }
 

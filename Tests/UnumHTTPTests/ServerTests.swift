@@ -1,4 +1,4 @@
-// How a server starts, and how it shares out its places. `Tests/System` has what clients see of it.
+// How a server starts, and how it divides its slots among clients. `Tests/System` tests what clients see.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -12,7 +12,7 @@ import Unum
 @testable import UnumHTTP
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ServerTests {
-  private func server(
+  private func makeServer(
     at address: String = "127.0.0.1:0", log: Log = Log(),
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
@@ -24,7 +24,7 @@ import Unum
       eventLoopGroup: loops)
   }
 
-  private func running(_ server: UnumServer, _ test: () async throws -> Void) async throws {
+  private func whileRunning(_ server: UnumServer, _ test: () async throws -> Void) async throws {
     let running = Task { try await server.run() }
     try await server.node.waitUntilStarted()
     try await test()
@@ -42,8 +42,8 @@ import Unum
   }
 
   private func expectAdvertisedPort(ofServerAt address: String) async throws {
-    let server = server(at: address)
-    try await running(server) {
+    let server = makeServer(at: address)
+    try await whileRunning(server) {
       #expect(server.node.members.map(\.httpPort) == [server.address?.port])
       #expect(server.address?.port != 0)
     }
@@ -51,12 +51,15 @@ import Unum
 
   @Test func `a node with HTTP on loopback advertises no port`() async throws {
     let log = Log()
-    let server = server(log: log) { ($0.bind, $0.advertise) = (":0", "10.1.2.3") }
-    try await running(server) {
+    let server = makeServer(log: log) {
+      $0.bind = ":0"
+      $0.advertise = "10.1.2.3"
+    }
+
+    try await whileRunning(server) {
       #expect(server.node.members.map(\.httpPort) == [nil])
-      #expect(
-        log.contains("HTTP \(server.address?.description ?? "") (this machine only, so other nodes learn no HTTP port)")
-      )
+      let address = try #require(server.address)
+      #expect(log.contains("HTTP \(address) (this machine only, so other nodes learn no HTTP port)"))
     }
   }
 
@@ -64,77 +67,99 @@ import Unum
     var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
     configuration.secureAddress = "127.0.0.1:0"
     let node = UnumNode(configuration: .init(bind: "127.0.0.1:0"), logger: Log().logger)
+
     let error = await #expect(throws: StartError.self) {
       try await UnumServer(node: node, configuration: configuration).run()
     }
+
     #expect(error?.settings == [.secureAddress])
   }
 
   @Test func `a port in use is named, and the node never joins`() async throws {
-    let first = server()
-    try await running(first) {
-      let (log, address) = (Log(), try #require(first.address))
-      let second = server(at: "\(address)", log: log)
-      let error = await #expect(throws: StartError.self) { try await second.run() }
-      #expect(
-        error?.cause == .portInUse && error?.settings == [.address] && error?.problem.contains("\(address)") == true)
-      await #expect(throws: try #require(error)) { try await second.node.waitUntilReady() }
+    let first = makeServer()
+    try await whileRunning(first) {
+      let log = Log()
+      let address = try #require(first.address)
+      let second = makeServer(at: "\(address)", log: log)
+
+      let error = try await #require(throws: StartError.self) { try await second.run() }
+
+      #expect(error.cause == .portInUse)
+      #expect(error.settings == [.address])
+      #expect(error.problem.contains("\(address)"))
+      await #expect(throws: error) { try await second.node.waitUntilReady() }
       #expect(log.all == [])
     }
   }
 
-  @Test func `a server whose loop hangs gives no sign of life`() async throws {
+  @Test func `a liveness check does not return while the server's loop is blocked`() async throws {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    let server = server(on: loops)
-    try await running(server) {
-      let isFree = NIOLockedValueBox(false)
-      let end = await loops.block()
-      async let wasFree = { () async throws -> Bool in
+    let server = makeServer(on: loops)
+    try await whileRunning(server) {
+      let isUnblocked = NIOLockedValueBox(false)
+      let unblock = await loops.block()
+
+      @Sendable func checkReturnsAfterUnblocking() async throws -> Bool {
         try await server.checkLiveness()
-        return isFree.withLockedValue { $0 }
-      }()
-      // Time enough for a check that does not need the hanging loop.
+        return isUnblocked.withLockedValue { $0 }
+      }
+      async let returnedAfterUnblocking = checkReturnsAfterUnblocking()
+      // Give the check enough time to return, in case it bypasses the blocked loop.
       for _ in 0..<1000 { try await server.node.checkLiveness() }
-      isFree.withLockedValue { $0 = true }
-      end.signal()
-      #expect(try await wasFree)
+      isUnblocked.withLockedValue { $0 = true }
+      unblock.signal()
+
+      #expect(try await returnedAfterUnblocking)
     }
   }
 
   @Test(arguments: [20, 64, 100, 300, 1024, 2000, 4096, 1 << 20])
   func `all connections together leave files for the node`(files: Int) {
+    let reservedForNode = 32
+    let minimumForServer = 2
+    let available = max(files - reservedForNode, minimumForServer)
+
     let limits = HTTPLimits(openFiles: files, watchers: 2048, share: nil)
+
     #expect(limits.connections >= 1)
     #expect(limits.share >= 1)
     #expect(limits.watchers <= 2048)
-    #expect(limits.connections + limits.spare + limits.watchers <= max(files - 32, 2))
+    #expect(limits.connections + limits.spare + limits.watchers <= available)
   }
 
-  @Test func `a writer that has closed its sending side keeps waiting, but is the first to make way`() throws {
+  @Test func `a writer that has closed its sending side keeps waiting, but is evicted first`() throws {
     let watchers = WatcherRegistry(of: .writes, limit: 2, share: 2)
     let clients = [Client(address: nil), Client(address: nil)]
     let slots = try clients.map { try watchers.takeSlot(for: $0) }
-    let ended = NIOLockedValueBox([Int]())
+    let evicted = Collected<Int>()
     for (index, slot) in slots.enumerated() {
-      slot.cancellation.whenCancelled { ended.withLockedValue { $0.append(index) } }
+      slot.cancellation.whenCancelled { evicted.add(index) }
     }
+
+    // The server does this when a client closes its sending side.
     clients[1].watchCancellation.cancel()
-    #expect(ended.withLockedValue { $0 } == [])
+    #expect(evicted.all == [])
+
     let newcomer = try watchers.takeSlot(for: Client(address: nil))
-    #expect(ended.withLockedValue { $0 } == [1])
+    #expect(evicted.all == [1])
     #expect(throws: RouteError.self) { try watchers.takeSlot(for: Client(address: nil)) }
     withExtendedLifetime((slots, newcomer)) {}
   }
 
-  @Test func `an IPv6 network counts as one machine, whose oldest watcher makes way for another's`() throws {
+  @Test func `an IPv6 network counts as one client, and loses its oldest slot to another network`() throws {
     let watchers = WatcherRegistry(of: .watchers, limit: 3, share: 1)
-    let greedy = try (1...3).map { try watchers.takeSlot(for: Client(address: Address(high: 1, low: $0, port: 1))) }
-    let dismissed = NIOLockedValueBox([Int]())
-    for (index, slot) in greedy.enumerated() {
-      slot.cancellation.whenCancelled { dismissed.withLockedValue { $0.append(index) } }
+    func client(network: UInt64, host: UInt64) -> Client { Client(address: Address(high: network, low: host, port: 1)) }
+    let slots = try (1...3).map { try watchers.takeSlot(for: client(network: 1, host: $0)) }
+    let evicted = Collected<Int>()
+    for (index, slot) in slots.enumerated() {
+      slot.cancellation.whenCancelled { evicted.add(index) }
     }
-    #expect(throws: RouteError.self) { try watchers.takeSlot(for: Client(address: Address(high: 1, low: 9, port: 1))) }
-    let other = try watchers.takeSlot(for: Client(address: Address(high: 2, low: 1, port: 1)))
-    withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && watchers.count == 3) }
+
+    #expect(throws: RouteError.self) { try watchers.takeSlot(for: client(network: 1, host: 9)) }
+    let newcomer = try watchers.takeSlot(for: client(network: 2, host: 1))
+
+    #expect(evicted.all == [0])
+    #expect(watchers.count == 3)
+    withExtendedLifetime((slots, newcomer)) {}
   }
 }
