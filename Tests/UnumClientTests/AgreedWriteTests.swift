@@ -1,4 +1,4 @@
-// What the client asks of a cluster with voters, and above all that it never sends a write twice on a guess.
+// The client's requests to a cluster with voters. Above all, a write that may have been applied is never sent again.
 
 import TestHelpers
 import Testing
@@ -18,35 +18,48 @@ import UnumClient
 
   @Test func `a write is a POST, and has its condition as an ETag`() async throws {
     let node = try await FakeNode(.value(5))
-    #expect(try await client(node.address).add(-2).stamp == Stamp(generation: 1, value: 5))
+
+    let sum = try await client(node.address).add(-2)
     try await client(node.address).add(2, ifCurrent: Self.stamp)
     try await client(node.address).set(7, ifCurrent: Self.stamp)
-    #expect(node.requests.map { $0.prefix { $0 != "H" } } == ["POST /add/-2 ", "POST /add/2 ", "POST /set/7 "])
-    #expect(node.requests.map { $0.contains("If-Match: \"3.-5\"\r\n") } == [false, true, true])
+
+    #expect(sum.stamp == Stamp(generation: 1, value: 5))
+    #expect(node.requests.allSatisfy { $0.hasPrefix("POST ") })
+    #expect(node.targets == ["/add/-2", "/add/2", "/set/7"])
+    let hasCondition = node.requests.map { $0.contains("If-Match: \"3.-5\"\r\n") }
+    #expect(hasCondition == [false, true, true])
   }
 
   @Test func `a timeout goes to the node`() async throws {
     let node = try await FakeNode(.value(5))
+
     try await client(node.address).add(2, timeout: .seconds(100))
     try await client(node.address).set(7, timeout: .milliseconds(1500))
     _ = try await client(node.address).readLinearizable(timeout: .seconds(3))
+
     let targets = ["/add/2?timeout=100000ms", "/set/7?timeout=1500ms", "/get?linearizable=&timeout=3000ms"]
-    #expect(node.requests.map { String($0.split(separator: " ")[1]) } == targets)
+    #expect(node.targets == targets)
   }
 
   @Test(arguments: [
-    FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .notANode(503),
+    FakeNode.Reply.problem(504, "unknown"),
+    .problem(500, "internal"),
+    .close(""),
+    .notANode(503),
     .notANode(412),
-    .node(200, "6"), .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
+    .node(200, "6"),
+    .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
   ])
   func `a write that may have been applied is sent once`(reply: FakeNode.Reply) async throws {
     let first = try await FakeNode(reply)
     let second = try await FakeNode(.value(5))
-    for (index, write) in writes(of: try client(first.address, second.address)).enumerated() {
+    let client = try client(first.address, second.address)
+
+    for (index, write) in writes(of: client).enumerated() {
       let error = await #expect(throws: StoreError.self) { try await write() }
       #expect(error?.code == .unknown)
-      #expect(first.writes == index + 1)
-      #expect(second.writes == 0)
+      #expect(first.writeCount == index + 1)
+      #expect(second.writeCount == 0)
     }
   }
 
@@ -54,8 +67,12 @@ import UnumClient
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
     let first = try await FakeNode(.problem(503, reason))
     let second = try await FakeNode(.value(5))
-    #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).stamp.value == 5)
-    #expect([first, second].map(\.writes) == [1, 1])
+
+    let result = try await client(first.address, second.address).add(1, ifCurrent: Self.stamp)
+
+    #expect(result.stamp.value == 5)
+    #expect(first.writeCount == 1)
+    #expect(second.writeCount == 1)
     #expect(second.requests.last?.contains("If-Match: ") == true)
   }
 
@@ -64,6 +81,7 @@ import UnumClient
     let first = try await FakeNode(.problem(status, reason, fields: "ETag: \"9.7\"\r\n"))
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
+
     for write in writes(of: client) {
       let error = await #expect(throws: StoreError.self) { try await write() }
       #expect(error?.code.rawValue == reason)
@@ -74,21 +92,30 @@ import UnumClient
     #expect(second.requests.isEmpty)
   }
 
-  @Test func `a linearizable read goes on to a node that has a majority, and is never a plain one`() async throws {
+  @Test func `a linearizable read fails over to a node with a majority, and stays linearizable`() async throws {
     let first = try await FakeNode(.problem(503, "no_majority"))
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
-    #expect(try await client.readLinearizable().value == 5 && client.lastSeen?.value == 5)
-    #expect((first.requests + second.requests).map { $0.contains("linearizable=") } == [true, true])
+
+    #expect(try await client.readLinearizable().value == 5)
+    #expect(client.lastSeen?.value == 5)
+    let requests = first.requests + second.requests
+    #expect(requests.count == 2)
+    #expect(requests.allSatisfy { $0.contains("linearizable=") })
   }
 
   @Test(arguments: [("no_majority", StoreError.Code.noMajority), ("overloaded", .unavailable)])
-  func `the error has the code that all responses share`(reason: String, code: StoreError.Code) async throws {
+  func `the error has the nodes' code if they all agree, and else is unavailable`(reason: String, code: StoreError.Code)
+    async throws
+  {
     let first = try await FakeNode(.problem(503, "no_majority"))
     let second = try await FakeNode(.problem(503, reason))
-    let client = try client(first.address, FakeNode.nobody, second.address)
+    let client = try client(first.address, FakeNode.unusedAddress, second.address)
+
     let error = await #expect(throws: StoreError.self) { try await client.add(1) }
+
     #expect(error?.code == code)
-    #expect([first, second].map(\.writes) == [1, 1])
+    #expect(first.writeCount == 1)
+    #expect(second.writeCount == 1)
   }
 }

@@ -1,4 +1,4 @@
-// What becomes of a client's connections when its authorities are replaced.
+// What happens to a client's connections when its certificate authorities are replaced.
 
 import AsyncHTTPClient
 import NIOCore
@@ -27,9 +27,11 @@ import UnumClient
       $0.http.connectionPool.idleTimeout = TimeAmount(Duration.unreached)
     }
     #expect(try await client.read().value == 5)
+
     try client.replaceAuthorities(with: certificate)
+
     #expect(try await client.read().value == 5)
-    for await _ in node.closings { break }
+    await node.waitForClosedConnections(1)
     #expect(try await client.read().value == 5)
     #expect(node.requests.count == 3)
   }

@@ -1,4 +1,4 @@
-// What the client believes, and where it sends a write, among servers that fail in every way.
+// Which responses the client accepts, and where it sends a write, among nodes that fail in every way.
 
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -10,22 +10,29 @@ import UnumClient
 import UnumText
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ClusterClientTests {
-  private static let cut = FakeNode.Reply.close(
+  private static let truncated = FakeNode.Reply.close(
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 
   @Test(arguments: [
-    (cut, "ended before the answer was complete"), (.notANode(502), "status 502 from a proxy or another server"),
-    (.notANode(200), "status 200 from a proxy"), (.value(42, state: "unready"), "not ready"),
-    (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
-    (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
+    (truncated, "ended before the answer was complete"),
+    (.notANode(502), "status 502 from a proxy or another server"),
+    (.notANode(200), "status 200 from a proxy"),
+    (.value(42, state: "unready"), "not ready"),
+    (.node(200, "123"), "not the JSON"),
+    (.problem(503, "behind"), "Because of behind."),
+    (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"),
+    (.close(""), "ended before"),
   ])
-  func `a read believes only a complete response of a ready node`(reply: FakeNode.Reply, words: String) async throws {
+  func `a read accepts only a complete response of a ready node`(reply: FakeNode.Reply, reason: String) async throws {
     let bad = try await FakeNode(reply)
     let good = try await FakeNode(.value(5))
+
     #expect(try await client(bad.address, good.address).read().value == 5)
-    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody, bad.address).read() }
+
+    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.unusedAddress, bad.address).read() }
     let text = try #require(error).description
-    #expect(text.contains("nobody listens at \(FakeNode.nobody). \(bad.address)") && text.contains(words), "\(text)")
+    #expect(text.contains("nobody listens at \(FakeNode.unusedAddress). \(bad.address)"), "\(text)")
+    #expect(text.contains(reason), "\(text)")
     #expect(bad.requests.count == 2)
     #expect(good.requests.count == 1)
   }
@@ -40,30 +47,39 @@ import UnumText
     let address = Address(ipv4: 0x0A00_0002, port: 7946)
     let first = try await node(listing: Member(name: "n2", address: address, status: .dead))
     let stray = try await node(listing: Member(name: "n2", address: address, isSelf: true))
+
     let status = try await client(first.address, stray.address).status()
+
     #expect(status.problems.contains { $0.contains("is not an active member") })
   }
 
   @Test(arguments: [
-    cut, .close(""), .notANode(502), .notANode(503), .notANode(200), .problem(504, "unknown"),
+    truncated, .close(""), .notANode(502), .notANode(503), .notANode(200), .problem(504, "unknown"),
   ])
-  func `a write that may have been taken goes to no other node`(reply: FakeNode.Reply) async throws {
+  func `a write that may have been applied goes to no other node`(reply: FakeNode.Reply) async throws {
     let first = try await FakeNode(reply)
     let second = try await FakeNode(.value(5))
+
     let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
+
     #expect(error?.code == .unknown)
     #expect(first.requests.last?.hasPrefix("POST /set/5?cluster=") == true)
-    #expect(first.writes == 1)
-    #expect(second.writes == 0)
+    #expect(first.writeCount == 1)
+    #expect(second.writeCount == 0)
   }
 
-  @Test func `a write that certainly was not taken goes to the next node`() async throws {
-    let proxy = try await FakeNode { _ in .notANode(502) }
-    let full = try await FakeNode(.problem(503, "overloaded"))
+  @Test func `a write that certainly was not applied goes to the next node`() async throws {
+    let proxy = try await FakeNode(always: .notANode(502))
+    let overloaded = try await FakeNode(.problem(503, "overloaded"))
     let good = try await FakeNode(.value(5))
-    #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).stamp.value == 5)
-    #expect([proxy, full, good].map(\.writes) == [0, 1, 1])
-    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody).set(5) }
+
+    let written = try await client(FakeNode.unusedAddress, proxy.address, overloaded.address, good.address).set(5)
+    #expect(written.stamp.value == 5)
+    #expect(proxy.writeCount == 0)
+    #expect(overloaded.writeCount == 1)
+    #expect(good.writeCount == 1)
+
+    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.unusedAddress).set(5) }
     #expect(error?.code == .unavailable)
   }
 
@@ -71,73 +87,99 @@ import UnumText
   func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
     let first = try await FakeNode(.problem(status, reason))
     let second = try await FakeNode(.value(5))
+
     #expect(try await client(first.address, second.address).read().value == 5)
-    #expect(try await client(first.address, second.address).set(5).stamp.value == 5)
+    let written = try await client(first.address, second.address).set(5)
+    #expect(written.stamp.value == 5)
   }
 
   @Test func `the address that responded last is asked first`() async throws {
     let bad = try await FakeNode(.notANode(502))
     let good = try await FakeNode(.value(5))
     let client = try client(bad.address, good.address)
+
     for _ in 1...3 { _ = try await client.read() }
+
     #expect(bad.requests.count == 1)
     #expect(good.requests.count == 3)
   }
 
   @Test func `a node that is not ready gets a write only if no other takes it`() async throws {
-    let starting = try await FakeNode { $0.contains("/readyz") ? .node(503, "", state: "unready") : .value(5) }
+    let starting = try await FakeNode(.value(5), readyz: .node(503, "", state: "unready"))
     let good = try await FakeNode(.value(5))
+
     try await client(starting.address, good.address).set(5)
-    #expect([starting, good].map(\.writes) == [0, 1])
-    try await client(starting.address, FakeNode.nobody).set(5)
-    #expect(starting.writes == 1)
+    #expect(starting.writeCount == 0)
+    #expect(good.writeCount == 1)
+
+    try await client(starting.address, FakeNode.unusedAddress).set(5)
+    #expect(starting.writeCount == 1)
   }
 
-  @Test func `a node that is cut off is used only if there is no other, and then with a warning`() async throws {
-    let alone = try await FakeNode { _ in .value(9, generation: 9, state: "alone") }
+  @Test func `a node that is cut off is not used while a connected one responds`() async throws {
+    let alone = try await FakeNode(always: .value(9, generation: 9, state: "alone"))
     let good = try await FakeNode(.value(5))
     let log = Log()
     let reader = try client(alone.address, good.address, log: log)
-    #expect(try await reader.read().value == 5 && reader.lastSeen?.value == 5)
-    #expect(try await client(alone.address, good.address, log: log).set(5).stamp.value == 5)
-    #expect(try await client(alone.address, good.address, log: log).members(as: .text).contains("5"))
-    #expect(alone.writes == 0)
-    #expect(log.all == [])
 
-    let unready = try await FakeNode { _ in .value(42, state: "unready") }
-    let last = try client(unready.address, alone.address, FakeNode.nobody, log: log)
-    #expect(try await last.read().value == 9)
-    #expect(try await last.set(9).stamp.value == 9 && unready.writes == 0)
-    #expect(log.all.map { $0.hasPrefix("warning \(alone.address) is cut off") } == [true])
+    #expect(try await reader.read().value == 5)
+    #expect(reader.lastSeen?.value == 5)
+    let written = try await client(alone.address, good.address, log: log).set(5)
+    #expect(written.stamp.value == 5)
+    #expect(try await client(alone.address, good.address, log: log).members(as: .text).contains("5"))
+    #expect(alone.writeCount == 0)
+    #expect(log.all == [])
+  }
+
+  @Test func `a node that is cut off is used with a warning if no connected one responds`() async throws {
+    let alone = try await FakeNode(always: .value(9, generation: 9, state: "alone"))
+    let log = Log()
+    let unready = try await FakeNode(always: .value(42, state: "unready"))
+    let client = try client(unready.address, alone.address, FakeNode.unusedAddress, log: log)
+
+    #expect(try await client.read().value == 9)
+    let written = try await client.set(9)
+    #expect(written.stamp.value == 9)
+    #expect(unready.writeCount == 0)
+    #expect(log.all.count == 1)
+    #expect(log.all.allSatisfy { $0.hasPrefix("warning \(alone.address) is cut off") })
   }
 
   @Test func `an unready node's value is the last resort, and only for a caller that allows it`() async throws {
-    let (unready, log) = (try await FakeNode(.value(7, state: "unready")), Log())
+    let unready = try await FakeNode(.value(7, state: "unready"))
+    let log = Log()
     let alone = try await FakeNode(.value(9, state: "alone"))
     #expect(try await client(unready.address, alone.address).readAllowingUnready().stamp.value == 9)
-    let reader = try client(FakeNode.nobody, unready.address, log: log) { $0.tuning.readinessTimeout = .zero }
+
+    let reader = try client(FakeNode.unusedAddress, unready.address, log: log) { $0.tuning.readinessTimeout = .zero }
     await #expect(throws: StoreError.self) { try await reader.read() }
     #expect(try await reader.readAllowingUnready().stamp.value == 7)
-    #expect(log.all.map { $0.contains("\(unready.address) is not ready") } == [true])
+    #expect(log.all.count == 1)
+    #expect(log.all.allSatisfy { $0.contains("\(unready.address) is not ready") })
   }
 
   @Test func `a node that is starting is asked again until it is ready`() async throws {
-    let (requests, log) = (Collected<String>(), Log())
+    let requests = Collected<String>()
+    let log = Log()
     let starting = try await FakeNode { request in
       requests.add(request)
       return requests.all.count < 3 ? .value(7, state: "unready") : .value(8)
     }
     let reader = try client(starting.address, log: log) { $0.tuning.readinessTimeout = .unreached }
+
     #expect(try await reader.readAllowingUnready().stamp.value == 8)
     #expect(log.all == [])
   }
 
-  @Test func `each outage is logged once, whether a read or a write meets it`() async throws {
-    let (state, log) = (NIOLockedValueBox("alone"), Log())
+  @Test func `each period with only a cut-off node is logged once, by a read or by a write`() async throws {
+    let state = NIOLockedValueBox("alone")
+    let log = Log()
     let node = try await FakeNode { _ in .value(9, state: state.withLockedValue { $0 }) }
     let client = try client(node.address, log: log)
+
     for _ in 1...3 { _ = try await client.read() }
     #expect(log.all.count == 1)
+
     state.withLockedValue { $0 = "ready" }
     _ = try await client.read()
     state.withLockedValue { $0 = "alone" }
@@ -145,43 +187,52 @@ import UnumText
     #expect(log.all.count == 2)
   }
 
-  @Test func `a node that is cut off gets no write that a good one has refused for now`() async throws {
-    let alone = try await FakeNode { _ in .value(9, state: "alone") }
-    let full = try await FakeNode(.problem(503, "overloaded"))
-    await #expect(throws: StoreError.self) { try await client(alone.address, full.address).set(5) }
-    #expect([alone, full].map(\.writes) == [0, 1])
+  @Test func `a node that is cut off gets no write while a connected one is only overloaded`() async throws {
+    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let overloaded = try await FakeNode(.problem(503, "overloaded"))
+
+    await #expect(throws: StoreError.self) { try await client(alone.address, overloaded.address).set(5) }
+    #expect(alone.writeCount == 0)
+    #expect(overloaded.writeCount == 1)
   }
 
   @Test func `a node that is cut off cannot refuse a read that a good one serves`() async throws {
     let alone = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "alone"))
     let good = try await FakeNode(.value(5))
+
     #expect(try await client(alone.address, good.address).read().value == 5)
-    let error = await #expect(throws: StoreError.self) { try await client(alone.address, FakeNode.nobody).read() }
+
+    let error = await #expect(throws: StoreError.self) {
+      try await client(alone.address, FakeNode.unusedAddress).read()
+    }
     #expect(error?.code == .refused)
   }
 
   @Test func `a node with a degraded disk gets a write only if no other connected node takes it`() async throws {
-    let degraded = try await FakeNode {
-      $0.contains("/readyz") ? .node(200, "{}", fields: "Unum-Disk: degraded\r\n") : .value(5)
-    }
+    let degraded = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Disk: degraded\r\n"))
     let good = try await FakeNode(.value(5))
     let writer = try client(degraded.address, good.address)
     // The read makes the degraded node the preferred one.
     _ = try await writer.read()
     try await writer.set(5)
-    #expect([degraded, good].map(\.writes) == [0, 1])
+    #expect(degraded.writeCount == 0)
+    #expect(good.writeCount == 1)
 
-    let alone = try await FakeNode { _ in .value(9, state: "alone") }
-    let full = try await FakeNode(.problem(503, "overloaded"))
-    try await client(alone.address, degraded.address, full.address).set(5)
-    #expect([alone, degraded, full].map(\.writes) == [0, 1, 1])
+    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let overloaded = try await FakeNode(.problem(503, "overloaded"))
+    try await client(alone.address, degraded.address, overloaded.address).set(5)
+    #expect(alone.writeCount == 0)
+    #expect(degraded.writeCount == 1)
+    #expect(overloaded.writeCount == 1)
   }
 
   @Test func `a node that drains gets a write like any other`() async throws {
-    let draining = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
+    let draining = try await FakeNode(.value(5), readyz: .problem(503, "not_ready"))
     let other = try await FakeNode(.value(5))
+
     try await client(draining.address, other.address).set(5)
-    #expect(draining.writes == 1)
+
+    #expect(draining.writeCount == 1)
     #expect(other.requests.isEmpty)
   }
 
@@ -190,9 +241,11 @@ import UnumText
     async throws
   {
     let good = try await FakeNode(.value(5))
-    let client = try client(good.address, FakeNode.nobody) { $0.tuning.stateLifetime = stateLifetime }
+    let client = try client(good.address, FakeNode.unusedAddress) { $0.tuning.stateLifetime = stateLifetime }
+
     for _ in 1...3 { try await client.set(5) }
-    #expect(good.writes == 3)
+
+    #expect(good.writeCount == 3)
     #expect(good.requests.count == 3 + probes)
   }
 
@@ -202,19 +255,25 @@ import UnumText
       $0.tuning.watchTimeout = .milliseconds(1)
       $0.tuning.traceTimeout = .milliseconds(2)
     }
+
     let watchError = await #expect(throws: StoreError.self) { try await client.firstWatched() }
     #expect(watchError?.failures.first?.cause == .silence(.milliseconds(1)))
+
     let traceError = await #expect(throws: StoreError.self) { _ = try await client.trace() }
     #expect(traceError?.failures.first?.cause == .silence(.milliseconds(2)))
     withExtendedLifetime(hung) {}
   }
 
-  @Test func `one node's recent response spares no other node its probe`() async throws {
-    let full = try await FakeNode(.problem(503, "overloaded"))
-    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+  @Test func `a write probes each node that it fails over to`() async throws {
+    let overloaded = try await FakeNode(.problem(503, "overloaded"))
+    let alone = try await FakeNode(always: .value(9, state: "alone"))
     let good = try await FakeNode(.value(5))
-    try await client(full.address, alone.address, good.address).set(5)
-    #expect([full, alone, good].map(\.writes) == [1, 0, 1])
+
+    try await client(overloaded.address, alone.address, good.address).set(5)
+
+    #expect(overloaded.writeCount == 1)
+    #expect(alone.writeCount == 0)
+    #expect(good.writeCount == 1)
   }
 
   @Test func `the first call after an outage succeeds, however many have failed`() async throws {
@@ -223,44 +282,48 @@ import UnumText
     let client = try client("\(host):\(port)")
     for _ in 1...30 {
       let error = await #expect(throws: StoreError.self) { try await client.read() }
-      // With retries, it would be silence.
+      // If the HTTP client retried the connection, the error would be a timeout instead.
       try #require(error?.description.contains("nobody listens") == true)
     }
+
     let node = try await FakeNode(host: host, port: port) { _ in .value(5) }
-    #expect(try await client.read().value == 5 && node.requests.count == 1)
+    #expect(try await client.read().value == 5)
+    #expect(node.requests.count == 1)
   }
 
   @Test func `a cancelled read closes its connection`() async throws {
-    let (arrivals, arrived) = AsyncStream.makeStream(of: Void.self)
-    let hung = try await FakeNode { _ in
-      arrived.yield()
-      return .hold("")
-    }
+    let hung = try await FakeNode(always: .hold(""))
     let client = try client(hung.address)
     let reading = Task { try await client.read() }
-    for await _ in arrivals.prefix(1) {}
+    try await eventually("the request arrives") { !hung.requests.isEmpty }
+
     reading.cancel()
+
     await #expect(throws: (any Error).self) { try await reading.value }
-    for await _ in hung.closings.prefix(1) {}
+    await hung.waitForClosedConnections(1)
     withExtendedLifetime(client) {}
   }
 
   @Test func `a hung node gets no write if there is another address`() async throws {
-    let hung = try await FakeNode { _ in .hold("") }
+    let hung = try await FakeNode(always: .hold(""))
+
     let error = await #expect(throws: StoreError.self) {
-      try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).set(5)
+      try await client(hung.address, FakeNode.unusedAddress, timeout: .milliseconds(300)).set(5)
     }
+
     #expect(error?.code == .unavailable)
     #expect(error?.failures.first?.cause == .silence(.milliseconds(300)))
-    #expect(hung.writes == 0)
+    #expect(hung.writeCount == 0)
   }
 
   @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
     let target = try await FakeNode(.value(5))
     let proxy = try await FakeNode(.notANode(status, fields: "Location: http://\(target.address)/set/5\r\n"))
+
     await #expect(throws: StoreError.self) { try await client(proxy.address).set(5) }
     await #expect(throws: StoreError.self) { try await client(proxy.address).read() }
-    // A redirected request would be there before this one.
+
+    // A redirected request would have reached the target before this one.
     _ = try await client(target.address).read()
     #expect(target.requests.count == 1)
     #expect(proxy.requests.count == 2)
@@ -269,9 +332,11 @@ import UnumText
   @Test(arguments: [(504, "too_few_copies"), (409, "overwritten")])
   func `an unconfirmed write has its receipt, and counts as seen`(status: Int, reason: String) async throws {
     let receipt = #","generation":3,"value":5,"copies":1,"wanted":2,"of":2,"on_disk":0,"waited_ms":1,"behind":[]"#
-    let node = try await FakeNode(.problem(status, reason, more: receipt, fields: "ETag: W/\"3.5\"\r\n"))
+    let node = try await FakeNode(.problem(status, reason, extraJSON: receipt, fields: "ETag: W/\"3.5\"\r\n"))
     let client = try client(node.address)
+
     let error = await #expect(throws: StoreError.self) { try await client.set(5, waitFor: .count(2)) }
+
     #expect(error?.code.rawValue == reason)
     #expect(error?.code.wasWritten == true)
     #expect(error?.receipt?.copies == 1)
@@ -279,33 +344,41 @@ import UnumText
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
-  @Test func `a sum is sent without force, which a node would refuse`() async throws {
+  @Test func `an addition is sent without force, which a node would refuse`() async throws {
     let node = try await FakeNode(.value(5))
     _ = try await client(node.address).write(Write(.add(1), isForced: true))
     #expect(node.requests.last?.hasPrefix("POST /add/1 ") == true, "\(node.requests)")
   }
 
-  @Test func `a request has the prefix, the token, and the cluster and the stamp seen`() async throws {
+  @Test func `a request has the path prefix, the token, the cluster and the last seen stamp`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try client("http://\(node.address)/unum/", token: "secret")
     _ = try await client.read()
     #expect(client.cluster == FakeNode.cluster)
+
     try await client.set(-6)
-    #expect(node.requests.last?.hasPrefix("POST /unum/set/-6?cluster=a%20%26%2B&seen=1.5 ") == true, "\(node.requests)")
+    let request = try #require(node.requests.last)
+    #expect(request.hasPrefix("POST /unum/set/-6?cluster=\(FakeNode.encodedCluster)&seen=1.5 "))
     #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })
   }
 
   @Test(arguments: [401, 403], ["ready", "alone"])
-  func `a refused token goes to the next node, with one warning`(status: Int, state: String) async throws {
+  func `a request whose token is refused goes to the next node, with one warning`(status: Int, state: String)
+    async throws
+  {
     let first = try await FakeNode(.problem(status, "token_needed"))
-    let second = try await FakeNode { _ in .value(5, state: state) }
-    let (readLog, writeLog) = (Log(), Log())
+    let second = try await FakeNode(always: .value(5, state: state))
+    let readLog = Log()
+    let writeLog = Log()
     let reader = try client(first.address, second.address, log: readLog)
     let writer = try client(first.address, second.address, log: writeLog)
+
     for _ in 1...2 {
       #expect(try await reader.read().value == 5)
-      #expect(try await writer.set(5).stamp.value == 5)
+      let written = try await writer.set(5)
+      #expect(written.stamp.value == 5)
     }
+
     for log in [readLog, writeLog] {
       let warnings = log.all.filter { $0.contains("\(first.address) refused") }
       #expect(warnings.count == 1)
@@ -315,15 +388,19 @@ import UnumText
   @Test func `a token counts as refused only if every node that responds refuses it`() async throws {
     let first = try await FakeNode(.problem(401, "token_needed"))
     let second = try await FakeNode(.problem(401, "token_needed"))
-    let refused = try client(first.address, FakeNode.nobody, second.address)
-    for call in [{ try await refused.read() }, { try await refused.set(5).stamp }] as [() async throws -> Stamp] {
-      let error = await #expect(throws: StoreError.self) { try await call() }
+    let refused = try client(first.address, FakeNode.unusedAddress, second.address)
+
+    let readError = await #expect(throws: StoreError.self) { try await refused.read() }
+    let writeError = await #expect(throws: StoreError.self) { try await refused.set(5) }
+
+    for error in [readError, writeError] {
       #expect(error?.code == .refused)
-      #expect(error?.failures.map(\.address) == [FakeNode.nobody, first.address, second.address])
-      #expect(error?.description.contains("nobody listens at \(FakeNode.nobody)") == true)
+      #expect(error?.failures.map(\.address) == [FakeNode.unusedAddress, first.address, second.address])
+      #expect(error?.description.contains("nobody listens at \(FakeNode.unusedAddress)") == true)
     }
-    let full = try await FakeNode(.problem(503, "overloaded"))
-    let error = await #expect(throws: StoreError.self) { try await client(full.address, first.address).set(5) }
+
+    let overloaded = try await FakeNode(.problem(503, "overloaded"))
+    let error = await #expect(throws: StoreError.self) { try await client(overloaded.address, first.address).set(5) }
     #expect(error?.code == .unavailable)
   }
 
@@ -334,9 +411,12 @@ import UnumText
   }
 
   @Test func `addresses are hosts, ports and URLs`() throws {
-    #expect(
-      try client("a", "a:1", "::1", "[::1]:2", "https://a/b").addresses
-        == ["a:8080", "a:1", "[::1]:8080", "[::1]:2", "https://a/b"])
+    let client = try client("a", "a:1", "::1", "[::1]:2", "https://a/b")
+
+    #expect(client.addresses == ["a:8080", "a:1", "[::1]:8080", "[::1]:2", "https://a/b"])
+  }
+
+  @Test func `a malformed address or token is refused`() {
     for text in ["", "a b", "a:0", "a:70000", "a:b", "ftp://a", "http://me:secret@a", "http://a?b", "--flag"] {
       #expect(throws: StoreError.self, "\(text)") { try client(text) }
     }
@@ -344,52 +424,63 @@ import UnumText
   }
 
   @Test func `a hung node is not asked for a trace if there is another address`() async throws {
-    let hung = try await FakeNode { _ in .hold("") }
+    let hung = try await FakeNode(always: .hold(""))
     await #expect(throws: StoreError.self) {
-      _ = try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).trace()
+      _ = try await client(hung.address, FakeNode.unusedAddress, timeout: .milliseconds(300)).trace()
     }
     #expect(!hung.requests.contains { $0.contains("/trace") })
   }
 
-  @Test func `a cut trace is an error after its lines`() async throws {
+  @Test func `a truncated trace yields its lines, and then throws`() async throws {
     let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
-    let node = try await FakeNode(.close(head + "4\r\na\nb\n\r\n"))
+    let chunk = "4\r\na\nb\n\r\n"
+    let node = try await FakeNode(.close(head + chunk))
     var lines: [String] = []
+
     await #expect(throws: NodeError.self) {
-      for try await line in try await client(node.address).trace(about: "n 1") { lines.append(line) }
+      let trace = try await client(node.address).trace(about: "n 1")
+      for try await line in trace { lines.append(line) }
     }
+
     #expect(lines == ["a", "b"])
     #expect(node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
   }
 
   @Test func `a watch reconnects, sends no stamp, and closes its connection when the loop ends`() async throws {
-    let count = NIOLockedValueBox(0)
-    let node = try await FakeNode { _ in
-      let number = count.withLockedValue { count in
-        count += 1
-        return count
-      }
+    let requests = Collected<String>()
+    // Each stream has the next value. The first two streams end at once.
+    let node = try await FakeNode { request in
+      requests.add(request)
+      let number = requests.all.count
       let text = FakeNode.Reply.head() + ":\nevent: value\ndata: {\"generation\":\(number),\"value\":\(number)}\n\n"
       return number < 3 ? .close(text) : .hold(text)
     }
-    let client = try client(FakeNode.nobody, node.address)
+    let client = try client(FakeNode.unusedAddress, node.address)
+
     for try await stamp in client.watch() where stamp.value == 3 { break }
+
     #expect(client.lastSeen?.value == 3)
     #expect(!node.requests.contains { $0.contains("seen=") })
-    for await _ in node.closings.prefix(3) {}
+    await node.waitForClosedConnections(3)
   }
 
   @Test func `a node that is cut off gets a write if the connected one has no working disk`() async throws {
-    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let alone = try await FakeNode(always: .value(9, state: "alone"))
     let broken = try await FakeNode(.problem(503, "not_ready"))
+
     try await client(alone.address, broken.address).set(5)
-    #expect([alone, broken].map(\.writes) == [1, 1])
+
+    #expect(alone.writeCount == 1)
+    #expect(broken.writeCount == 1)
   }
 
-  @Test func `routes without readyz take a write, and are told apart by their state`() async throws {
-    let alone = try await FakeNode { $0.contains("/readyz") ? .notANode(404) : .value(9, state: "alone") }
-    let good = try await FakeNode { $0.contains("/readyz") ? .notANode(404) : .value(5) }
+  @Test func `a write prefers a connected node even if the nodes have no readyz route`() async throws {
+    let alone = try await FakeNode(.value(9, state: "alone"), readyz: .notANode(404))
+    let good = try await FakeNode(.value(5), readyz: .notANode(404))
+
     try await client(alone.address, good.address).set(5)
-    #expect([alone, good].map(\.writes) == [0, 1])
+
+    #expect(alone.writeCount == 0)
+    #expect(good.writeCount == 1)
   }
 }

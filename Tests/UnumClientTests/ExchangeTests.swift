@@ -10,34 +10,38 @@ import Testing
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ExchangeTests {
   /// The failure of a request to a node that never responds to the TLS handshake.
-  private func failure(of request: ClientRequest, within ours: Duration, ofHTTPClient: Duration) async throws
+  private func failure(of request: ClientRequest, timeout: Duration, httpClientTimeout: Duration) async throws
     -> NodeError?
   {
     let node = try await FakeNode(.hold(""))
     let endpoint = try Endpoint("https://\(node.address)")
     let pool = ConnectionPool(HTTPClient.Configuration(certificateVerification: .none), on: FakeNode.loop)
-    let client = pool.client(trusting: nil, connectTime: ofHTTPClient)
+    let client = pool.client(trusting: nil, connectTime: httpClientTimeout)
     defer { withExtendedLifetime(node) {} }
-    return await withCheckedContinuation { result in
+    return await withCheckedContinuation { continuation in
       let exchange = Exchange(
-        endpoint, request, connectTime: ours, timeout: ours, onPart: { _ in },
-        onEnd: { result.resume(returning: $0) })
+        endpoint, request, connectTime: timeout, timeout: timeout, onPart: { _ in },
+        onEnd: { continuation.resume(returning: $0) })
       _ = exchange.start(token: nil, with: client, on: FakeNode.loop.next())
     }
   }
 
-  /// The error always names our time. Outside of this test, the HTTP client's is the longer one.
+  /// The error always names the exchange's timeout. Outside of this test, the HTTP client's timeout is the longer one.
   @Test(arguments: [(Duration.milliseconds(1), Duration.unreached), (.unreached, .milliseconds(1))])
-  func `our timeout and the HTTP client's are both silence`(ours: Duration, ofHTTPClient: Duration) async throws {
-    let failure = try await failure(of: ClientRequest("get"), within: ours, ofHTTPClient: ofHTTPClient)
-    #expect(failure?.cause == .silence(ours))
+  func `both the exchange's and the HTTP client's timeout are reported as silence`(
+    timeout: Duration, httpClientTimeout: Duration
+  ) async throws {
+    let failure = try await failure(of: ClientRequest("get"), timeout: timeout, httpClientTimeout: httpClientTimeout)
+    #expect(failure?.cause == .silence(timeout))
     #expect(failure?.wasSent == false)
   }
 
-  @Test func `a handshake with its own time outlasts the request's timeout`() async throws {
+  @Test func `a handshake's own timeout overrides the request's`() async throws {
     var request = ClientRequest("watch")
     request.handshakeTime = .milliseconds(20)
-    let failure = try await failure(of: request, within: .milliseconds(1), ofHTTPClient: .unreached)
+
+    let failure = try await failure(of: request, timeout: .milliseconds(1), httpClientTimeout: .unreached)
+
     #expect(failure?.cause == .silence(.milliseconds(20)))
   }
 }

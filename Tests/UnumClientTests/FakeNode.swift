@@ -18,49 +18,63 @@ final class FakeNode: Sendable {
     /// Sends this, and then heartbeats.
     case stream(String)
 
-    static func node(_ status: Int = 200, _ body: String, state: String = "ready", fields: String = "") -> Reply {
-      .close(head(status, state: state, "\(fields)Content-Length: \(body.utf8.count)\r\n") + body)
+    /// A complete response with the header fields of a node.
+    static func node(_ status: Int, _ body: String, state: String = "ready", fields: String = "") -> Reply {
+      let length = "Content-Length: \(body.utf8.count)\r\n"
+      return .close(head(status, state: state, fields + length) + body)
     }
 
     static func value(_ value: Int, generation: Int = 1, state: String = "ready") -> Reply {
       .node(200, #"{"generation":\#(generation),"value":\#(value)}"#, state: state)
     }
 
-    static func problem(_ status: Int, _ reason: String, more: String = "", fields: String = "") -> Reply {
-      .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(more)}"#, fields: fields)
+    /// An error response. `extraJSON` is appended to the members of its JSON object.
+    static func problem(_ status: Int, _ reason: String, extraJSON: String = "", fields: String = "") -> Reply {
+      .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(extraJSON)}"#, fields: fields)
     }
 
+    /// A response without a node's header fields, as from a proxy. Its body looks like a value.
     static func notANode(_ status: Int, fields: String = "") -> Reply {
       .close("HTTP/1.1 \(status) X\r\n\(fields)Connection: close\r\n\r\n" + #"{"generation":9,"value":9}"#)
     }
 
     static func head(_ status: Int = 200, state: String = "ready", _ fields: String = "") -> String {
-      "HTTP/1.1 \(status) X\r\nUnum-State: \(state)\r\nUnum-Cluster: a%20%26%2B\r\nConnection: close\r\n\(fields)\r\n"
+      let nodeFields = "Unum-State: \(state)\r\nUnum-Cluster: \(encodedCluster)\r\n"
+      return "HTTP/1.1 \(status) X\r\n\(nodeFields)Connection: close\r\n\(fields)\r\n"
     }
   }
 
-  /// The name in each response.
+  /// The cluster's name in each response.
   static let cluster = "a &+"
+  static let encodedCluster = "a%20%26%2B"
   /// Nobody listens here.
-  static let nobody = try! TestNetwork.unusedAddress()
+  static let unusedAddress = try! TestNetwork.unusedAddress()
   /// The event loop of the fake nodes and the clients.
   static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
   let address: String
   /// Has an element for each request whose connection has ended. The client also opens connections that it never uses.
-  let closings: AsyncStream<Void>
+  private let closings: AsyncStream<Void>
   private let listener: any Channel
   private let received = NIOLockedValueBox([String]())
 
   /// The heads of all requests so far.
   var requests: [String] { received.withLockedValue { $0 } }
-  var writes: Int { requests.count { $0.contains("/set/") || $0.contains("/add/") } }
+  /// The path and query of each request so far.
+  var targets: [String] { requests.map { String($0.split(separator: " ")[1]) } }
+  var writeCount: Int { requests.count { $0.contains("/set/") || $0.contains("/add/") } }
 
   /// A node that gives this reply to everything but `/readyz`.
-  convenience init(_ reply: Reply) async throws {
-    try await self.init { $0.contains("/readyz") ? .node(200, "{}") : reply }
+  convenience init(_ reply: Reply, readyz: Reply = .node(200, "{}")) async throws {
+    try await self.init { $0.contains("/readyz") ? readyz : reply }
   }
 
+  /// A node that gives this reply to everything, including `/readyz`.
+  convenience init(always reply: Reply) async throws {
+    try await self.init { _ in reply }
+  }
+
+  /// A node that chooses each reply from the request's head.
   init(host: String = TestNetwork.randomHost(), port: UInt16 = 0, _ reply: @escaping @Sendable (String) -> Reply)
     async throws
   {
@@ -70,18 +84,23 @@ final class FakeNode: Sendable {
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { [received] channel in
         channel.eventLoop.makeCompletedFuture {
-          try channel.pipeline.syncOperations.addHandler(
-            Responder { request in
-              channel.closeFuture.whenComplete { _ in closed.yield() }
-              received.withLockedValue { $0.append(request) }
-              return reply(request)
-            })
+          let responder = Responder { request in
+            channel.closeFuture.whenComplete { _ in closed.yield() }
+            received.withLockedValue { $0.append(request) }
+            return reply(request)
+          }
+          try channel.pipeline.syncOperations.addHandler(responder)
         }
       }.bind(host: host, port: Int(port)).get()
-    address = "\(host):\(listener.localAddress?.port ?? 0)"
+    address = "\(host):\(listener.localAddress!.port!)"
   }
 
   deinit { listener.close(promise: nil) }
+
+  /// Waits until the connections of this many requests have ended.
+  func waitForClosedConnections(_ count: Int) async {
+    for await _ in closings.prefix(count) {}
+  }
 
   private final class Responder: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -108,7 +127,7 @@ final class FakeNode: Sendable {
   }
 }
 
-/// A client with no deadline that a test can meet, unless the test names one.
+/// A client that never times out, unless the test sets a timeout.
 func client(
   _ addresses: String..., token: String? = nil, timeout: Duration = .unreached, log: Log = Log(),
   change: (inout ClusterClient.Configuration) -> Void = { _ in }
@@ -117,7 +136,7 @@ func client(
   configuration.timeout = timeout
   configuration.tuning = ClientTuning(
     watchTimeout: .unreached, traceTimeout: .unreached, firstLookupTimeout: .unreached, stateLifetime: .unreached)
-  // This configuration would follow redirects.
+  // This configuration follows redirects, so the tests show that the client turns them off.
   configuration.http = .singletonConfiguration
   change(&configuration)
   return try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: log.logger)

@@ -1,44 +1,57 @@
-// Requests that go to several nodes side by side, and the choice of a cluster.
+// Hedged requests, which go to several nodes concurrently, and the choice of a cluster.
 
-import NIOConcurrencyHelpers
 import TestHelpers
 import Testing
 
 @testable import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct HedgingTests {
-  private static func other(_ reply: FakeNode.Reply) -> FakeNode.Reply {
+  private static func fromOtherCluster(_ reply: FakeNode.Reply) -> FakeNode.Reply {
     guard case .close(let text) = reply else { return reply }
-    return .close(text.replacing("a%20%26%2B", with: "other"))
+    return .close(text.replacing(FakeNode.encodedCluster, with: "other"))
   }
 
-  private func read(with client: ClusterClient, every interval: Duration = .milliseconds(20)) async throws -> Stamp {
-    try await client.hedge(every: interval) { node throws(StoreError) in
+  private func hedgedRead(with client: ClusterClient) async throws -> Stamp {
+    try await client.hedge(every: .milliseconds(20)) { node throws(StoreError) in
       try await node.readLinearizable()
-    } onFailure: { error, isFromAll in
-      if isFromAll, !error.code.isRetryable { throw error }
+    } onFailure: { error, haveAllFailed in
+      if haveAllFailed, !error.code.isRetryable { throw error }
     }
   }
 
-  @Test func `each node is asked in turn, a slow one again after the interval, and a failed one after a second`() throws
-  {
+  @Test func `a slow node is asked again after the interval, and a failed one after a second`() throws {
     let nodes = try ["a", "b"].map(Endpoint.init)
     var schedule = HedgeSchedule(interval: .seconds(10))
     let start = ContinuousClock.now
-    func next(at milliseconds: Int) -> String? {
+    func nextNode(atMillisecond milliseconds: Int) -> String? {
       schedule.beginAttempt(among: nodes, at: start + .milliseconds(milliseconds))?.name
     }
-    #expect([next(at: 0), next(at: 500), next(at: 9_999), next(at: 10_500)] == ["a:8080", "b:8080", nil, "a:8080"])
+
+    #expect(nextNode(atMillisecond: 0) == "a:8080")
+    #expect(nextNode(atMillisecond: 500) == "b:8080")
+    #expect(nextNode(atMillisecond: 9_999) == nil)
+    #expect(nextNode(atMillisecond: 10_500) == "a:8080")
+
+    // The first attempt at b fails, and the second stays open.
     schedule.record(StoreError(.timeout, ""), of: nodes[1])
-    #expect([next(at: 10_500), next(at: 12_000)] == ["b:8080", nil])
+    #expect(nextNode(atMillisecond: 10_500) == "b:8080")
+    #expect(nextNode(atMillisecond: 12_000) == nil)
+
+    // The second attempt fails too, so b is due one second after that attempt began.
     schedule.record(StoreError(.timeout, ""), of: nodes[1])
-    #expect([next(at: 11_499), next(at: 11_500)] == [nil, "b:8080"])
-    #expect(schedule.pause(among: nodes + nodes) == .milliseconds(500))
-    #expect(HedgeSchedule(interval: .milliseconds(100)).pause(among: nodes) == .milliseconds(50))
+    #expect(nextNode(atMillisecond: 11_499) == nil)
+    #expect(nextNode(atMillisecond: 11_500) == "b:8080")
   }
 
-  @Test func `a node with thirteen open attempts gets the next only when one ends, and holds up no other node`() throws
-  {
+  @Test func `attempts are spread over the interval, but over two seconds at most`() throws {
+    let twoNodes = try ["a", "b"].map(Endpoint.init)
+    let fourNodes = twoNodes + twoNodes
+
+    #expect(HedgeSchedule(interval: .milliseconds(100)).pause(among: twoNodes) == .milliseconds(50))
+    #expect(HedgeSchedule(interval: .seconds(10)).pause(among: fourNodes) == .milliseconds(500))
+  }
+
+  @Test func `a node has at most thirteen open attempts, and does not delay other nodes`() throws {
     let silent = try Endpoint("silent")
     let other = try Endpoint("other")
     var schedule = HedgeSchedule(interval: .seconds(1))
@@ -49,56 +62,66 @@ import Testing
         return schedule.beginAttempt(among: nodes, at: now)?.host
       }
     }
+
     #expect(askedInAMinute(among: [silent]).count == 13)
     #expect(askedInAMinute(among: [silent, other]) == Array(repeating: "other", count: 13))
+
     schedule.record(StoreError(.timeout, ""), of: silent)
     #expect(askedInAMinute(among: [silent, other]) == ["silent"])
   }
 
-  /// That is more than a whole lease leaves open, and more than the eight that the HTTP client pools for one host.
+  /// Twelve is more than `unum lock` leaves open during one lease, and more than the HTTP client's pool of eight.
   @Test func `an attempt gets a new connection beside twelve dead ones`() async throws {
     let requests = Collected<String>()
     let node = try await FakeNode { request in
       requests.add(request)
       return requests.all.count <= 12 ? .hold("") : .value(5)
     }
-    #expect(try await read(with: client(node.address)).value == 5)
+
+    #expect(try await hedgedRead(with: client(node.address)).value == 5)
     #expect(node.requests.count == 13)
   }
 
   @Test func `a slow request stays open until another succeeds, whose node is then asked first`() async throws {
     let hung = try await FakeNode(.hold(""))
+    // This node succeeds only once the hung node has its request.
     let good = try await FakeNode { _ in hung.requests.isEmpty ? .problem(503, "timeout") : .value(5) }
-    let client = try client(hung.address, FakeNode.nobody, good.address)
-    #expect(try await read(with: client).value == 5)
-    for await _ in hung.closings.prefix(1) {}
-    #expect(client.selector.inPreferredOrder(client.resolver.nodes).first?.name == good.address)
+    let client = try client(hung.address, FakeNode.unusedAddress, good.address)
+
+    #expect(try await hedgedRead(with: client).value == 5)
+    await hung.waitForClosedConnections(1)
+    let preferred = client.selector.inPreferredOrder(client.resolver.nodes).first
+    #expect(preferred?.name == good.address)
   }
 
-  @Test func `a refusal ends it only if no other node of the cluster may still succeed`() async throws {
+  @Test func `a refusal ends a hedged request only if no other node may still succeed`() async throws {
     let refusing = try await FakeNode(.problem(403, "forbidden"))
-    let count = NIOLockedValueBox(0)
-    let recovering = try await FakeNode { _ in
-      count.withLockedValue { count in
-        count += 1
-        return count > 3 ? .value(5) : .problem(503, "no_majority")
-      }
+    let requests = Collected<String>()
+    let recovering = try await FakeNode { request in
+      requests.add(request)
+      return requests.all.count <= 3 ? .problem(503, "no_majority") : .value(5)
     }
-    #expect(try await read(with: client(refusing.address, recovering.address)).value == 5)
+
+    #expect(try await hedgedRead(with: client(refusing.address, recovering.address)).value == 5)
+
     let error = await #expect(throws: StoreError.self) {
-      try await read(with: client(FakeNode.nobody, refusing.address))
+      try await hedgedRead(with: client(FakeNode.unusedAddress, refusing.address))
     }
     #expect(error?.refusal?.status == 403)
   }
 
   @Test func `the first node that responds decides the cluster, even if a later one is better`() async throws {
-    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let alone = try await FakeNode(always: .value(9, state: "alone"))
     let otherCluster = try await FakeNode {
-      $0.contains("cluster=") ? .problem(409, "other_cluster") : Self.other(.value(5))
+      $0.contains("cluster=") ? .problem(409, "other_cluster") : Self.fromOtherCluster(.value(5))
     }
+
     #expect(try await client(alone.address, otherCluster.address).read().value == 9)
+
     let client = try client(alone.address, otherCluster.address)
-    #expect(try await client.set(9).stamp.value == 9 && otherCluster.writes == 0)
+    let written = try await client.set(9)
+    #expect(written.stamp.value == 9)
+    #expect(otherCluster.writeCount == 0)
     #expect(client.addressInOtherCluster == otherCluster.address)
     #expect(alone.requests.last?.contains("cluster=a") == true)
   }

@@ -1,4 +1,4 @@
-// What a client makes of words that only a later release of the nodes has.
+// How a client decodes enum values that only a later release of the nodes has.
 
 import Foundation
 import Testing

@@ -8,51 +8,75 @@ import Testing
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct SeenStampTests {
   private let stamp = Stamp(generation: 7, value: 1)
 
-  /// A node that holds 1.5, and its client, which has seen more.
-  private func behind(state: String) async throws -> (FakeNode, ClusterClient) {
-    let node = try await FakeNode {
-      $0.contains("seen=") ? .node(503, #"{"detail":"","reason":"behind"}"#, state: state) : .value(5, state: state)
+  /// A node that holds the stamp 1.5, and a client of it that has seen the higher `stamp`.
+  private func makeLaggingNode(state: String) async throws -> (FakeNode, ClusterClient) {
+    let node = try await FakeNode { request in
+      guard request.contains("seen=") else { return .value(5, state: state) }
+      return .node(503, #"{"detail":"","reason":"behind"}"#, state: state)
     }
     let client = try client(node.address)
     client.recordStamp(stamp, fromCluster: FakeNode.cluster)
     return (node, client)
   }
 
-  @Test func `nodes must be behind for five seconds without a break`() {
+  @Test func `a stamp counts as lost once nodes have been behind for five seconds without a break`() {
     var seen = SeenStamp()
     let start = ContinuousClock.now
-    let steps = [(0, true), (4, false), (5, true), (9, true), (10, true)]
-    let verdicts = steps.map { seen.record(isBehind: $1, at: start + .seconds($0)) }
-    #expect(verdicts == [false, false, false, false, true])
+    let steps = [
+      (second: 0, isBehind: true, isLost: false),
+      (second: 4, isBehind: false, isLost: false),
+      (second: 5, isBehind: true, isLost: false),
+      (second: 9, isBehind: true, isLost: false),
+      (second: 10, isBehind: true, isLost: true),
+    ]
+
+    for step in steps {
+      let isLost = seen.record(isBehind: step.isBehind, at: start + .seconds(step.second))
+      #expect(isLost == step.isLost, "at second \(step.second)")
+    }
+
+    // Seeing a stamp restarts the five seconds.
     seen.record(stamp)
     let isLost = seen.record(isBehind: true, at: start + .seconds(11))
     #expect(!isLost)
   }
 
-  @Test func `a lower stamp counts only once the present one is given up`() {
+  @Test func `a lower stamp replaces the seen one only after that is marked as lost`() {
     var seen = SeenStamp()
     seen.record(stamp)
-    for (lost, expected) in [(Stamp(generation: 6, value: 1), stamp), (stamp, .initial)] {
-      _ = seen.markLost(lost)
-      seen.record(.initial)
-      #expect(seen.stamp == expected)
-    }
+
+    let otherStamp = Stamp(generation: 6, value: 1)
+    _ = seen.markLost(otherStamp)
+    seen.record(.initial)
+    #expect(seen.stamp == stamp)
+
+    _ = seen.markLost(stamp)
+    seen.record(.initial)
+    #expect(seen.stamp == .initial)
   }
 
   @Test(arguments: ["alone", "unready"]) func `without a connected node a request fails`(state: String) async throws {
-    let (node, client) = try await behind(state: state)
+    let (node, client) = try await makeLaggingNode(state: state)
+
     await #expect(throws: StoreError.self) { try await client.read() }
     await #expect(throws: StoreError.self) { try await client.set(5) }
-    #expect(node.requests.map { $0.contains("seen=7.1") } == [true, true])
+
+    #expect(node.requests.count == 2)
+    #expect(node.requests.allSatisfy { $0.contains("seen=7.1") })
   }
 
+  /// `sendsSeen` has an entry for each request. A write that depends on the current value first tries with `seen=`.
   @Test(arguments: [
-    (Write.Change.set(5), [false]), (.setTimed(5, for: .seconds(9), then: 0), [false]),
-    (.setTimed(5, for: .seconds(9), then: nil), [true, false]), (.setBit(0, to: true), [true, false]),
+    (Write.Change.set(5), [false]),
+    (.setTimed(5, for: .seconds(9), then: 0), [false]),
+    (.setTimed(5, for: .seconds(9), then: nil), [true, false]),
+    (.setBit(0, to: true), [true, false]),
   ])
   func `a forced write gets through at once`(change: Write.Change, sendsSeen: [Bool]) async throws {
-    let (node, client) = try await behind(state: "alone")
+    let (node, client) = try await makeLaggingNode(state: "alone")
+
     _ = try await client.write(Write(change, isForced: true))
+
     #expect(node.requests.map { $0.contains("seen=") } == sendsSeen)
   }
 
@@ -60,7 +84,9 @@ import Testing
     let node = try await FakeNode(.value(5))
     let client = try client(node.address)
     client.recordStamp(stamp, fromCluster: FakeNode.cluster)
+
     for _ in 1...2 { _ = try await client.read() }
+
     #expect(node.requests.map { $0.contains("seen=1.5") } == [false, true])
   }
 
@@ -68,15 +94,18 @@ import Testing
     let old = try client("old")
     let new = try client("new")
     old.recordStamp(.initial, fromCluster: "staging")
+
     new.takeOver(from: old)
+
     #expect(new.cluster == "staging")
   }
 
   @Test func `a read follows the connected nodes, although a cut-off node has the stamp`() async throws {
-    let (connected, _) = try await behind(state: "ready")
-    let alone = try await FakeNode { _ in .value(1, generation: 7, state: "alone") }
+    let (connected, _) = try await makeLaggingNode(state: "ready")
+    let alone = try await FakeNode(always: .value(1, generation: 7, state: "alone"))
     let client = try client(alone.address, connected.address)
     client.recordStamp(stamp, fromCluster: FakeNode.cluster)
+
     #expect(try await client.read().value == 5)
     #expect(connected.requests.count > 2)
     #expect(!alone.requests.isEmpty)

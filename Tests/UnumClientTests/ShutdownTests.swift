@@ -1,6 +1,7 @@
 // The client's sequences in a service that is told to stop.
 
 import Logging
+import NIOConcurrencyHelpers
 import ServiceLifecycle
 import TestHelpers
 import Testing
@@ -12,26 +13,28 @@ import UnumClient
   private struct Reader: Service {
     let client: ClusterClient
     let source: Source
-    let elements = AsyncStream.makeStream(of: Void.self)
+    let hasRead = NIOLockedValueBox(false)
 
     func run() async throws {
-      defer { elements.continuation.finish() }
       switch source {
-      case .watch: for try await _ in client.watch() { elements.continuation.yield() }
-      case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
+      case .watch: for try await _ in client.watch() { hasRead.withLockedValue { $0 = true } }
+      case .trace: for try await _ in try await client.trace() { hasRead.withLockedValue { $0 = true } }
       }
-      #expect(!Task.isCancelled, "only the time limit ended it")
+      #expect(!Task.isCancelled, "the shutdown must end the sequence, not the test's time limit")
     }
   }
 
   @Test(arguments: Source.allCases) func `a sequence ends at a graceful shutdown`(source: Source) async throws {
     let events = "event: state\ndata: {\"state\":\"ready\"}\n\nevent: value\ndata: {\"generation\":1,\"value\":5}\n\n"
-    let node = try await FakeNode(.hold(FakeNode.Reply.head(200, "Content-Type: text/event-stream\r\n") + events))
+    let head = FakeNode.Reply.head(200, "Content-Type: text/event-stream\r\n")
+    let node = try await FakeNode(.hold(head + events))
     let reader = Reader(client: try client(node.address), source: source)
     let group = ServiceGroup(services: [reader], logger: Logger(label: "test"))
     async let running: Void = group.run()
-    for await _ in reader.elements.stream { break }
+    try await eventually("the reader has an element") { reader.hasRead.withLockedValue { $0 } }
+
     await group.triggerGracefulShutdown()
+
     try await running
     #expect(!node.requests.isEmpty)
   }

@@ -35,16 +35,25 @@ import UnumHTTP
       settings.size = 2
       settings.tuning.joinTimeout = .seconds(1)
     }
+
     let node = UnumNode(configuration: settings, eventLoopGroup: loops, logger: Log().logger)
     let server = UnumServer(node: node, configuration: .init(address: address ?? settings.bind))
     let running = Task { try await server.run() }
     defer { running.cancel() }
     if isReady { try await node.waitUntilReady() } else { try await node.waitUntilStarted() }
     if hasVoters { try await eventually("the voter responds") { (try? await node.readLinearizable()) != nil } }
-    let client = try client("\(try #require(server.address))")
-    let following = kind == .client ? Task { await client.run() } : nil
-    defer { following?.cancel() }
-    try await test(kind == .node ? node : client, node)
+
+    let serverAddress = try #require(server.address)
+    let client = try client("\(serverAddress)")
+    switch kind {
+    case .node:
+      try await test(node, node)
+    case .client:
+      let following = Task { await client.run() }
+      defer { following.cancel() }
+      try await test(client, node)
+    }
+
     running.cancel()
     try await running.value
   }
@@ -54,8 +63,8 @@ import UnumHTTP
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withStore(.node, hasVoters: true) { _, voter in
       try await withStore(kind, name: "follower", hasVoters: true, joining: voter, on: loops) { store, follower in
-        let end = await loops.block()
-        defer { end.signal() }
+        let unblock = await loops.block()
+        defer { unblock.signal() }
         try await test(store, follower)
       }
     }
@@ -66,53 +75,69 @@ import UnumHTTP
   private func error(whenCancelledAt node: UnumNode, _ call: @escaping @Sendable () async throws -> Void) async throws
     -> StoreError?
   {
-    let ends = Collected<Result<Void, any Error>>()
+    let results = Collected<Result<Void, any Error>>()
     let task = Task { try await call() }
-    Task { ends.add(await task.result) }
-    try await eventually("the request waits") { node.agent?.read { $0.waiting.isEmpty } == false }
+    // Collect the result instead of awaiting it, so that a call that ignores cancellation fails the test in time.
+    Task { results.add(await task.result) }
+    let agent = try #require(node.agent)
+    try await eventually("the request waits") { agent.read { !$0.waiting.isEmpty } }
     task.cancel()
-    let end = try await waitFor("the call ends") { ends.all.first }
-    return #expect(throws: StoreError.self) { try end.get() }
+    let result = try await waitFor("the call ends") { results.all.first }
+    return #expect(throws: StoreError.self) { try result.get() }
   }
 
-  private func code(of call: () async throws -> some Any) async -> StoreError.Code? {
-    await #expect(throws: StoreError.self) { _ = try await call() }?.code
+  private func expectError(
+    _ code: StoreError.Code, sourceLocation: SourceLocation = #_sourceLocation, from call: () async throws -> some Any
+  ) async {
+    let error = await #expect(throws: StoreError.self, sourceLocation: sourceLocation) { _ = try await call() }
+    #expect(error?.code == code, sourceLocation: sourceLocation)
   }
 
   // MARK: Reading and writing
 
-  private func exercise(_ store: some ValueStore) async throws {
+  private func expectReadsWritesAndWatches(_ store: some ValueStore) async throws {
     #expect(try await store.read() == .initial)
     #expect(try await store.firstWatched() == .initial)
     try await eventually("it knows the value") { store.current == .initial }
+
     let written = try await store.set(5)
     #expect(store.current == written.stamp)
     #expect(written == WriteResult(stamp: Stamp(generation: 1, value: 5)))
     #expect(try await store.read() == written.stamp)
+
     var stamps = store.watch().makeAsyncIterator()
     #expect(try await stamps.next() == written.stamp)
     let next = try await store.set(6).stamp
     #expect(try await stamps.next() == next)
-    #expect(await code { try await store.add(1) } == .noVoters)
-    #expect(await code { try await store.set(7, ifCurrent: .initial) } == .noVoters)
+
+    await expectError(.noVoters) { try await store.add(1) }
+    await expectError(.noVoters) { try await store.set(7, ifCurrent: .initial) }
   }
 
   @Test(arguments: Kind.allCases, [Stamp.initial, Stamp(generation: 1, value: 0)])
-  func `the watch of a store that is not ready begins with the cluster's value`(kind: Kind, held: Stamp) async throws {
+  func `the watch of a store that is not ready begins with the cluster's value`(kind: Kind, seedStamp: Stamp)
+    async throws
+  {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withStore(.node, on: loops) { _, seed in
-      try await seed.notify(held)
-      let end = await loops.block()
-      defer { end.signal() }
+      try await seed.notify(seedStamp)
+      let unblock = await loops.block()
+      defer { unblock.signal() }
       try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
-        async let first = store.firstWatched().map { ($0, node.current == nil) }
-        // This takes seconds, so the watch has begun before the seed responds.
+        @Sendable func watchOnce() async throws -> (stamp: Stamp?, nodeHadValue: Bool) {
+          let stamp = try await store.firstWatched()
+          return (stamp: stamp, nodeHadValue: node.current != nil)
+        }
+        async let watching = watchOnce()
+        // This read waits for the join timeout, so the watch has begun before the seed responds.
         await #expect(throws: StoreError.self) { try await node.read() }
         #expect(store.current == nil)
-        end.signal()
-        let (stamp, wasUnknown) = try #require(try await first)
-        #expect(stamp == held)
-        #expect(!wasUnknown)
+
+        unblock.signal()
+
+        let first = try await watching
+        #expect(first.stamp == seedStamp)
+        #expect(first.nodeHadValue)
       }
     }
     try await loops.shutdownGracefully()
@@ -120,15 +145,16 @@ import UnumHTTP
 
   @Test(arguments: Kind.allCases)
   func `a store reads, writes and watches`(kind: Kind) async throws {
-    try await withStore(kind) { store, _ in try await exercise(store) }
+    try await withStore(kind) { store, _ in try await expectReadsWritesAndWatches(store) }
   }
 
-  @Test func `a cluster of one serves the tests of an application, as the article says`() async throws {
+  /// `Embedding.md` shows these lines, and a system test compares them with the article.
+  @Test func `a cluster of one node can serve as the store in an application's tests`() async throws {
     let logger = Log().logger
     let store = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
     async let _ = store.run()
     try await store.waitUntilReady()
-    try await exercise(store)
+    try await expectReadsWritesAndWatches(store)
   }
 
   @Test func `a node does not know the value before it has read its disk`() {
@@ -140,13 +166,15 @@ import UnumHTTP
   @Test func `a node and its client give the same status`() async throws {
     try await withStore(.client) { store, node in
       try await store.set(5)
-      let ours = try await node.status()
-      #expect(ours.isHealthy)
-      #expect(ours.node.origin == "written here")
-      var theirs = try await #require(store as? ClusterClient).status()
+      let fromNode = try await node.status()
+      #expect(fromNode.isHealthy)
+      #expect(fromNode.node.origin == "written here")
+
+      let client = try #require(store as? ClusterClient)
+      var fromClient = try await client.status()
       // A pause between the two calls changes the local health.
-      theirs.node.localHealth = ours.node.localHealth
-      #expect(theirs == ours)
+      fromClient.node.localHealth = fromNode.node.localHealth
+      #expect(fromClient == fromNode)
     }
   }
 
@@ -158,9 +186,12 @@ import UnumHTTP
     let address = try TestNetwork.unusedAddress()
     let client = try client(address)
     try await withStore(.node, at: address) { _, node in
-      for _ in 1...5 { try await (kind == .node ? node as any ValueStore : client).set(1) }
+      let store: any ValueStore = kind == .node ? node : client
+      for _ in 1...5 { try await store.set(1) }
     }
     await #expect(throws: StoreError.self, "no node runs") { try await client.read() }
+
+    // A new node starts at the same address, with a lower generation than the client has seen.
     try await withStore(.node, at: address) { _, node in
       let store: any ValueStore = kind == .node ? node : client
       var expected = try await node.set(0).stamp
@@ -172,7 +203,7 @@ import UnumHTTP
       case .watch: #expect(try await store.firstWatched() == expected)
       case .current:
         async let _ = client.run()
-        try await eventually("it has gone back") { store.current == expected }
+        try await eventually("the store has the new cluster's value") { store.current == expected }
       }
       #expect(try await store.read() == expected)
       #expect(node.current == expected)
@@ -182,25 +213,29 @@ import UnumHTTP
   @Test(arguments: Kind.allCases)
   func `an error says whether the value was written`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
-      #expect(await code { try await store.setBit(64, to: true) } == .invalid)
-      #expect(await code { try await store.set(5, waitFor: .majority) } == .noSize)
-      #expect(await code { try await store.readLinearizable() } == .noVoters)
+      await expectError(.invalid) { try await store.setBit(64, to: true) }
+      await expectError(.noSize) { try await store.set(5, waitFor: .majority) }
+      await expectError(.noVoters) { try await store.readLinearizable() }
       #expect(node.current == .initial)
-      #expect(await code { try await store.set(5, waitFor: .count(2), timeout: .milliseconds(1)) } == .tooFewCopies)
+
+      await expectError(.tooFewCopies) { try await store.set(5, waitFor: .count(2), timeout: .milliseconds(1)) }
       let stamp = try await store.read()
       #expect(stamp.value == 5)
     }
   }
 
   @Test(arguments: Kind.allCases)
-  func `a write says how it differs from what was asked`(kind: Kind) async throws {
+  func `a write reports its shortfalls`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
       var write = Write(.set(5), isForced: true)
       let forced = try await store.write(write)
       #expect(forced.shortfalls.isEmpty)
+
+      // A forced write takes its generation from the clock, so it cannot jump over a stamp that is far ahead.
       try await node.notify(Stamp(generation: forced.stamp.generation * 2, value: 6))
       let plain = try await store.write(write)
       #expect(plain.shortfalls == [.notForced])
+
       write.copies = .count(2)
       write.timeout = .milliseconds(1)
       let waiting = write
@@ -209,17 +244,24 @@ import UnumHTTP
     }
   }
 
-  @Test(arguments: Kind.allCases, 0...2)
-  func `each way to set can force, and a stamp says which bits are on`(kind: Kind, way: Int) async throws {
+  enum Setter: CaseIterable { case plain, timed, bit }
+
+  @Test(arguments: Kind.allCases, Setter.allCases)
+  func `each setter can force its write, and a stamp says which bits are on`(kind: Kind, setter: Setter) async throws {
+    // The initial value, 42, with bit 63 set.
+    let value = Int64.min | 0b101010
     try await withStore(kind) { store, _ in
       let written =
-        switch way {
-        case 0: try await store.set(.min + 42, force: true)
-        case 1: try await store.set(.min + 42, for: .seconds(3600), force: true)
-        default: try await store.setBit(63, to: true, force: true)
+        switch setter {
+        case .plain: try await store.set(value, force: true)
+        case .timed: try await store.set(value, for: .seconds(3600), force: true)
+        case .bit: try await store.setBit(63, to: true, force: true)
         }
-      #expect(written.stamp.generation > 1_000_000_000_000)
-      #expect((-1...64).filter { written.stamp.isOn(bit: $0) } == [1, 3, 5, 63])
+
+      #expect(written.stamp.generation > 1_000_000_000_000, "a forced generation comes from the clock")
+      // Bits -1 and 64 are out of range, and count as off.
+      let bitsOn = (-1...64).filter { written.stamp.isOn(bit: $0) }
+      #expect(bitsOn == [1, 3, 5, 63])
     }
   }
 
@@ -228,31 +270,42 @@ import UnumHTTP
     try await withStore(kind, hasVoters: true) { store, _ in
       let sum = try await store.add(1, ifCurrent: .initial).stamp
       #expect(sum == Stamp(generation: 1, value: 43))
+
       let stale = await #expect(throws: StoreError.self) { try await store.set(5, ifCurrent: .initial) }
       #expect(stale?.code == .conditionFailed)
       #expect(stale?.current == sum)
-      #expect(await code { try await store.add(.max) } == .overflow)
+      await expectError(.overflow) { try await store.add(.max) }
       #expect(try await store.readLinearizable() == sum)
     }
   }
 
   @Test(arguments: Kind.allCases)
-  func `a wait for no copy succeeds, and a timeout that is out of range is refused`(kind: Kind) async throws {
+  func `a timeout that is out of range is refused`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
       for timeout in [Duration.seconds(-1), .seconds(3601), .seconds(Int64.max)] {
-        #expect(await code { try await store.set(5, waitFor: .all, timeout: timeout) } == .invalid)
+        await expectError(.invalid) { try await store.set(5, waitFor: .all, timeout: timeout) }
       }
       #expect(node.current == .initial)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `a write may wait for zero copies, or have a timeout without a wait`(kind: Kind) async throws {
+    try await withStore(kind) { store, _ in
       let receipt = try await store.set(5, waitFor: .count(0)).receipt
       #expect(receipt?.copies == 1)
-      #expect(try await store.set(6, timeout: .seconds(5)).stamp.value == 6, "a needless timeout does no harm")
+
+      let written = try await store.set(6, timeout: .seconds(5))
+      #expect(written.stamp.value == 6)
     }
   }
 
   @Test(arguments: Kind.allCases)
   func `with voters a timeout below a millisecond is valid`(kind: Kind) async throws {
     try await withStore(kind, hasVoters: true) { store, _ in
-      #expect(await code { try await store.readLinearizable(timeout: .seconds(Int64.max)) } == .invalid)
+      await expectError(.invalid) { try await store.readLinearizable(timeout: .seconds(Int64.max)) }
+
+      // This read may succeed or time out.
       do throws(StoreError) {
         _ = try await store.readLinearizable(timeout: .microseconds(500))
       } catch {
@@ -268,10 +321,11 @@ import UnumHTTP
     try await withStore(kind, hasVoters: hasVoters) { store, _ in
       await Task {
         unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
-        #expect(await code { try await store.set(5) } == .cancelled)
-        #expect(await code { try await store.read() } == .cancelled)
-        #expect(await code { try await store.readLinearizable() } == .cancelled)
+        await expectError(.cancelled) { try await store.set(5) }
+        await expectError(.cancelled) { try await store.read() }
+        await expectError(.cancelled) { try await store.readLinearizable() }
       }.value
+
       let first = try await store.set(6)
       #expect(first.stamp == Stamp(generation: 1, value: 6))
     }
@@ -294,16 +348,20 @@ import UnumHTTP
     }
   }
 
-  @Test(arguments: Kind.allCases)
-  func `cancellation ends a wait for copies, and does not undo the write`(kind: Kind) async throws {
+  /// Only a node knows that the write was made; a client cannot tell.
+  @Test(arguments: [(Kind.node, StoreError.Code.tooFewCopies), (.client, .unknown)])
+  func `cancellation ends a wait for copies, and does not undo the write`(kind: Kind, code: StoreError.Code)
+    async throws
+  {
     try await withStore(kind) { store, node in
-      // After a first write the node defers no other, so the request that waits is the one for copies.
+      // A node defers only its first write. After this one, a waiting request can only be the wait for copies.
       try await store.set(4)
+
       let error = try await error(whenCancelledAt: node) {
         try await store.set(5, waitFor: .count(2), timeout: .seconds(300))
       }
-      // Only a node knows that the write was made.
-      #expect(error?.code == (kind == .node ? .tooFewCopies : .unknown))
+
+      #expect(error?.code == code)
       #expect(try await store.read().value == 5)
     }
   }
@@ -314,6 +372,7 @@ import UnumHTTP
       let stamps = Collected<Stamp>()
       let watching = Task { for try await stamp in store.watch() { stamps.add(stamp) } }
       try await eventually("the watch has begun") { stamps.all == [.initial] }
+
       watching.cancel()
       try await watching.value
     }
@@ -323,6 +382,7 @@ import UnumHTTP
     let failure = StoreError(.refused, "No token.")
     let stamps = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw failure })
     await #expect(throws: failure) { for try await _ in stamps {} }
+
     let cancelled = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw CancellationError() })
     await #expect(throws: Never.self) { for try await _ in cancelled {} }
   }
@@ -330,9 +390,9 @@ import UnumHTTP
 
 extension UnumNode {
   /// Does what `/notify` does.
-  func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
-    _ = try await withCheckedThrowingContinuation { waiting in
-      merge(stamp, .unknown, from: notifier, via: nil) { waiting.resume(with: $0) }
+  fileprivate func notify(_ stamp: Stamp) async throws {
+    _ = try await withCheckedThrowingContinuation { continuation in
+      merge(stamp, .unknown, from: "client", via: nil) { continuation.resume(with: $0) }
     }
   }
 }

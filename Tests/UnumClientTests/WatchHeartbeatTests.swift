@@ -12,11 +12,15 @@ import UnumClient
   func `each node gets a heartbeat at once, and another after the interval or a failure`(
     status: Int, interval: Duration
   ) async throws {
-    let reply: @Sendable (String) -> FakeNode.Reply = { $0.contains("alive=") ? .node(status, "") : .hold(Self.events) }
+    let reply: @Sendable (String) -> FakeNode.Reply = { request in
+      let isHeartbeat = request.contains("alive=")
+      return isHeartbeat ? .node(status, "") : .hold(Self.events)
+    }
     let nodes = try await [FakeNode(reply), FakeNode(reply)]
     let client = try client(nodes[0].address, nodes[1].address) { $0.tuning.heartbeatInterval = interval }
     var watch = client.watchWithWarnings()
     watch.name = "site"
+
     try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
       tasks.addTask { for try await _ in watch {} }
       defer { tasks.cancelAll() }
@@ -31,8 +35,10 @@ import UnumClient
     let restarting = try await FakeNode(.close(Self.events))
     var watch = try client(node.address, restarting.address).watchWithWarnings()
     watch.name = "site"
+
     let unreadEvents = watch.makeAsyncIterator()
     try await eventually("the watch reconnects twice") { restarting.requests.count >= 3 }
+
     for request in node.requests + restarting.requests {
       #expect(request.contains("heartbeats"))
       #expect(!request.contains("alive="))

@@ -1,186 +1,242 @@
-// What a watch reports, in made-up time.
+// What a watch reports, in virtual time.
 
 import Testing
 
 @testable import UnumClient
 
+private let a = try! Endpoint("a")
+private let b = try! Endpoint("b")
+private let nodes = [a, b]
+
 struct WatchStateMachineTests {
+  /// Drives the state machine of a watch with two nodes, `a` and `b`.
   private struct Watcher {
-    let nodes: [Endpoint]
-    var view: WatchStateMachine
+    var machine: WatchStateMachine
     var now = ContinuousClock.now
+    /// Whether each node sends a heartbeat every second.
     var hasHeartbeats = true
 
-    init(floor: Stamp? = nil, retriesAtStart: Bool = false) throws {
-      nodes = [try Endpoint("a"), try Endpoint("b")]
-      view = WatchStateMachine(cluster: floor.map { _ in "one" }, last: floor, retriesAtStart: retriesAtStart, at: now)
-      _ = view.update(nodes, at: now)
+    /// - Parameter lastSeen: the stamp that the client has seen before the watch begins.
+    init(lastSeen: Stamp? = nil, retriesAtStart: Bool = false) {
+      let cluster = lastSeen == nil ? nil : "one"
+      machine = WatchStateMachine(cluster: cluster, last: lastSeen, retriesAtStart: retriesAtStart, at: now)
+      _ = machine.update(nodes, at: now)
     }
 
-    mutating func end(_ place: Int, with failure: NodeError?) -> Bool {
-      view.streamEnded(from: nodes[place], with: failure)
-    }
-
-    var backoff: WatchBackoff { view.backoff(of: nodes[0]) }
-
-    mutating func fail(_ cause: NodeError.Cause) { _ = end(0, with: NodeError(nodes[0], cause)) }
-
+    /// Opens a stream from a node, and receives its first value.
     mutating func open(
-      _ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one", value: Int64 = 5
+      _ node: Endpoint, generation: UInt64, state: Readiness = .ready, cluster: String = "one", value: Int64 = 5
     ) throws {
-      try view.partReceived(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
-      try send(place, "value", #"{"generation":\#(generation),"value":\#(value)}"#)
+      try receiveHead(from: node, state: state, cluster: cluster)
+      try receiveValue(from: node, generation: generation, value: value)
     }
 
-    mutating func send(_ place: Int, _ name: String, _ data: String) throws {
-      for line in [":", "event: \(name)", "data: \(data)", ""] {
-        try view.partReceived(.line(line), from: nodes[place])
+    /// Ends a node's stream, and returns whether the watch reopens it at once.
+    @discardableResult
+    mutating func end(_ node: Endpoint) -> Bool { machine.streamEnded(from: node, with: nil) }
+
+    mutating func fail(_ node: Endpoint, with cause: NodeError.Cause) {
+      _ = machine.streamEnded(from: node, with: NodeError(node, cause))
+    }
+
+    mutating func receiveHead(from node: Endpoint, state: Readiness = .ready, cluster: String = "one") throws {
+      try machine.partReceived(.head(NodeHeaders(state: state, cluster: cluster)), from: node)
+    }
+
+    mutating func receiveValue(from node: Endpoint, generation: UInt64, value: Int64) throws {
+      try receiveEvent("value", data: #"{"generation":\#(generation),"value":\#(value)}"#, from: node)
+    }
+
+    mutating func receiveState(_ state: String, from node: Endpoint) throws {
+      try receiveEvent("state", data: #"{"state":"\#(state)"}"#, from: node)
+    }
+
+    mutating func receiveHeartbeat(from node: Endpoint) throws { try machine.partReceived(.line(":"), from: node) }
+
+    private mutating func receiveEvent(_ name: String, data: String, from node: Endpoint) throws {
+      try receiveHeartbeat(from: node)
+      for line in ["event: \(name)", "data: \(data)", ""] {
+        try machine.partReceived(.line(line), from: node)
       }
     }
 
-    /// All events of the next seconds.
-    mutating func events(for seconds: Int = 0) throws -> [ValueWatch.Event] {
+    /// Advances the time, and returns all events that the watch reports until then.
+    mutating func events(forSeconds seconds: Int = 0) throws -> [ValueWatch.Event] {
       var events: [ValueWatch.Event] = []
       for second in 0...seconds {
         if second > 0 { now += .seconds(1) }
-        for node in nodes where hasHeartbeats { try view.partReceived(.line(":"), from: node) }
-        while let event = try view.nextEvent(at: now) { events.append(event) }
+        if hasHeartbeats {
+          for node in nodes { try receiveHeartbeat(from: node) }
+        }
+        while let event = try machine.nextEvent(at: now) { events.append(event) }
       }
       return events
     }
+
+    /// The events of a time that outlasts the delays before a watch warns or goes back.
+    mutating func settledEvents() throws -> [ValueWatch.Event] { try events(forSeconds: 9) }
   }
 
   private func stamp(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: 5) }
 
-  @Test func `until somebody writes, the first address decides, whatever others or the client have`() throws {
-    var watcher = try Watcher(floor: Stamp(generation: 0, value: 42))
-    try watcher.open(1, 0)
-    try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
+  private func expectOnlyOutageWarning(in events: [ValueWatch.Event], sourceLocation: SourceLocation = #_sourceLocation)
+  {
+    #expect(events.count == 1, sourceLocation: sourceLocation)
+    #expect(events.description.contains("no node answers"), sourceLocation: sourceLocation)
+  }
+
+  @Test func `before the first write, a watch reports the initial value of its first address`() throws {
+    var watcher = Watcher(lastSeen: Stamp(generation: 0, value: 42))
+    try watcher.open(b, generation: 0)
+    try watcher.receiveValue(from: b, generation: 0, value: 42)
     #expect(try watcher.events() == [])
-    try watcher.open(0, 0)
-    #expect(try watcher.events(for: 9) == [.value(stamp(0))])
-    try watcher.open(1, 1)
+
+    try watcher.open(a, generation: 0)
+    #expect(try watcher.settledEvents() == [.value(stamp(0))])
+
+    try watcher.open(b, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
   }
 
-  @Test func `a node counts while its stream is reopened, until that fails`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 2)
-    try watcher.open(1, 9, .alone)
-    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
-    watcher.view.willReopen(watcher.nodes[0])
-    let isDue = watcher.end(0, with: nil)
-    #expect(try watcher.events(for: 9) == [] && isDue)
-    watcher.fail(.silence(.seconds(2)))
+  @Test func `a node counts as connected while its stream is reopened, until that fails`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 2)
+    try watcher.open(b, generation: 9, state: .alone)
+    #expect(try watcher.settledEvents() == [.value(stamp(2))])
+
+    watcher.machine.willReopen(a)
+    let reopensAtOnce = watcher.end(a)
+    #expect(try watcher.settledEvents() == [])
+    #expect(reopensAtOnce)
+
+    watcher.fail(a, with: .silence(.seconds(2)))
     #expect(try watcher.events() == [.value(stamp(9))])
   }
 
-  @Test func `a reopened stream neither repeats its initial value nor gives way to another`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 0)
-    try watcher.open(1, 0)
-    try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
-    #expect(try watcher.events(for: 9) == [.value(stamp(0))])
-    watcher.view.willReopen(watcher.nodes[0])
-    _ = watcher.end(0, with: nil)
-    try watcher.view.partReceived(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[0])
+  @Test func `reopening a stream reports no initial value, neither its own nor another node's`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 0)
+    try watcher.open(b, generation: 0)
+    try watcher.receiveValue(from: b, generation: 0, value: 42)
+    #expect(try watcher.settledEvents() == [.value(stamp(0))])
+
+    watcher.machine.willReopen(a)
+    watcher.end(a)
+    try watcher.receiveHead(from: a)
     #expect(try watcher.events() == [])
-    try watcher.send(0, "value", #"{"generation":0,"value":5}"#)
+
+    try watcher.receiveValue(from: a, generation: 0, value: 5)
     #expect(try watcher.events() == [])
   }
 
   @Test func `only a greater stamp of a ready node is reported`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 2)
-    try watcher.open(1, 9, .unready)
-    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
-    try watcher.open(1, 1)
-    #expect(try watcher.events(for: 9) == [])
-    try watcher.open(1, 3, .alone)
-    #expect(try watcher.events(for: 9) == [])
-    _ = watcher.end(0, with: nil)
-    #expect(try watcher.events(for: 9) == [.value(stamp(3)), .warning(.cutOff)])
+    var watcher = Watcher()
+    try watcher.open(a, generation: 2)
+    try watcher.open(b, generation: 9, state: .unready)
+    #expect(try watcher.settledEvents() == [.value(stamp(2))])
+
+    try watcher.open(b, generation: 1)
+    #expect(try watcher.settledEvents() == [])
+
+    try watcher.open(b, generation: 3, state: .alone)
+    #expect(try watcher.settledEvents() == [])
+
+    watcher.end(a)
+    #expect(try watcher.settledEvents() == [.value(stamp(3)), .warning(.cutOff)])
   }
 
   @Test func `a node that is cut off does not win by responding first`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 9, .alone)
-    #expect(try watcher.events(for: 1) == [])
-    try watcher.open(1, 2)
-    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
+    var watcher = Watcher()
+    try watcher.open(a, generation: 9, state: .alone)
+    #expect(try watcher.events(forSeconds: 1) == [])
+
+    try watcher.open(b, generation: 2)
+    #expect(try watcher.settledEvents() == [.value(stamp(2))])
   }
 
-  @Test func `it begins with an unready node's value a minute after that has come`() throws {
-    var watcher = try Watcher()
-    #expect(try watcher.events(for: 100) == [])
-    try watcher.open(0, 3, .unready)
-    #expect(try watcher.events(for: 59) == [.warning(.cutOff)])
-    #expect(try watcher.events(for: 1) == [.value(stamp(3))])
+  @Test func `a watch begins with an unready node's value after waiting for a minute`() throws {
+    var watcher = Watcher()
+    #expect(try watcher.events(forSeconds: 100) == [])
+
+    try watcher.open(a, generation: 3, state: .unready)
+    #expect(try watcher.events(forSeconds: 59) == [.warning(.cutOff)])
+    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(3))])
   }
 
-  @Test func `a proxy that cuts the stream does not prolong the minute`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 3, .unready)
-    #expect(try watcher.events(for: 30) == [.warning(.cutOff)])
-    _ = watcher.end(0, with: nil)
-    #expect(try watcher.events(for: 1) == [])
-    try watcher.open(0, 3, .unready)
-    #expect(try watcher.events(for: 29).last == .value(stamp(3)))
+  @Test func `a stream that is interrupted does not restart the minute of waiting`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 3, state: .unready)
+    #expect(try watcher.events(forSeconds: 30) == [.warning(.cutOff)])
+
+    watcher.end(a)
+    #expect(try watcher.events(forSeconds: 1) == [])
+
+    try watcher.open(a, generation: 3, state: .unready)
+    #expect(try watcher.events(forSeconds: 29).last == .value(stamp(3)))
   }
 
-  @Test func `without a connected node it moves forward on an unready one, but only to a write`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 0)
+  @Test func `without a connected node, a watch takes a newer write from an unready one, but no initial value`() throws
+  {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 0)
     #expect(try watcher.events() == [.value(stamp(0))])
-    try watcher.open(0, 0, .unready, value: 42)
-    #expect(try watcher.events(for: 100) == [.warning(.cutOff)])
-    try watcher.open(1, 1, .alone)
-    try watcher.open(0, 2, .unready)
+
+    try watcher.open(a, generation: 0, state: .unready, value: 42)
+    #expect(try watcher.events(forSeconds: 100) == [.warning(.cutOff)])
+
+    try watcher.open(b, generation: 1, state: .alone)
+    try watcher.open(a, generation: 2, state: .unready)
     #expect(try watcher.events() == [.value(stamp(2))])
   }
 
   @Test func `what a node held before it was ready does not count as a ready node's value`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 0, .unready)
-    #expect(throws: NodeError.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }
-    let isDue = watcher.end(0, with: nil)
-    #expect(try isDue && watcher.events() == [])
+    var watcher = Watcher()
+    try watcher.open(a, generation: 0, state: .unready)
+    // The machine throws to end the stream, so that a new stream brings the ready node's value.
+    #expect(throws: NodeError.self) { try watcher.receiveState("ready", from: a) }
+    let reopensAtOnce = watcher.end(a)
+    #expect(reopensAtOnce)
+    #expect(try watcher.events() == [])
   }
 
-  @Test(arguments: [0, 1] as [UInt64]) func `it goes back after five seconds, and warns first`(to: UInt64) throws {
-    var watcher = try Watcher(floor: stamp(7))
-    try watcher.open(0, to)
-    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(to)))])
-    #expect(try watcher.events(for: 1) == [.value(stamp(to)), .recovered])
-    try watcher.open(1, 2)
-    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
-  }
+  @Test(arguments: [0, 1] as [UInt64])
+  func `a watch goes back to a lower stamp after five seconds, and warns first`(generation: UInt64) throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: generation)
+    #expect(try watcher.events(forSeconds: 4) == [.warning(.behind(stamp(generation)))])
+    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(generation)), .recovered])
 
-  @Test(arguments: [Readiness.alone, .unready])
-  func `it never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
-    var watcher = try Watcher(floor: stamp(7))
-    try watcher.open(0, 1, state)
-    #expect(try watcher.events(for: 60) == [.warning(.cutOff)])
+    try watcher.open(b, generation: 2)
+    #expect(try watcher.settledEvents() == [.value(stamp(2))])
   }
 
   @Test(arguments: [Readiness.alone, .unready])
-  func `it does not go back while any node holds its stamp`(state: Readiness) throws {
-    var watcher = try Watcher(floor: stamp(7))
-    try watcher.open(0, 1)
-    try watcher.open(1, 7, state)
-    #expect(try watcher.events(for: 60) == [.warning(.behind(stamp(1)))])
-    _ = watcher.end(1, with: nil)
-    #expect(try watcher.events(for: 4) == [])
-    #expect(try watcher.events(for: 1) == [.value(stamp(1)), .recovered])
+  func `a watch never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1, state: state)
+    #expect(try watcher.events(forSeconds: 60) == [.warning(.cutOff)])
   }
 
-  @Test func `a later stamp on a cut-off node keeps it from going back only if the value is the same`() throws {
-    var watcher = try Watcher(floor: stamp(7))
-    try watcher.open(0, 1)
-    try watcher.open(1, 8, .alone)
-    #expect(try watcher.events(for: 60) == [.warning(.behind(stamp(1)))])
-    try watcher.open(1, 9, .alone, value: 0)
-    #expect(try watcher.events(for: 5) == [.value(stamp(1)), .recovered])
+  @Test(arguments: [Readiness.alone, .unready])
+  func `a watch does not go back while any node holds its stamp`(state: Readiness) throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1)
+    try watcher.open(b, generation: 7, state: state)
+    #expect(try watcher.events(forSeconds: 60) == [.warning(.behind(stamp(1)))])
+
+    watcher.end(b)
+    #expect(try watcher.events(forSeconds: 4) == [])
+    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(1)), .recovered])
+  }
+
+  @Test func `a later stamp on a cut-off node keeps a watch from going back only if the value is the same`() throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1)
+    try watcher.open(b, generation: 8, state: .alone)
+    #expect(try watcher.events(forSeconds: 60) == [.warning(.behind(stamp(1)))])
+
+    try watcher.open(b, generation: 9, state: .alone, value: 0)
+    #expect(try watcher.events(forSeconds: 5) == [.value(stamp(1)), .recovered])
   }
 
   /// What a node offers a watch.
@@ -188,156 +244,192 @@ struct WatchStateMachineTests {
     let state: Readiness
     let stamp: Stamp
 
+    static let stamps = [
+      Stamp(generation: 1, value: 0), Stamp(generation: 2, value: 1), Stamp(generation: 3, value: 0),
+      Stamp(generation: 4, value: 1),
+    ]
     static let all = [Readiness.ready, .alone, .unready].flatMap { state in
-      [(1, 0), (2, 1), (3, 0), (4, 1)].map { Offer(state: state, stamp: Stamp(generation: $0, value: $1)) }
+      stamps.map { Offer(state: state, stamp: $0) }
+    }
+    static let allPairs = all.flatMap { first in
+      all.map { second in [first, second] }
     }
   }
 
-  @Test func `whatever two nodes offer, it ends on a value that one of them holds`() throws {
+  @Test func `whatever two nodes offer, a watch ends on a value that one of them holds`() throws {
     let shown = Stamp(generation: 2, value: 1)
-    let pairs = Offer.all.flatMap { first in Offer.all.map { [first, $0] } }
-    // Only a connected node can take a watch back.
-    for offers in pairs where offers.contains(where: { $0.state == .ready || $0.stamp >= shown }) {
-      var watcher = try Watcher()
-      try watcher.open(0, shown.generation, value: shown.value)
+    for offers in Offer.allPairs {
+      // Only a connected node can take a watch back to a lower stamp.
+      let hasUsableOffer = offers.contains { $0.state == .ready || $0.stamp >= shown }
+      guard hasUsableOffer else { continue }
+      var watcher = Watcher()
+      try watcher.open(a, generation: shown.generation, value: shown.value)
       #expect(try watcher.events() == [.value(shown)])
-      for (place, offer) in offers.enumerated() {
-        try watcher.open(place, offer.stamp.generation, offer.state, value: offer.stamp.value)
+
+      for (node, offer) in zip(nodes, offers) {
+        try watcher.open(node, generation: offer.stamp.generation, state: offer.state, value: offer.stamp.value)
       }
-      _ = try watcher.events(for: 5)
-      #expect(offers.contains { $0.stamp.value == watcher.view.lastStamp?.value }, "\(offers)")
+      _ = try watcher.events(forSeconds: 5)
+
+      #expect(offers.contains { $0.stamp.value == watcher.machine.lastStamp?.value }, "\(offers)")
     }
   }
 
-  @Test func `it does not go back to the last report of a node that hangs`() throws {
-    var watcher = try Watcher(floor: stamp(7))
-    try watcher.open(0, 1)
-    #expect(try watcher.events(for: 1) == [])
+  @Test func `a watch does not go back to the last report of a node that hangs`() throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1)
+    #expect(try watcher.events(forSeconds: 1) == [])
+
     watcher.hasHeartbeats = false
-    #expect(try watcher.events(for: 8) == [.warning(.behind(stamp(1)))])
+    #expect(try watcher.events(forSeconds: 8) == [.warning(.behind(stamp(1)))])
   }
 
   @Test func `a cut-off node's heartbeat does not vouch for a node that hangs`() throws {
-    var watcher = try Watcher(floor: stamp(7))
+    var watcher = Watcher(lastSeen: stamp(7))
     watcher.hasHeartbeats = false
-    try watcher.open(0, 1)
-    try watcher.open(1, 1, .alone)
-    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(1)))])
-    try watcher.view.partReceived(.line(":"), from: watcher.nodes[1])
-    #expect(try watcher.events(for: 4) == [])
+    try watcher.open(a, generation: 1)
+    try watcher.open(b, generation: 1, state: .alone)
+    #expect(try watcher.events(forSeconds: 4) == [.warning(.behind(stamp(1)))])
+
+    try watcher.receiveHeartbeat(from: b)
+    #expect(try watcher.events(forSeconds: 4) == [])
   }
 
-  @Test func `the five seconds begin anew after a time without a connected node`() throws {
-    var watcher = try Watcher(floor: stamp(7))
+  @Test func `the five seconds before going back restart after a time without a connected node`() throws {
+    var watcher = Watcher(lastSeen: stamp(7))
     for state in [Readiness.ready, .alone, .ready] {
-      try watcher.open(0, 1, state)
-      #expect(try !watcher.events(for: 4).contains(.value(stamp(1))))
+      try watcher.open(a, generation: 1, state: state)
+      #expect(try !watcher.events(forSeconds: 4).contains(.value(stamp(1))))
     }
   }
 
   @Test func `a new stream ends a warning only after its first value`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 1, .alone)
-    #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.cutOff)])
-    try watcher.view.partReceived(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[1])
+    var watcher = Watcher()
+    try watcher.open(a, generation: 1, state: .alone)
+    #expect(try watcher.settledEvents() == [.value(stamp(1)), .warning(.cutOff)])
+
+    try watcher.receiveHead(from: b)
     #expect(try watcher.events() == [])
-    try watcher.send(1, "value", #"{"generation":2,"value":5}"#)
+
+    try watcher.receiveValue(from: b, generation: 2, value: 5)
     #expect(try watcher.events() == [.value(stamp(2)), .recovered])
   }
 
   @Test func `each episode of trouble has one warning, and a short one has none`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 1)
+    var watcher = Watcher()
+    try watcher.open(a, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    for (seconds, events) in [(9, [ValueWatch.Event.warning(.cutOff)]), (1, []), (9, [.warning(.cutOff)])] {
-      try watcher.send(0, "state", #"{"state":"alone"}"#)
-      #expect(try watcher.events(for: seconds) == events)
-      try watcher.send(0, "state", #"{"state":"ready"}"#)
-      #expect(try watcher.events() == (events.isEmpty ? [] : [.recovered]))
+    let episodes: [(seconds: Int, during: [ValueWatch.Event], after: [ValueWatch.Event])] = [
+      (seconds: 9, during: [.warning(.cutOff)], after: [.recovered]),
+      (seconds: 1, during: [], after: []),
+      (seconds: 9, during: [.warning(.cutOff)], after: [.recovered]),
+    ]
+
+    for episode in episodes {
+      try watcher.receiveState("alone", from: a)
+      #expect(try watcher.events(forSeconds: episode.seconds) == episode.during)
+      try watcher.receiveState("ready", from: a)
+      #expect(try watcher.events() == episode.after)
     }
-    for place in 0...1 { _ = watcher.end(place, with: nil) }
-    #expect(try watcher.events(for: 9).map { "\($0)".contains("no node answers") } == [true])
+
+    for node in nodes { watcher.end(node) }
+    expectOnlyOutageWarning(in: try watcher.settledEvents())
   }
 
   @Test func `a new cause is reported, although the watch has warned already`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 1)
+    var watcher = Watcher()
+    try watcher.open(a, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    let causes: [NodeError.Cause] = [
-      .silence(.seconds(5)), .silence(.seconds(7)), .broken("its certificate has expired"), .silence(.seconds(5)),
+    let failures: [(cause: NodeError.Cause, warningCount: Int)] = [
+      (.silence(.seconds(5)), 1),
+      (.silence(.seconds(7)), 0),
+      (.broken("its certificate has expired"), 1),
+      (.silence(.seconds(5)), 0),
     ]
-    let warnings = try causes.map { cause in
-      for place in 0...1 { _ = watcher.end(place, with: NodeError(watcher.nodes[place], cause)) }
-      return try watcher.events(for: 9).count
+
+    for (cause, warningCount) in failures {
+      for node in nodes { watcher.fail(node, with: cause) }
+      #expect(try watcher.settledEvents().count == warningCount, "\(cause)")
     }
-    #expect(warnings == [1, 0, 1, 0])
   }
 
   @Test func `the first address decides on the cluster, even if it is slower`() throws {
-    var watcher = try Watcher()
-    try watcher.open(1, 9, cluster: "two")
+    var watcher = Watcher()
+    try watcher.open(b, generation: 9, cluster: "two")
     #expect(try watcher.events() == [])
-    try watcher.open(0, 1)
-    #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
+
+    try watcher.open(a, generation: 1)
+    #expect(try watcher.settledEvents() == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
   }
 
-  @Test func `later it does not give up, even if every node refuses the token`() throws {
-    var watcher = try Watcher()
-    try watcher.open(0, 1)
+  @Test func `after its first value a watch does not give up, even if every node refuses the token`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
+
     let refusal = NodeRefusal(status: 401, body: "", head: NodeHeaders(state: .ready, cluster: "one"))
-    _ = watcher.end(0, with: NodeError(try Endpoint("a"), .refused(refusal)))
-    _ = watcher.end(1, with: nil)
+    watcher.fail(a, with: .refused(refusal))
+    watcher.end(b)
     #expect(try watcher.events() == [], "the other node may come back, and take the token")
-    _ = watcher.end(1, with: NodeError(try Endpoint("b"), .refused(refusal)))
-    #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
-    #expect(try watcher.events(for: 600) == [])
+    watcher.fail(b, with: .refused(refusal))
+    #expect(try watcher.events(forSeconds: 150).count == 1, "it warns, and waits for a new token")
+    #expect(try watcher.events(forSeconds: 600) == [])
   }
 
   @Test func `a handshake gets twice the time after each timeout, until the node responds`() throws {
-    var watcher = try Watcher()
+    var watcher = Watcher()
     for seconds in [15, 30, 60, 120, 120] {
-      // A timeout of TCP says nothing about handshakes.
-      watcher.fail(.silence(.seconds(2)))
-      #expect(watcher.backoff.handshakeTime == .seconds(seconds))
-      watcher.fail(.silence(.seconds(seconds)))
+      // The shorter timeout of the TCP connection does not change the time for a handshake.
+      watcher.fail(a, with: .silence(.seconds(2)))
+      #expect(watcher.machine.backoff(of: a).handshakeTime == .seconds(seconds))
+      watcher.fail(a, with: .silence(.seconds(seconds)))
     }
-    #expect(watcher.view.backoff(of: watcher.nodes[1]).handshakeTime == .seconds(15))
-    try watcher.open(0, 1)
-    #expect(watcher.backoff.handshakeTime == .seconds(15))
+    #expect(watcher.machine.backoff(of: b).handshakeTime == .seconds(15))
+
+    try watcher.open(a, generation: 1)
+    #expect(watcher.machine.backoff(of: a).handshakeTime == .seconds(15))
   }
 
   @Test func `retries are spread around one second`() {
-    let pauses = (0..<1000).map { _ in WatchBackoff.pause() }.sorted()
-    #expect((Duration.milliseconds(500)...Duration.milliseconds(600)).contains(pauses[0]))
-    #expect((Duration.milliseconds(1400)...Duration.milliseconds(1500)).contains(pauses[999]))
+    let pauses = (0..<1000).map { _ in WatchBackoff.pause() }
+
+    let shortest = pauses.min()!
+    let longest = pauses.max()!
+    #expect(shortest >= .milliseconds(500))
+    #expect(shortest <= .milliseconds(600))
+    #expect(longest >= .milliseconds(1400))
+    #expect(longest <= .milliseconds(1500))
   }
 
-  @Test func `it gives up if no address responds at the start`() throws {
-    var watcher = try Watcher()
-    _ = watcher.end(0, with: nil)
-    #expect(try watcher.events(for: 9) == [])
-    _ = watcher.end(1, with: nil)
+  @Test func `a watch gives up if no address responds at the start`() throws {
+    var watcher = Watcher()
+    watcher.end(a)
+    #expect(try watcher.settledEvents() == [])
+
+    watcher.end(b)
     #expect(throws: StoreError.self) { try watcher.events() }
   }
 
   @Test func `a watch that retries at its start warns at once`() throws {
-    var watcher = try Watcher(retriesAtStart: true)
-    for place in 0...1 { _ = watcher.end(place, with: nil) }
-    #expect(try watcher.events().map { "\($0)".contains("no node answers") } == [true])
-    #expect(try watcher.events(for: 60) == [])
-    try watcher.open(1, 3)
+    var watcher = Watcher(retriesAtStart: true)
+    for node in nodes { watcher.end(node) }
+    expectOnlyOutageWarning(in: try watcher.events())
+    #expect(try watcher.events(forSeconds: 60) == [])
+
+    try watcher.open(b, generation: 3)
     #expect(try watcher.events() == [.value(stamp(3)), .recovered])
   }
 
-  @Test func `a client that keeps writing is not taken for one whose write is lost`() throws {
-    var watcher = try Watcher()
-    for generation in 1...30 as ClosedRange<UInt64> {
-      try watcher.open(0, generation)
-      watcher.view.resume(from: stamp(generation + 1))
-      #expect(try !watcher.events(for: 1).contains { "\($0)".contains("behind") })
+  @Test func `a stream that trails the client's writes counts as behind only when it stops advancing`() throws {
+    var watcher = Watcher()
+    for generation: UInt64 in 1...30 {
+      try watcher.open(a, generation: generation)
+      watcher.machine.resume(from: stamp(generation + 1))
+      let events = try watcher.events(forSeconds: 1)
+      #expect(!events.description.contains("behind"))
     }
-    watcher.view.resume(from: stamp(31))
-    #expect(try watcher.events(for: 9) == [.warning(.behind(stamp(30))), .value(stamp(30)), .recovered])
+
+    watcher.machine.resume(from: stamp(31))
+    #expect(try watcher.settledEvents() == [.warning(.behind(stamp(30))), .value(stamp(30)), .recovered])
   }
 }
