@@ -6,7 +6,7 @@
 let start = Instant(microseconds: 0)
 
 extension Context {
-  /// What a part may read in a cluster with this many peers, this long after the start.
+  /// The context of a node with `peers` verified peers, at `time` after the start.
   static func withPeers(_ peers: Int, at time: Duration = .zero, _ change: (inout Settings) -> Void = { _ in })
     -> Context
   {
@@ -14,7 +14,9 @@ extension Context {
     change(&settings)
     let records = (0...peers).map { Peer($0).record() }
     guard var members = Membership(of: records) else { preconditionFailure("no members") }
-    for index in 0..<members.count { members.updateObservations(at: index) { $0.markVerified(.direct(cookie: 1)) } }
+    for index in 0..<members.count {
+      members.updateObservations(at: index) { $0.markVerified(.direct(cookie: 1)) }
+    }
     return Context(
       identity: Identity(address: Peer(0).address, name: "p0", httpPort: 8080), settings: settings,
       now: Now(monotonic: start + time, wall: NodeFixture.wall), members: members)
@@ -29,10 +31,10 @@ extension Outbox {
 extension ConnectionMonitor {
   /// A monitor that has had connections to three of five members since the first second.
   static func monitoring() -> ConnectionMonitor {
-    var monitoredMembers = ConnectionMonitor()
+    var monitor = ConnectionMonitor()
     var outbox = Outbox()
-    monitoredMembers.listChanged(Context.withPeers(5))
-    _ = monitoredMembers.advance(pingsNeeded: 4, Context.withPeers(5, at: .seconds(1)), into: &outbox)
-    return monitoredMembers
+    monitor.listChanged(Context.withPeers(5))
+    _ = monitor.advance(pingsNeeded: 4, Context.withPeers(5, at: .seconds(1)), into: &outbox)
+    return monitor
   }
 }

@@ -1,15 +1,16 @@
 // One real node among peers that the test plays itself, for tests of what a node does with exactly these datagrams.
 //
-// `Harness` has clusters of several real nodes. Rejected: mocks of the node's parts, which would test the mocks. The
-// effects of a whole node show what a part does, or the part itself does.
+// For clusters of several real nodes, use `Harness`. The node's parts are never mocked, because that would only test
+// the mocks: a test checks either the effects of a whole node, or one real part.
 
 import Testing
 
 @testable import UnumCore
 
-/// A peer without a protocol: it says what the test makes it say.
+/// A scripted peer. It runs no protocol, and sends only what the test builds for it.
 struct Peer: Equatable {
   var address: Address
+  /// By default the peer started one second before the node.
   var incarnation: UInt64 = NodeFixture.wall - 1_000_000
   var name: String
   var version = SoftwareVersion(0, 1, 0)
@@ -20,7 +21,7 @@ struct Peer: Equatable {
   var isBlockedBySeed = false
   var isLossy = false
   var alarms: AlarmSet? = []
-  /// What marks its datagrams to the node under test.
+  /// Authenticates its datagrams to the node under test.
   var cookie: UInt64
 
   /// Peer number 1 is at 10.0.0.1, and so on. Number 0 is the node under test.
@@ -40,7 +41,8 @@ struct Peer: Equatable {
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {
     var sender = Message.Sender(
       address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isBlockedBySeed: isBlockedBySeed)
-    (sender.cookie, sender.isLossy) = (cookie, isLossy)
+    sender.cookie = cookie
+    sender.isLossy = isLossy
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage
     message.timeLeft = timeLeft
@@ -56,33 +58,40 @@ struct Sent {
   var size: Int
 }
 
-/// A node and its time.
+/// The node under test, its clocks and its scripted peers.
 struct NodeFixture {
+  /// A peer's response that is on its way to the node.
+  private struct Response {
+    var arrival: Int64
+    var message: Message
+  }
+
+  /// The default wall clock at the start, in microseconds since 1970.
   static let wall: UInt64 = 1_795_300_000_000_000
   static let cluster = Hash.of(Settings().cluster)
-  /// The one-way delay to and from peers that respond by themselves, in microseconds.
+  /// The one-way delay to and from the responding peers, in microseconds.
   static let delay: Int64 = 1000
+  static let roundTrip = Duration.microseconds(2 * delay)
 
   var node: Node
   /// Microseconds since the start.
   var time: Int64 = 0
   var elapsed: Duration { .microseconds(time) }
-  /// Peers that ack pings, and ack or nack ping-reqs, by themselves, as active members do.
+  /// The peers that respond to pings and ping requests automatically, as active members do.
   var responding: [Peer] = []
   /// Peers that the responding peers can reach, but the node cannot.
   var indirectlyReachable: [Peer] = []
-  /// Digests of peers that respond by themselves, if they differ from ours.
+  /// The membership digests that peers send. A peer without an entry sends the node's own digest.
   var digests: [Address: UInt64] = [:]
-  /// What responding peers say to polls, apart from the nonce. The others ignore polls.
+  /// The responding peers' responses to polls. A peer without an entry ignores polls.
   var pollResponses: [Address: PollResponse] = [:]
-  /// Whether a voter's disk takes no time; otherwise the test says when it has synced.
+  /// Whether a voter's disk syncs instantly. If not, the test ends each sync with the event `.stored`.
   var syncsAtOnce = true
-  /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
-  private var isStuck = false
+  private var livelock = LivelockDetector(maximumEvents: 1_000)
   /// An existential makes the compiler pass this struct by address. Otherwise each test that gets a fixture from a
   /// function copies a node's hundreds of fields one by one, which is slow to compile: 40 KB of code for each test.
-  private let inMemory: any Sendable = ()
-  private var pending: [(at: Int64, message: Message, from: Address)] = []
+  private let forcesPassingByAddress: any Sendable = ()
+  private var inFlight: [Response] = []
 
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
@@ -90,7 +99,7 @@ struct NodeFixture {
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
-    // Nobody plays the peers' kernels here; see `ConnectionMonitorTests`.
+    // The fixture does not simulate TCP connections; see `ConnectionMonitorTests`.
     settings.monitoredMembers = 0
     change(&settings)
     let identity = Identity(address: address, name: name, httpPort: 8080)
@@ -102,7 +111,7 @@ struct NodeFixture {
     _ = handle(.timePassed)
   }
 
-  /// A node that has known so many peers for two seconds.
+  /// A node two seconds after this many peers have joined it.
   static func settled(peers: Int, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(change)
     fixture.join((1...peers).map { Peer($0) })
@@ -110,7 +119,7 @@ struct NodeFixture {
     return fixture
   }
 
-  /// A node that has known any number of peers from its first moment, and has probed them for five seconds.
+  /// A node that started with its peers in its member list, and has run for five seconds. It suits large clusters.
   static func preloaded(peers: Int, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(seed: seed, change)
     fixture.responding = (1...peers).map { Peer($0) }
@@ -120,12 +129,15 @@ struct NodeFixture {
     return fixture
   }
 
-  /// The wall clock at the start; changing it turns the clock.
+  /// The wall clock at the start. A test changes it to step the clock.
   var wallAtStart: UInt64
   var now: Now { Now(monotonic: Instant(microseconds: time), wall: wallAtStart &+ UInt64(time)) }
   var status: StatusSnapshot { node.status(at: now) }
-  /// The hash in the peers' datagrams. Voters are part of it.
-  var cluster: UInt64 { node.settings.voters == nil ? NodeFixture.cluster : Hash.of(node.settings.clusterIdentity) }
+  /// The cluster's hash in the peers' datagrams. It depends on the voters, if there are any.
+  var cluster: UInt64 {
+    guard node.settings.voters != nil else { return NodeFixture.cluster }
+    return Hash.of(node.settings.clusterIdentity)
+  }
   var ownRecord: Record { node.context.ownRecord }
 
   func member(_ peer: Peer) -> Member? { status.members.first { $0.address == peer.address } }
@@ -137,109 +149,123 @@ struct NodeFixture {
     return effects
   }
 
-  /// The response of an active member.
+  private func digest(of peer: Peer) -> UInt64 { digests[peer.address] ?? node.context.members.digest }
+
+  /// If the datagram goes to a responding peer, that peer merges its stamp and responds as an active member would.
   private mutating func respond(to sent: Sent) {
     guard let index = responding.firstIndex(where: { $0.address == sent.to }) else { return }
-    if sent.message.stamp > responding[index].stamp {
-      (responding[index].stamp, responding[index].lineage) = (sent.message.stamp, sent.message.lineage)
+    let request = sent.message
+    if request.stamp > responding[index].stamp {
+      responding[index].stamp = request.stamp
+      responding[index].lineage = request.lineage
     }
     let peer = responding[index]
-    let nonce = sent.message.nonce
-    let digest = digests[peer.address] ?? node.context.members.digest
-    switch sent.message.body {
+    switch request.body {
     case .ping, .join:
-      let introduction = sent.message.sender.wantsIntroduction ? [peer.record()] : []
-      let message = peer.message(.ack, nonce: nonce, digest: digest, rumours: introduction)
-      pending.append((time + 2 * NodeFixture.delay, message, peer.address))
-    case .pingRequest(let target, let deadline):
-      if let asked = (responding + indirectlyReachable).first(where: { $0.address == target }) {
-        let body = Message.Body.indirectAck(target: target, incarnation: asked.incarnation)
-        let message = peer.message(body, nonce: nonce, digest: digest)
-        pending.append((time + 4 * NodeFixture.delay, message, peer.address))
+      let introduction = request.sender.wantsIntroduction ? [peer.record()] : []
+      schedule(.ack, from: peer, nonce: request.nonce, rumours: introduction)
+    case .pingRequest(let address, let deadline):
+      let reachable = responding + indirectlyReachable
+      if let target = reachable.first(where: { $0.address == address }) {
+        let ack = Message.Body.indirectAck(target: address, incarnation: target.incarnation)
+        schedule(ack, from: peer, nonce: request.nonce, after: NodeFixture.roundTrip * 2)
       } else {
-        let message = peer.message(.nack, nonce: nonce, digest: digest)
-        pending.append((time + Int64(deadline) * 800, message, peer.address))
+        let shortlyBeforeDeadline = Duration.milliseconds(deadline) * 4 / 5
+        schedule(.nack, from: peer, nonce: request.nonce, after: shortlyBeforeDeadline)
       }
     case .consensus(.poll(let nonce, let sentAt)):
       guard var response = pollResponses[peer.address] else { return }
       response.nonce = nonce
       response.pollSentAt = sentAt
-      pending.append(
-        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollResponse(response)), digest: digest), peer.address))
+      schedule(.consensus(.pollResponse(response)), from: peer)
     default: break
     }
   }
 
-  /// Lets time pass, and runs everything that comes due.
+  private mutating func schedule(
+    _ body: Message.Body, from peer: Peer, nonce: UInt64 = 0, rumours: [Record] = [],
+    after delay: Duration = NodeFixture.roundTrip
+  ) {
+    let message = peer.message(body, nonce: nonce, digest: digest(of: peer), rumours: rumours)
+    inFlight.append(Response(arrival: time + delay.microseconds, message: message))
+  }
+
+  /// Advances the clocks, and handles each deadline and response on the way. A response wins a tie.
   @discardableResult
   mutating func advance(by duration: Duration) -> [Effect] {
     let end = time + duration.microseconds
     var effects: [Effect] = []
-    var (instant, events) = (time, 0)
-    while !isStuck {
-      let response = pending.indices.min { pending[$0].at < pending[$1].at }
-      let due = max(node.nextDeadline.microseconds, time)
-      if let response, pending[response].at <= min(due, end) {
-        time = max(time, pending[response].at)
-        let (_, message, from) = pending.remove(at: response)
-        effects += handle(.received(Wire.encode(message, cluster: cluster), from: from))
-      } else if due <= end {
-        time = due
+    while !livelock.isDetected {
+      let earliest = inFlight.indices.min { inFlight[$0].arrival < inFlight[$1].arrival }
+      let deadline = max(node.nextDeadline.microseconds, time)
+      if let earliest, inFlight[earliest].arrival <= min(deadline, end) {
+        let response = inFlight.remove(at: earliest)
+        time = max(time, response.arrival)
+        effects += receive(message: response.message)
+      } else if deadline <= end {
+        time = deadline
         effects += handle(.timePassed)
       } else {
         break
       }
-      events = time == instant ? events + 1 : 0
-      instant = time
-      guard events < 1_000 else {
-        Issue.record("the node is busy without end: its deadline does not move on")
-        isStuck = true
-        break
-      }
+      livelock.countEvent(at: time)
     }
     time = end
     return effects
   }
 
-  /// Lets time pass, a millisecond at a time, until a condition holds; false if it never does.
-  mutating func advance(atMost duration: Duration, until isSo: (NodeFixture) -> Bool) -> Bool {
+  /// Advances a millisecond at a time until `condition` holds. Returns false if that takes longer than `duration`.
+  mutating func advance(atMost duration: Duration, until condition: (NodeFixture) -> Bool) -> Bool {
     let end = time + duration.microseconds
-    while !isSo(self) {
+    while !condition(self) {
       guard time < end else { return false }
       advance(by: .milliseconds(1))
     }
     return true
   }
 
-  /// Lets time pass, and returns the milliseconds at which each effect came.
+  /// Advances the clocks without running the node, as if its process were stopped.
+  mutating func skipTime(_ duration: Duration) { time += duration.microseconds }
+
+  /// Advances by `duration`, and returns each effect with its time, in milliseconds since this call.
   mutating func timeline(_ duration: Duration) -> [(at: Int, effect: Effect)] {
-    var (line, millisecond, end): ([(at: Int, effect: Effect)], Int, Int) = ([], 0, Int(duration.microseconds / 1000))
+    let end = Int(duration.microseconds / 1000)
+    var millisecond = 0
+    var timeline: [(at: Int, effect: Effect)] = []
     while millisecond < end {
-      let quiet = min(millisecondsToNextEvent, end - millisecond)
-      millisecond += quiet
-      line += advance(by: .milliseconds(quiet)).map { (millisecond, $0) }
+      let step = min(millisecondsToNextEvent, end - millisecond)
+      millisecond += step
+      let effects = advance(by: .milliseconds(step))
+      timeline += effects.map { (at: millisecond, effect: $0) }
     }
-    return line
+    return timeline
   }
 
-  /// The milliseconds until something happens by itself, rounded up; at least one.
+  /// The time until the next deadline or response. It is at least a millisecond, and at most an hour.
   var millisecondsToNextEvent: Int {
-    let next = min(node.nextDeadline.microseconds, pending.map(\.at).min() ?? .max, time + 3_600_000_000)
-    return Int(max(next - time + 999, 1000) / 1000)
+    let nextArrival = inFlight.map(\.arrival).min() ?? .max
+    let inAnHour = time + Duration.seconds(3600).microseconds
+    let nextEvent = min(node.nextDeadline.microseconds, nextArrival, inAnHour)
+    let roundedUp = (nextEvent - time + 999) / 1000
+    return max(Int(roundedUp), 1)
   }
 
-  /// Lets the node hear a datagram.
+  /// Delivers a message to the node, by default from the address of its sender.
+  @discardableResult
+  mutating func receive(message: Message, source: Address? = nil) -> [Effect] {
+    handle(.received(Wire.encode(message, cluster: cluster), from: source ?? message.sender.address))
+  }
+
+  /// Builds a peer's message, and delivers it to the node.
   @discardableResult
   mutating func receive(
     _ body: Message.Body = .gossip, from peer: Peer, source: Address? = nil, nonce: UInt64 = 0, digest: UInt64? = nil,
     rumours: [Record] = [], wantsIntroduction: Bool = false, padded: Int = 0
   ) -> [Effect] {
-    var message = peer.message(
-      body, nonce: nonce, digest: digest ?? digests[peer.address] ?? node.context.members.digest,
-      rumours: rumours)
+    var message = peer.message(body, nonce: nonce, digest: digest ?? self.digest(of: peer), rumours: rumours)
     message.sender.wantsIntroduction = wantsIntroduction
     message.paddedSize = padded
-    return handle(.received(Wire.encode(message, cluster: cluster), from: source ?? peer.address))
+    return receive(message: message, source: source)
   }
 
   /// Makes peers members in the usual way: each joins the node and acks its verifying ping.
@@ -247,11 +273,11 @@ struct NodeFixture {
   mutating func join(_ peers: [Peer], responding isResponding: Bool = true) -> [Effect] {
     var effects: [Effect] = []
     for peer in peers {
-      let asked = receive(
+      let afterJoin = receive(
         .join, from: peer, nonce: 1, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
-      effects += asked
-      guard let ping = asked.sent(.ping, to: peer.address).last else {
-        Issue.record("the newcomer \(peer.name) was not asked")
+      effects += afterJoin
+      guard let ping = afterJoin.sent(.ping, to: peer.address).last else {
+        Issue.record("the node sent no verifying ping to \(peer.name)")
         continue
       }
       effects += receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
@@ -263,18 +289,21 @@ struct NodeFixture {
   /// Makes peers members through another member's hint: each acknowledges the ping that follows.
   @discardableResult
   mutating func meet(_ peers: [Peer], reportedBy reporter: Peer) -> [Effect] {
-    introduce(peers, after: receive(from: reporter, rumours: peers.map { $0.record() }))
+    let afterHint = receive(from: reporter, rumours: peers.map { $0.record() })
+    return introduce(peers, after: afterHint)
   }
 
-  /// Peers acknowledge the pings that ask who they are.
-  /// - Returns: these effects, and what the node did about the acks.
+  /// Each peer acks the last ping in `effects` that asks it for an introduction.
+  /// - Returns: `effects`, followed by the effects of the acks.
   @discardableResult
   mutating func introduce(_ peers: [Peer], after effects: [Effect]) -> [Effect] {
     let pings = effects.sent(.ping).filter { $0.message.sender.wantsIntroduction }
-    return peers.reduce(into: effects) { effects, peer in
-      guard let ping = pings.last(where: { $0.to == peer.address }) else { return }
+    var effects = effects
+    for peer in peers {
+      guard let ping = pings.last(where: { $0.to == peer.address }) else { continue }
       effects += receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
     }
+    return effects
   }
 
   /// Makes a member suspect, by another member's accusation.
@@ -299,13 +328,15 @@ extension [Effect] {
   var states: [NodeState] { compactMap { if case .publishState(let state) = $0 { state } else { nil } } }
   var unreadyReasons: [UnreadyReason?] { states.map(\.unreadyReason) }
 
-  /// The datagrams, decoded; whatever a node sends must be valid. A header alone is for nodes that cannot read more.
+  /// The sent datagrams, decoded. An invalid one fails the test.
   var sent: [Sent] {
     compactMap { effect in
-      guard case .send(let bytes, let to) = effect, bytes.count > Wire.incompatibleResponseSize else { return nil }
-      let cluster = bytes[2..<Wire.headerSize].reduce(0 as UInt64) { $0 << 8 | UInt64($1) }
-      guard let message = try? Wire.decode(bytes, cluster: cluster) else {
-        Issue.record("a node sent what no node accepts: \(bytes)")
+      guard case .send(let bytes, let to) = effect else { return nil }
+      // A response to an incompatible node holds no message.
+      guard bytes.count > Wire.incompatibleResponseSize else { return nil }
+      let clusterHashBytes = bytes[2..<Wire.headerSize]
+      guard let message = try? Wire.decode(bytes, cluster: UInt64(bigEndianBytes: clusterHashBytes)) else {
+        Issue.record("the node sent an invalid datagram: \(bytes)")
         return nil
       }
       return Sent(message: message, to: to, size: bytes.count)
@@ -313,7 +344,9 @@ extension [Effect] {
   }
 
   func sent(_ kind: Message.Kind, to address: Address? = nil) -> [Sent] {
-    sent.filter { $0.message.body.kind == kind && (address == nil || $0.to == address) }
+    let ofKind = sent.filter { $0.message.body.kind == kind }
+    guard let address else { return ofKind }
+    return ofKind.filter { $0.to == address }
   }
 
   var reports: [Report] { compactMap { if case .report(let report) = $0 { report } else { nil } } }
@@ -323,11 +356,16 @@ extension [Effect] {
   var notifiedMembers: [Address] {
     compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
   }
+  var receipts: [Receipt] { results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } } }
+  var receiptOutcomes: [Receipt.Outcome] { receipts.map(\.outcome) }
+  var reportedSkews: [Duration] {
+    reports.compactMap { if case .note(.clocksDiffer(_, _, let skew)) = $0 { skew } else { nil } }
+  }
 
   /// The records about a member, in all datagrams, in order.
   func rumours(about address: Address) -> [Record] { sent.flatMap(\.message.rumours).filter { $0.address == address } }
 
-  /// The reported changes of a member: the new status, and why.
+  /// The new status in each reported change of a member.
   func changes(of peer: Peer) -> [MemberStatus] {
     reports.compactMap {
       if case .memberChanged(_, peer.address, _, let status, _) = $0 { status } else { nil }
@@ -344,14 +382,20 @@ extension RoundTrip {
 }
 
 extension MemberEntry {
-  /// An ack, long after the one before.
+  /// Records an ack that comes 100 seconds after the previous one.
   mutating func ackReceived(after elapsed: Duration) {
-    recordRoundTrip(elapsed, at: Instant(microseconds: 0) + .seconds(100 * (Int(ackCount) + 1)))
+    let ackNumber = Int(ackCount) + 1
+    recordRoundTrip(elapsed, at: start + .seconds(100) * ackNumber)
   }
 }
 
 extension FixedWidthInteger {
-  /// As integers stand in datagrams.
+  init(bigEndianBytes bytes: ArraySlice<UInt8>) {
+    self = 0
+    for byte in bytes { self = (self << 8) | Self(byte) }
+  }
+
+  /// The bytes in network order.
   var bigEndianBytes: [UInt8] {
     stride(from: Self.bitWidth - 8, through: 0, by: -8).map { UInt8(truncatingIfNeeded: self >> Self($0)) }
   }

@@ -6,131 +6,157 @@
 /// Runs the commands of a scenario, and writes down the result of each.
 struct Transcript {
   private var harness = Harness()
-  /// The text written so far.
+  /// The kinds of effects that the transcript includes. The command `show` replaces them.
   private var shown: Set<String> = ["report", "publish", "answer", "left"]
 
-  /// The scenario with the effects of each command; old effects in the text are dropped.
+  /// Runs a scenario, and returns its text with the indented output below each command replaced by the actual output.
   static func rewritten(_ text: String) -> String {
     var transcript = Transcript()
     var lines: [String] = []
     for line in text.split(separator: "\n", omittingEmptySubsequences: false) where !line.hasPrefix("  ") {
       lines.append(String(line))
       guard !line.isEmpty, !line.hasPrefix("#") else { continue }
-      lines += transcript.perform(line.split(separator: " ").map(String.init)).map { "  " + $0 }
+      let words = line.split(separator: " ").map(String.init)
+      let output = transcript.perform(words[0], arguments: Array(words.dropFirst()))
+      lines += output.map { "  " + $0 }
     }
     return lines.joined(separator: "\n")
   }
 
-  private mutating func perform(_ words: [String]) -> [String] {
-    let begin = harness.log.count
-    switch words[0] {
-    case "show": shown = Set(words.dropFirst())
-    case "set-seconds": setting(words[1], Int64(words[2])!)
-    case "voters": harness.configure = { $0.voters = VoterSet(Array(words.dropFirst())) }
-    case "start": start(words)
-    case "wipe": harness.wipe(words[1])
-    case "add": harness.handle(words[1], .operationRequested(ConsensusOperation(.add(Int64(words[2])!)), RequestID(0)))
-    case "crash": harness.crash(words[1])
-    case "pause": harness.pause(words[1])
-    case "resume": harness.resume(words[1])
-    case "leave": harness.handle(words[1], .leaveRequested)
-    case "set": harness.set(words[1], Int64(words[2])!)
-    case "notify":
-      let stamp = Stamp(generation: UInt64(words[3])!, value: Int64(words[2])!)
-      harness.handle(words[1], .notified(stamp, by: "go", RequestID(0)))
+  private mutating func perform(_ command: String, arguments: [String]) -> [String] {
+    let logStart = harness.log.count
+    switch command {
+    case "show": shown = Set(arguments)
+    case "set-seconds": configure(setting: arguments[0], seconds: Int64(arguments[1])!)
+    case "voters": harness.configure = { $0.voters = VoterSet(arguments) }
+    case "start": start(arguments[0], options: arguments.dropFirst())
+    case "wipe": harness.wipe(arguments[0])
+    case "crash": harness.crash(arguments[0])
+    case "pause": harness.pause(arguments[0])
+    case "resume": harness.resume(arguments[0])
+    case "leave": harness.handle(arguments[0], .leaveRequested)
+    case "set": harness.set(arguments[0], Int64(arguments[1])!)
+    case "add":
+      let amount = Int64(arguments[1])!
+      harness.handle(arguments[0], .operationRequested(ConsensusOperation(.add(amount)), RequestID(0)))
     case "cut", "mend":
-      let sides = words.dropFirst().split(separator: "|").map { Array($0) }
-      harness.link(sides[0], sides[1], isCut: words[0] == "cut")
-    case "forge": forge(words)
-    case "run": harness.run(.milliseconds(Int64(words[1].dropLast(2))!))
-    case "status": return words.dropFirst().map(status)
-    case "seats": return words.dropFirst().map(seats)
+      let sides = arguments.split(separator: "|").map { Array($0) }
+      harness.link(sides[0], sides[1], isCut: command == "cut")
+    case "forge": forge(arguments)
+    case "run":
+      let milliseconds = Int64(arguments[0].dropLast("ms".count))!
+      harness.run(.milliseconds(milliseconds))
+    case "status": return arguments.map(status)
+    case "seats": return arguments.map(seats)
     default: return ["no such command"]
     }
-    return harness.log[begin...].compactMap(line)
+    return harness.log[logStart...].compactMap(line)
   }
 
-  /// start a [seed …] [clock ±milliseconds]
-  private mutating func start(_ words: [String]) {
-    let clock = words.firstIndex(of: "clock")
-    let seeds = words[2..<(clock ?? words.count)].filter { $0 != "seed" }
-    let error = clock.flatMap { Int64(words[$0 + 1]) } ?? 0
-    harness.start(words[1], seeds: Array(seeds), clockError: error * 1000)
+  /// start <name> [seed <name> …] [clock ±<milliseconds>]
+  private mutating func start(_ name: String, options: ArraySlice<String>) {
+    let seedOptions = options.prefix { $0 != "clock" }
+    let seeds: [String] = seedOptions.filter { $0 != "seed" }
+    var clockError = Duration.zero
+    if let keyword = options.firstIndex(of: "clock") { clockError = .milliseconds(Int64(options[keyword + 1])!) }
+    harness.start(name, seeds: seeds, clockError: clockError.microseconds)
   }
 
-  private mutating func setting(_ name: String, _ seconds: Int64) {
-    precondition(name == "tombstone-lifetime")
+  private mutating func configure(setting: String, seconds: Int64) {
+    precondition(setting == "tombstone-lifetime")
     harness.configure = { $0.tombstoneLifetime = .seconds(seconds) }
   }
 
-  /// forge <claimed sender> from <source> to <node> says <member> <state> [+ added to its incarnation]
-  private mutating func forge(_ words: [String]) {
-    let liar = Peer(Int(Harness.address(words[1]).low & 0xFF))
-    let observer = harness[words[5]]
-    let known = { (name: String) in
-      observer.context.members.index(of: Harness.address(name)).map { observer.context.members[$0].record }
-    }
-    var record = known(words[7]) ?? Peer(Int(Harness.address(words[7]).low & 0xFF)).record()
-    record.state = Record.State.allCases.first { "\($0)" == words[8] }!
-    record.accuser = record.state == .suspect || record.state == .dead ? liar.address : nil
-    if words.count > 9 { record.incarnation += UInt64(words[9].dropFirst())! }
-    var message = liar.message(.gossip, rumours: [record])
-    message.sender.incarnation = known(words[1])?.incarnation ?? liar.incarnation
-    harness.forge(message, from: Harness.address(words[3]), to: words[5])
+  /// forge <sender> from <source> to <receiver> says <subject> <state> [+<increase of the incarnation>]
+  private mutating func forge(_ arguments: [String]) {
+    let keywords = ["from", "to", "says"]
+    var values = arguments.filter { !keywords.contains($0) }
+    let sender = values.removeFirst()
+    let source = values.removeFirst()
+    let receiver = values.removeFirst()
+    let subject = values.removeFirst()
+    let state = values.removeFirst()
+
+    var rumour = record(of: subject, on: receiver)
+    rumour.state = Record.State.allCases.first { "\($0)" == state }!
+    let isAccusation = rumour.state == .suspect || rumour.state == .dead
+    rumour.accuser = isAccusation ? Harness.address(sender) : nil
+    if let increase = values.first { rumour.incarnation += UInt64(increase)! }
+
+    var message = Peer(Harness.number(of: sender)).message(.gossip, rumours: [rumour])
+    message.sender.incarnation = record(of: sender, on: receiver).incarnation
+    harness.forge(message, from: Harness.address(source), to: receiver)
+  }
+
+  /// The observer's record of a node, or an invented record if the observer does not know that node.
+  private func record(of name: String, on observer: String) -> Record {
+    let members = harness[observer].context.members
+    guard let index = members.index(of: Harness.address(name)) else { return Peer(Harness.number(of: name)).record() }
+    return members[index].record
   }
 
   private func status(_ name: String) -> String {
     let status = harness.status(on: name)
     let members = status.members.map { "\(self.name($0.address)) \($0.status.rawValue)" }
-    let ready = status.state.waitReason == nil ? "\(status.state.connectivity)" : "not ready"
-    let lost = status.overwrittenWrites > 0 ? ", \(status.overwrittenWrites) overwritten" : ""
-    return "\(name): \(text(status.stamp)), \(ready)\(lost): \(members.joined(separator: ", "))"
+    let readiness = status.state.waitReason == nil ? "\(status.state.connectivity)" : "not ready"
+    let losses = status.overwrittenWrites > 0 ? ", \(status.overwrittenWrites) overwritten" : ""
+    return "\(name): \(text(status.stamp)), \(readiness)\(losses): \(members.joined(separator: ", "))"
   }
 
   private func seats(_ name: String) -> String {
-    let voters = harness[name].consensusStatus?.voters.map { "\($0.name) \($0.state.rawValue)" } ?? []
-    return "\(name): \(voters.joined(separator: ", ")); proposer \(harness[name].consensusStatus?.proposer ?? "none")"
+    let status = harness[name].consensusStatus!
+    let voters = status.voters.map { "\($0.name) \($0.state.rawValue)" }
+    let proposer = status.proposer ?? "none"
+    return "\(name): \(voters.joined(separator: ", ")); proposer \(proposer)"
   }
 
-  // MARK: Words
+  // MARK: Formatting
 
-  private func line(_ done: Harness.Done) -> String? {
-    guard let what = text(done.effect) else { return nil }
-    let milliseconds = String(done.at / 1000)
-    let padding = String(repeating: " ", count: max(0, 6 - milliseconds.count))
-    return "\(padding)\(milliseconds) \(done.name)  \(what)"
+  private func line(_ entry: Harness.LogEntry) -> String? {
+    guard let description = text(entry.effect) else { return nil }
+    let timeColumnWidth = 6
+    let milliseconds = String(entry.at / 1000)
+    let padding = String(repeating: " ", count: max(0, timeColumnWidth - milliseconds.count))
+    return "\(padding)\(milliseconds) \(entry.name)  \(description)"
   }
 
+  private func ifShown(_ kind: String, _ text: String?) -> String? { shown.contains(kind) ? text : nil }
+
+  /// Nil if the transcript leaves out this effect.
   private func text(_ effect: Effect) -> String? {
     switch effect {
-    case .send(let bytes, let to):
-      let cluster = Hash.of(harness.hosts[0].node.settings.clusterIdentity)
-      guard let message = try? Wire.decode(bytes, cluster: cluster) else { return "sends garbage" }
-      if case .consensus(let body) = message.body {
-        return shown.contains(name(of: body)) ? "to \(name(to)): \(text(body))" : nil
-      }
-      guard shown.contains("send") || shown.contains(message.body.kind.name) else { return nil }
-      let records = message.rumours.map(text).joined(separator: ", ")
-      return "\(text(message.body)) to \(name(to)), \(text(message.stamp))\(records.isEmpty ? "" : ": ")\(records)"
-    case .publish(let stamp): return shown.contains("publish") ? "publishes \(text(stamp))" : nil
-    case .retract(let stamp): return shown.contains("publish") ? "retracts to \(text(stamp))" : nil
-    case .complete(_, let result): return shown.contains("answer") ? "answers \(text(result))" : nil
-    case .notify(let target, let stamp, _):
-      return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
-    case .publishMembers, .publishStatus, .confirmFresh: return nil
-    case .keepConnections(let members):
-      return shown.contains("monitor") ? "monitors \(members.map(name).joined(separator: " "))" : nil
-    case .dial(let member, _): return shown.contains("monitor") ? "tries the port of \(name(member))" : nil
-    case .left(let confirmed): return shown.contains("left") ? "has left, \(confirmed) know it" : nil
-    case .publishState(let state):
-      guard shown.contains("seat") else { return nil }
-      if state.unreadyReason == .withoutSeat { return "is not ready, because it has no seat" }
-      return state.unreadyReason == nil ? "is ready" : nil
-    case .report(.summary): return nil
-    case .report(let report): return shown.contains("report") ? text(report) : nil
-    case .resolve: return shown.contains("resolve") ? "resolves a seed" : nil
-    case .store(let stamp, _, _): return shown.contains("store") ? "stores \(text(stamp))" : nil
-    case .storeVotes(let record, _, _): return shown.contains("store") ? "syncs \(text(record))" : nil
+    case .send(let bytes, let destination): text(datagram: bytes, to: destination)
+    case .publish(let stamp): ifShown("publish", "publishes \(text(stamp))")
+    case .retract(let stamp): ifShown("publish", "retracts to \(text(stamp))")
+    case .complete(_, let result): ifShown("answer", "answers \(text(result))")
+    case .left(let confirmed): ifShown("left", "has left, \(confirmed) know it")
+    case .publishState(let state): ifShown("seat", text(state))
+    case .report(.summary): nil
+    case .report(let report): ifShown("report", text(report))
+    case .store(let stamp, _, _): ifShown("store", "stores \(text(stamp))")
+    case .storeVotes(let record, _, _): shown.contains("store") ? "syncs \(text(record))" : nil
+    case .notify, .keepConnections, .dial, .resolve, .publishMembers, .publishStatus, .confirmFresh: nil
+    }
+  }
+
+  private func text(datagram: [UInt8], to destination: Address) -> String? {
+    let cluster = Hash.of(harness.hosts[0].node.settings.clusterIdentity)
+    guard let message = try? Wire.decode(datagram, cluster: cluster) else { return "sends garbage" }
+    if case .consensus(let body) = message.body {
+      guard shown.contains(name(of: body)) else { return nil }
+      return "to \(name(destination)): \(text(body))"
+    }
+    guard shown.contains(message.body.kind.name) else { return nil }
+    let summary = "\(text(message.body)) to \(name(destination)), \(text(message.stamp))"
+    if message.rumours.isEmpty { return summary }
+    return summary + ": " + message.rumours.map(text).joined(separator: ", ")
+  }
+
+  private func text(_ state: NodeState) -> String? {
+    switch state.unreadyReason {
+    case nil: "is ready"
+    case .withoutSeat: "is not ready, because it has no seat"
+    default: nil
     }
   }
 
@@ -143,8 +169,12 @@ struct Transcript {
     case .writesReplaced(let last): "sees its writes up to \(text(last)) replaced"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
     case .note(.clocksDiffer(_, let address, _)): "finds the clock of \(name(address)) far ahead"
-    case .memberChanged(_, let address, let from, let to, let reason):
-      "\(name(address)) is \(to.rawValue)\(from.map { ", was \($0.rawValue)" } ?? ""): \(text(reason))"
+    case .memberChanged(_, let address, let old, let new, let reason):
+      if let old {
+        "\(name(address)) is \(new.rawValue), was \(old.rawValue): \(text(reason))"
+      } else {
+        "\(name(address)) is \(new.rawValue): \(text(reason))"
+      }
     case .memberElsewhere(_, let address, let source): "sees \(name(address)) send from \(name(source))"
     case .memberForgotten(_, let address): "forgets \(name(address))"
     case .ready(let readiness): "is ready: \(readiness)"
@@ -180,7 +210,7 @@ struct Transcript {
     case .indirectAck(let target, _): "indirect ack for \(name(target))"
     case .page(let more): more ? "page and more" : "page"
     case .notice(let refused): "notice \(refused)"
-    case .pull(let after, _): "pull\(after.map { " after \(name($0))" } ?? "")"
+    case .pull(let after, _): if let after { "pull after \(name(after))" } else { "pull" }
     case .consensus(let message): text(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: body.kind.name
     }
@@ -208,13 +238,19 @@ struct Transcript {
     return "promised \(text(record.promised)), accepted \(accepted)"
   }
 
-  /// A state with the disk of each seat: "b2" is the disk that was made at the second start of b.
   private func text(_ state: ConsensusState) -> String {
-    let disks = state.seats.map { seat in
-      let host = harness.hosts.first { (seat.holder &- Harness.address($0.name).low) & 0xFFFF_FFFF == 0 }
-      return host.map { "\($0.name)\((seat.holder &- Harness.address($0.name).low) >> 32 + 1)" } ?? "vacant"
-    }
+    let disks = state.holders.map(diskName)
     return "round \(state.round), \(text(state.stamp)), disks \(disks.joined(separator: " "))"
+  }
+
+  /// "b2" is the disk that was made at the second start of b.
+  private func diskName(_ identity: UInt64) -> String {
+    for host in harness.hosts {
+      for restarts in 0...host.restarts where identity == Harness.diskIdentity(of: host.name, restarts: restarts) {
+        return "\(host.name)\(restarts + 1)"
+      }
+    }
+    return "vacant"
   }
 
   private func text(_ record: Record) -> String {
@@ -226,17 +262,11 @@ struct Transcript {
     if case .done(let stamp, nil) = result { text(stamp) } else { result.description }
   }
 
-  private func text(_ target: NotifyTarget) -> String {
-    switch target {
-    case .member(let address, _): name(address)
-    case .peer(let index): "peer \(index)"
-    }
-  }
-
   private func text(_ stamp: Stamp) -> String { "\(stamp.value)@\(stamp.generation)" }
   private func text(_ incarnation: UInt64) -> String { String(Int64(incarnation) - Int64(NodeFixture.wall)) }
 
   private func name(_ address: Address) -> String {
-    harness.hosts.first { $0.node.identity.address == address }?.name ?? address.description
+    let host = harness.hosts.first { $0.address == address }
+    return host?.name ?? address.description
   }
 }

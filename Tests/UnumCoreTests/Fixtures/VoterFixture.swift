@@ -4,12 +4,16 @@ import Testing
 
 @testable import UnumCore
 
-/// The voter p0 with the voters p1, p2 and so on, and the follower p9.
+/// The node under test is the voter p0. The test plays the voters p1, p2 and so on, and the follower p9.
+///
+/// By default there are three voters, p1 is the proposer, and round 5 has committed the value 45 of generation 3.
 struct VoterFixture {
-  /// The ballot in which p1 has had everybody store `state`.
+  /// The ballot of p1, in which all voters have accepted `state()`.
   static let ballot = Ballot(counter: 3, seat: 1, random: 0)
   static let stamp = Stamp(generation: 3, value: 45)
   static let follower = Peer(9)
+  /// The identity of a disk that holds no seat.
+  static let newDisk: UInt64 = 777
 
   /// The identity of the disk that has held this seat since the bootstrap.
   static func disk(_ seat: Int) -> UInt64 { 100 + UInt64(seat) }
@@ -22,60 +26,68 @@ struct VoterFixture {
     _ disk: UInt64, promised: Ballot = ballot, accepted: Ballot = ballot, _ state: ConsensusState = state()
   ) -> VoterRecord {
     var record = VoterRecord(identity: disk)
-    (record.promised, record.accepted, record.state) = (promised, state.round == 0 ? .zero : accepted, state)
+    record.promised = promised
+    record.accepted = state.isBlank ? .zero : accepted
+    record.state = state
     return record
   }
 
-  /// A working voter's response to a poll. p1 proposes.
-  /// - Parameter state: what it has synced. With a blank one it confirms no poll.
-  static func pollResponse(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
+  /// A healthy voter's response to a poll.
+  /// - Parameter state: the state on the voter's disk. The default matches no round, so it cannot confirm a read.
+  static func pollResponse(seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
     PollResponse(
-      nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : ballot, round: state.round,
-      highestBallot: .zero,
-      disk: .working, holdsSeat: true, isProposing: seat == 1, responsiveSeats: SeatSet(bits: 0b11111))
+      nonce: nonce, identity: disk(seat), accepted: state.isBlank ? .zero : ballot, round: state.round,
+      highestBallot: .zero, disk: .working, holdsSeat: true, isProposing: seat == 1,
+      responsiveSeats: SeatSet(bits: 0b11111))
   }
 
   var fixture: NodeFixture
   private var requests: UInt64 = 0
 
   /// A node that has just started on a disk with this state, and has met the others.
-  /// - Parameter name: with another name than p0 it does not vote, and `Peer(10)` has that seat.
+  /// - Parameter name: with any name but p0 the node is a follower, and `Peer(10)` plays the voter p0.
   init(
     _ state: ConsensusState = state(), name: String = "p0", seed: UInt64 = 1,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
-    let size = state.round == 0 ? 3 : state.seats.count
-    let record =
-      state.round == 0 ? VoterRecord(identity: VoterFixture.disk(0)) : VoterFixture.record(VoterFixture.disk(0), state)
-    fixture = NodeFixture(seed: seed, name: name, restored: state.round == 0 ? .initial : state.stamp, votes: record) {
-      $0.voters = VoterSet((0..<size).map { "p\($0)" })
-      change(&$0)
+    let disk = VoterFixture.disk(0)
+    let size = state.isBlank ? 3 : state.seats.count
+    let record = state.isBlank ? VoterRecord(identity: disk) : VoterFixture.record(disk, state)
+    let stamp = state.isBlank ? Stamp.initial : state.stamp
+    fixture = NodeFixture(seed: seed, name: name, restored: stamp, votes: record) { settings in
+      settings.voters = VoterSet((0..<size).map { "p\($0)" })
+      change(&settings)
     }
-    fixture.join((1..<size).map { Peer($0) } + [name == "p0" ? VoterFixture.follower : Peer(10, named: "p0")])
-    guard name == "p0" else { return }
-    for seat in 1..<size { respondToPolls(with: VoterFixture.pollResponse(seat), from: Peer(seat)) }
+    fixture.join((1..<size).map { Peer($0) })
+    if name == "p0" {
+      fixture.join([VoterFixture.follower])
+      for seat in 1..<size { respondToPolls(with: VoterFixture.pollResponse(seat: seat), from: Peer(seat)) }
+    } else {
+      fixture.join([Peer(10, named: "p0")])
+    }
   }
 
   /// A voter that knows that it holds its seat, and has nothing to do.
   static func seated(size: Int = 3, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> VoterFixture {
-    var voting = VoterFixture(state(size: size), seed: seed, change)
-    voting.receive(.commit(state(size: size)), from: 1)
-    return voting
+    var voter = VoterFixture(state(size: size), seed: seed, change)
+    voter.receive(.commit(state(size: size)), from: 1)
+    return voter
   }
 
   /// A voter that has taken over, and the state that it has committed.
-  static func proposing(size: Int = 3) throws -> (voting: VoterFixture, ballot: Ballot, state: ConsensusState) {
-    var voting = seated(size: size)
-    voting.requestNoOpRound()
-    let ballot = try voting.takeOver()
-    let promised = (1..<size).flatMap { voting.promise(ballot, from: $0, VoterFixture.state(size: size)) }
-    let state = try #require(promised.proposals.first)
-    let stored = (1..<size).flatMap { voting.accept(state, in: ballot, from: $0) }
-    try #require(stored.commits == [state])
-    return (voting, ballot, state)
+  static func proposing(size: Int = 3) throws -> (voter: VoterFixture, ballot: Ballot, state: ConsensusState) {
+    var voter = seated(size: size)
+    voter.requestNoOpRound()
+    let ballot = try voter.takeOver()
+    let afterPromises = (1..<size).flatMap { voter.receivePromise(ballot, from: $0, VoterFixture.state(size: size)) }
+    let state = try #require(afterPromises.proposals.first)
+    let afterAccepts = (1..<size).flatMap { voter.receiveAccepted(state, in: ballot, from: $0) }
+    try #require(afterAccepts.commits == [state])
+    return (voter, ballot, state)
   }
 
   var status: ConsensusStatus? { fixture.node.consensusStatus }
+  /// The state of each voter, by seat, as the node sees it.
   var states: [VoterState]? { status?.voters.map(\.state) }
 
   @discardableResult
@@ -88,6 +100,7 @@ struct VoterFixture {
     receive(message, from: Peer(number))
   }
 
+  /// A client requests an operation.
   @discardableResult
   mutating func request(
     _ change: ConsensusOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil
@@ -99,11 +112,11 @@ struct VoterFixture {
       .operationRequested(ConsensusOperation(change, if: condition), RequestID(requests), within: timeout))
   }
 
-  /// Asks for an operation that takes a round, and changes nothing.
+  /// Requests a write whose condition fails, so that it takes a round but changes nothing.
   @discardableResult
   mutating func requestNoOpRound() -> [Effect] { request(.set(0), if: Stamp(generation: 0, value: -1)) }
 
-  /// A voter responds to a poll like this, now and from now on.
+  /// The peer sends this poll response now, and responds to all later polls in the same way.
   @discardableResult
   mutating func respondToPolls(with response: PollResponse, from peer: Peer) -> [Effect] {
     fixture.pollResponses[peer.address] = response
@@ -112,48 +125,54 @@ struct VoterFixture {
 
   /// A member gossips this stamp.
   @discardableResult
-  mutating func gossip(_ stamp: Stamp) -> [Effect] {
-    var witness = VoterFixture.follower
-    witness.stamp = stamp
-    return fixture.receive(from: witness)
+  mutating func receiveGossip(_ stamp: Stamp) -> [Effect] {
+    var member = VoterFixture.follower
+    member.stamp = stamp
+    return fixture.receive(from: member)
   }
 
   @discardableResult
   mutating func advance(by duration: Duration) -> [Effect] { fixture.advance(by: duration) }
 
-  /// Waits until the node takes over, and returns its new ballot.
+  /// Waits up to a minute until the node sends a prepare, and returns its ballot.
   mutating func takeOver() throws -> Ballot {
-    var ballots: [Ballot] = []
-    for _ in 0..<60_000 where ballots.isEmpty { ballots = advance(by: .milliseconds(1)).prepares }
-    return try #require(ballots.first)
+    let deadline = fixture.elapsed + .seconds(60)
+    var ballot: Ballot?
+    while ballot == nil, fixture.elapsed < deadline {
+      ballot = advance(by: .milliseconds(1)).prepares.first
+    }
+    return try #require(ballot)
   }
 
-  /// A voter promises, and says what it has accepted before.
+  /// Another voter promises `ballot`. It has last accepted `state`, in the ballot `accepted`.
   @discardableResult
-  mutating func promise(
-    _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: ConsensusState = state()
+  mutating func receivePromise(
+    _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = VoterFixture.ballot,
+    _ state: ConsensusState = state()
   ) -> [Effect] {
-    receive(
-      .vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)),
-      from: seat)
+    let record = VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)
+    return receive(.vote(record), from: seat)
   }
 
-  /// A voter has stored a proposal.
+  /// Another voter accepts a proposal.
   @discardableResult
-  mutating func accept(_ state: ConsensusState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
-    promise(ballot, from: seat, disk: disk, accepted: ballot, state)
+  mutating func receiveAccepted(_ state: ConsensusState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil)
+    -> [Effect]
+  {
+    receivePromise(ballot, from: seat, disk: disk, accepted: ballot, state)
   }
 
   /// A machine with this disk asks for a seat.
   @discardableResult
-  mutating func claim(by peer: Peer, disk: UInt64) -> [Effect] {
+  mutating func receiveClaim(from peer: Peer, disk: UInt64) -> [Effect] {
     receive(.submit(identity: disk, Batch(id: 1, after: 0, operations: [])), from: peer)
   }
 
-  /// These peers stop, and the node finds that out.
+  /// These peers announce that they leave, and stop responding.
   @discardableResult
-  mutating func leave(_ peers: Peer...) -> [Effect] {
-    fixture.responding.removeAll { peer in peers.contains { $0.address == peer.address } }
+  mutating func receiveGoodbye(from peers: Peer...) -> [Effect] {
+    let addresses = peers.map(\.address)
+    fixture.responding.removeAll { addresses.contains($0.address) }
     return peers.flatMap { fixture.receive(from: $0, rumours: [$0.record(.left)]) }
   }
 }
@@ -165,14 +184,15 @@ extension Peer {
   }
 }
 
-/// Messages for tests that do not care when a question was asked.
+/// Messages for tests that do not care when a request was sent.
 extension ConsensusMessage {
   static let tokenWanted = forwardingTokenWanted(sentAt: Instant(microseconds: 3))
 
   static func poll(nonce: UInt64) -> Self { .poll(nonce: nonce, sentAt: .distantFuture) }
 
   static func token(_ token: ForwardingToken, _ view: VoterView) -> Self {
-    .forwardingToken(token, view, requestSentAt: Instant(microseconds: 1 << 60))
+    let afterAnyRequest = Instant(microseconds: 1 << 60)
+    return .forwardingToken(token, view, requestSentAt: afterAnyRequest)
   }
 }
 
@@ -194,6 +214,11 @@ extension ConsensusState {
     return next
   }
 
+  /// The next round, which applies the first batch that `effects` submit.
+  func next(applyingBatchIn effects: [Effect]) throws -> ConsensusState {
+    next(applying: try #require(effects.batches.first))
+  }
+
   func next(applying batch: Batch) -> ConsensusState { next(batch: batch.id, operations: batch.operations) }
 }
 
@@ -207,9 +232,13 @@ extension [Effect] {
     sent.compactMap { if case .consensus(let message) = $0.message.body { (message, $0.to) } else { nil } }
   }
 
-  /// What the messages hold, each once, however often and to however many it was sent.
-  private func distinct<Part: Equatable>(_ part: (ConsensusMessage) -> Part?) -> [Part] {
-    messagesWithPolls.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+  /// Extracts a payload from each message that has one. A payload that was resent or broadcast appears only once.
+  private func distinct<Payload: Equatable>(_ extract: (ConsensusMessage) -> Payload?) -> [Payload] {
+    var payloads: [Payload] = []
+    for (message, _) in messagesWithPolls {
+      if let payload = extract(message), !payloads.contains(payload) { payloads.append(payload) }
+    }
+    return payloads
   }
 
   var prepares: [Ballot] { distinct { if case .prepare(let ballot) = $0 { ballot } else { nil } } }
@@ -219,7 +248,7 @@ extension [Effect] {
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
   var polls: [UInt64] { distinct { if case .poll(let nonce, _) = $0 { nonce } else { nil } } }
   var pollResponses: [PollResponse] { distinct { if case .pollResponse(let response) = $0 { response } else { nil } } }
-  /// The time in each question for a forwarding token.
+  /// When each request for a forwarding token was sent.
   var tokenRequests: [Instant] {
     messages.compactMap { if case .forwardingTokenWanted(let sentAt) = $0.message { sentAt } else { nil } }
   }
@@ -231,6 +260,6 @@ extension [Effect] {
   var verdicts: [BatchVerdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
 
   var consensusReports: [ConsensusReport] {
-    reports.compactMap { if case .consensus(let news) = $0 { news } else { nil } }
+    reports.compactMap { if case .consensus(let report) = $0 { report } else { nil } }
   }
 }

@@ -5,29 +5,34 @@ import Testing
 @testable import UnumCore
 
 struct MissingMembersTests {
-  /// A node of three that ran with peers 1 and 2, and had lost peer 9 long before.
+  /// A restarted node in a cluster of three. It last ran with peers 1 and 2, and had lost peer 9 long before.
   private var fixture = NodeFixture(lastSeen: [
     RememberedMember(address: Peer(1).address, lost: nil),
     RememberedMember(address: Peer(2).address, lost: nil),
     RememberedMember(address: Peer(9).address, lost: 1),
   ]) { $0.size = 3 }
 
-  @Test mutating func `a status has only as many remembered addresses as the member list leaves unexplained`() {
+  @Test mutating func `a status shows remembered addresses only while the member list is shorter than the size`() {
     fixture.join([Peer(2)])
     #expect(fixture.status.rememberedAddresses == [Peer(1).address])
+
     fixture.join([Peer(1)])
     #expect(fixture.status.rememberedAddresses.isEmpty)
+
     fixture.responding = []
     fixture.advance(by: .seconds(60))
     #expect(fixture.status.rememberedAddresses.isEmpty)
   }
 
   @Test mutating func `a node knows who is missing while it waits or is cut off`() {
-    let (one, two) = (Peer(1).address.description, Peer(2).address.description)
+    let one = Peer(1).address.description
+    let two = Peer(2).address.description
     #expect(fixture.node.health.missingMembers == [two, one])
+
     fixture.join([Peer(2)])
     fixture.advance(by: .seconds(2))
     #expect(fixture.node.health.missingMembers.isEmpty)
+
     fixture.responding = []
     fixture.advance(by: .seconds(60))
     #expect(fixture.node.health.missingMembers == ["p2", one])
@@ -36,21 +41,23 @@ struct MissingMembersTests {
   @Test func `a long list of missing members is cut short`() {
     let lost = (1...11).map { RememberedMember(address: Peer($0).address, lost: nil) }
     let health = NodeFixture(lastSeen: lost) { $0.size = 12 }.node.health
+
     #expect(health.missingMembers.count == 8)
     #expect(health.omittedMissingCount == 3)
   }
 
-  @Test(arguments: [CopyGoal.all, .majority])
-  mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal) {
+  @Test(arguments: [
+    (goal: CopyGoal.all, behind: [Peer(1).address.description]),
+    (goal: .majority, behind: []),
+  ])
+  mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal, behind: [String]) {
     fixture.join([Peer(2)])
     fixture.advance(by: .seconds(2))
     _ = fixture.handle(.setRequested(5, RequestID(1)))
+
     var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), goal, within: .seconds(1), RequestID(2)))
     effects += fixture.advance(by: .seconds(2))
-    let named: [[String]] = effects.results.compactMap {
-      if case .copied(let receipt) = $0 { receipt.behind } else { nil }
-    }
-    let expected = goal == .all ? [Peer(1).address.description] : []
-    #expect(named == [expected])
+
+    #expect(effects.receipts.map(\.behind) == [behind])
   }
 }

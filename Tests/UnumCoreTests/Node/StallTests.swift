@@ -5,53 +5,69 @@ import Testing
 
 @testable import UnumCore
 
+extension NodeFixture {
+  /// Stops the node until its next deadline is overdue by `delay`.
+  fileprivate mutating func missDeadline(by delay: Duration) { time = (node.nextDeadline + delay).microseconds }
+}
+
 struct StallTests {
-  @Test func `a node accuses nobody because of its own stall`() {
-    for late in [201, 350, 1_000, 30_000] as [Int64] {
-      var fixture = NodeFixture.settled(peers: 5)
-      #expect(fixture.advance(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil })
-      let due = fixture.node.nextDeadline.microseconds
-      // The process runs again. Either what waited in its socket comes before its timers, or nothing waited.
-      fixture.time = due + late * 1000
-      let effects = fixture.receive(from: Peer(5)) + fixture.advance(by: .seconds(5))
-      #expect(effects.reports.first == .stalled(.milliseconds(late)))
-      #expect(effects.rumours(about: Peer(1).address).allSatisfy { $0.state == .alive })
-      #expect(fixture.status.members.allSatisfy { $0.status == .alive }, "\(late) ms")
-      #expect(fixture.node.outbox.counters.stalls == 1)
-      #expect(fixture.node.outbox.counters.failedProbes == 0)
-    }
+  @Test(arguments: [Duration.milliseconds(201), .milliseconds(350), .seconds(1), .seconds(30)])
+  func `a node accuses nobody because of its own stall`(stall: Duration) {
+    var fixture = NodeFixture.settled(peers: 5)
+
+    let isProbing = fixture.advance(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil }
+    #expect(isProbing)
+
+    fixture.missDeadline(by: stall)
+    // When the process resumes, it reads its socket before it runs its timers.
+    var effects = fixture.receive(from: Peer(5))
+    effects += fixture.advance(by: .seconds(5))
+    #expect(effects.reports.first == .stalled(stall))
+    #expect(effects.rumours(about: Peer(1).address).allSatisfy { $0.state == .alive })
+    #expect(fixture.status.members.allSatisfy { $0.status == .alive })
+    #expect(fixture.node.outbox.counters.stalls == 1)
+    #expect(fixture.node.outbox.counters.failedProbes == 0)
   }
 
-  @Test func `a call that is only 200 ms late is no stall`() {
+  @Test func `a timer that is only 200 ms late is not a stall`() {
     var fixture = NodeFixture.settled(peers: 2)
-    fixture.time = fixture.node.nextDeadline.microseconds + 200_000
-    #expect(!fixture.handle(.timePassed).reports.contains { if case .stalled = $0 { true } else { false } })
+    fixture.missDeadline(by: .milliseconds(200))
+    let reports = fixture.handle(.timePassed).reports
+
+    let reportsStall = reports.contains { if case .stalled = $0 { true } else { false } }
+    #expect(!reportsStall)
     #expect(fixture.node.outbox.counters.stalls == 0)
   }
 
   @Test func `a busy node whose timer stays due from event to event has not stalled`() {
     var fixture = NodeFixture.settled(peers: 2)
     let due = fixture.node.nextDeadline
+
     for event in 1...3 {
       let now = Now(monotonic: due + .milliseconds(150) * event, wall: NodeFixture.wall)
       _ = fixture.node.handle(.timePassed, at: now, moreFollow: true)
     }
+
     #expect(fixture.node.nextDeadline == due)
     #expect(fixture.node.outbox.counters.stalls == 0)
   }
 
-  @Test func `a suspect gets its full time to refute, counted from the end of our stall`() {
+  @Test func `a suspect gets its full time to refute, counted from the end of our stall`() throws {
     var fixture = NodeFixture.settled(peers: 5)
+
     fixture.responding.removeFirst()
-    #expect(fixture.advance(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
-    fixture.time += 60_000_000
-    let line = fixture.timeline(.seconds(3))
-    let died = line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }?.at ?? 0
-    #expect(died >= 1_200, "\(died) ms")
+    let isSuspect = fixture.advance(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect }
+    #expect(isSuspect)
+
+    fixture.skipTime(.seconds(60))
+    let timeline = fixture.timeline(.seconds(3))
+
+    let death = try #require(timeline.first { [$0.effect].changes(of: Peer(1)) == [.dead] })
+    #expect(death.at >= 1_200)
   }
 
-  /// The pause between two responses to accusations is for the others' sake, and their time went on.
-  @Test func `a node stopped just after it outbid an accusation outbids the next one when it resumes`() {
+  /// The pause between refutations protects the other members. Their time went on, so the stall counts as that pause.
+  @Test func `a node that stalls just after a refutation refutes the next accusation at once`() {
     var fixture = NodeFixture.settled(peers: 3)
     for state in [Record.State.suspect, .dead] {
       var accusation = fixture.ownRecord
@@ -59,22 +75,28 @@ struct StallTests {
       fixture.receive(from: Peer(1), rumours: [accusation])
       #expect(fixture.ownRecord.incarnation == accusation.incarnation + 1)
       #expect(fixture.ownRecord.state == .alive)
-      fixture.time += 3_000_000
+
+      fixture.skipTime(.seconds(3))
     }
+
     #expect(fixture.node.outbox.counters.stalls == 1)
   }
 
   @Test func `a stall raises local health by one`() {
     var fixture = NodeFixture.settled(peers: 2)
-    fixture.time = fixture.node.nextDeadline.microseconds + 500_000
+
+    fixture.missDeadline(by: .milliseconds(500))
     _ = fixture.handle(.timePassed)
+
     #expect(fixture.status.localHealth == 1)
   }
 
   @Test func `a stall does not count towards the time since a member was last heard`() throws {
     var fixture = NodeFixture.settled(peers: 2)
-    fixture.time = fixture.node.nextDeadline.microseconds + 60_000_000
+    fixture.missDeadline(by: .seconds(60))
     _ = fixture.handle(.timePassed)
+
+    // Right after the stall, and again five seconds later.
     for _ in 0..<2 {
       for peer in [Peer(1), Peer(2)] {
         let heard = try #require(fixture.member(peer)?.lastHeard)
@@ -87,21 +109,27 @@ struct StallTests {
   @Test func `a node that slept past the tombstone lifetime joins again, and at first responds to no pull`() {
     var fixture = NodeFixture.settled(peers: 3) { $0.seeds = ["seed"] }
     fixture.responding = []
-    fixture.time += Settings().tombstoneLifetime.microseconds + 10_000_000
+    fixture.skipTime(Settings().tombstoneLifetime + .seconds(10))
     let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 128))
-    #expect(fixture.receive(pull, from: Peer(1), nonce: 7, padded: 1184).sent(.page).isEmpty)
+
+    var effects = fixture.receive(pull, from: Peer(1), nonce: 7, padded: Wire.maximumPlainSize)
+    #expect(effects.sent(.page).isEmpty)
     #expect(fixture.status.members.count == 1)
-    #expect(fixture.advance(by: .milliseconds(200)).contains { if case .resolve = $0 { true } else { false } })
+
+    effects = fixture.advance(by: .milliseconds(200))
+    #expect(effects.contains(.resolve(seed: 0)))
   }
 
   @Test func `many short stalls do not add up to a long sleep`() {
     var fixture = NodeFixture.settled(peers: 3) { $0.tombstoneLifetime = .seconds(600) }
     for _ in 1...3 {
-      fixture.time += 250_000_000
+      fixture.skipTime(.seconds(250))
       _ = fixture.handle(.timePassed)
       #expect(fixture.status.members.count == 4)
+
       fixture.advance(by: .seconds(2))
     }
+
     #expect(fixture.node.outbox.counters.stalls == 3)
   }
 
@@ -114,18 +142,23 @@ struct StallTests {
     for name in ["a", "b"] { harness.pause(name) }
     harness.run(.seconds(60))
     for name in ["a", "b"] { harness.resume(name) }
-    let isWhole = harness.run(atMost: .seconds(3)) { harness in
-      harness.status(of: "a", on: "b") == .alive && harness.status(of: "b", on: "a") == .alive
+    let didConverge = harness.run(atMost: .seconds(3)) { harness in
+      harness.status(of: "a", on: "b") == .alive
+        && harness.status(of: "b", on: "a") == .alive
         && harness["a"].activeMembers == harness["b"].activeMembers
     }
-    #expect(isWhole)
+
+    #expect(didConverge)
   }
 
   @Test func `a long sleep cancels the probe that it interrupted`() {
     var fixture = NodeFixture.settled(peers: 3)
+
     fixture.responding = []
-    #expect(fixture.advance(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil })
-    fixture.time += Settings().tombstoneLifetime.microseconds + 10_000_000
+    let isProbing = fixture.advance(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil }
+    #expect(isProbing)
+
+    fixture.skipTime(Settings().tombstoneLifetime + .seconds(10))
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.detector.probe.attempt == nil)
   }
@@ -137,8 +170,11 @@ struct StallTests {
     fixture.join([lowest, Peer(2)])
     fixture.advance(by: .seconds(2))
     fixture.responding = []
-    fixture.time += 700_000_000
-    let effects = fixture.handle(.timePassed) + fixture.advance(by: .seconds(30))
+
+    fixture.skipTime(.seconds(700))
+    var effects = fixture.handle(.timePassed)
+    effects += fixture.advance(by: .seconds(30))
+
     #expect(Set(effects.sent(.join).map(\.to)) == [lowest.address, Peer(2).address])
   }
 }

@@ -1,35 +1,61 @@
+// The summaries of members and state that a node logs: when they come, and whom they list.
+
 import Testing
 
 @testable import UnumCore
 
-struct SummaryReporterTests {
-  private static func summaries(_ line: [(at: Int, effect: Effect)]) -> [(at: Int, members: Int, active: Int)] {
-    line.compactMap {
-      if case .report(.summary(let members, let active, _)) = $0.effect { ($0.at, members.count, active) } else { nil }
-    }
-  }
+private struct Summary {
+  /// Counted from the call of `summaries(during:)`.
+  var millisecond: Int
+  var listedCount: Int
+  var activeCount: Int
 
+  /// Nil if the effect is not a summary.
+  init?(_ effect: Effect, at millisecond: Int = 0) {
+    guard case .report(.summary(let members, let active, _)) = effect else { return nil }
+    self.millisecond = millisecond
+    listedCount = members.count
+    activeCount = active
+  }
+}
+
+extension NodeFixture {
+  fileprivate mutating func summaries(during duration: Duration) -> [Summary] {
+    timeline(duration).compactMap { Summary($0.effect, at: $0.at) }
+  }
+}
+
+struct SummaryReporterTests {
   @Test func `members and state are reported every five seconds`() {
     var fixture = NodeFixture()
-    #expect(Self.summaries(fixture.timeline(.seconds(16))).map(\.at) == [5_000, 10_000, 15_000])
+
+    let summaries = fixture.summaries(during: .seconds(16))
+
+    #expect(summaries.map(\.millisecond) == [5_000, 10_000, 15_000])
   }
 
   @Test func `changes are reported within a second, in at most one summary a second`() {
     var fixture = NodeFixture()
+
+    // A member joins 500 ms after a periodic summary.
     fixture.advance(by: .milliseconds(5_500))
     fixture.join([Peer(1)])
-    let line = Self.summaries(fixture.timeline(.seconds(2)))
-    #expect(line.map(\.at) == [500])
-    #expect(line[0].active == 2)
-    var at: [Int] = []
-    for round in 0..<40 {
-      var peer = Peer(1)
-      peer.stamp = Stamp(generation: UInt64(round + 1), value: 0)
+    let afterJoin = fixture.summaries(during: .seconds(2))
+    #expect(afterJoin.map(\.millisecond) == [500])
+    #expect(afterJoin.map(\.activeCount) == [2])
+
+    // The stamp changes every 100 ms, for four seconds.
+    var peer = Peer(1)
+    var times: [Int] = []
+    for millisecond in stride(from: 0, to: 4_000, by: 100) {
+      peer.stamp = Stamp(generation: peer.stamp.generation + 1, value: 0)
       fixture.receive(from: peer)
-      at += Self.summaries(fixture.timeline(.milliseconds(100))).map { $0.at + round * 100 }
+      let summaries = fixture.summaries(during: .milliseconds(100))
+      times += summaries.map { millisecond + $0.millisecond }
     }
-    #expect(zip(at, at.dropFirst()).allSatisfy { $1 - $0 >= 1_000 })
-    #expect(at.count == 4)
+    let gaps = zip(times, times.dropFirst()).map { earlier, later in later - earlier }
+    #expect(gaps.allSatisfy { $0 >= 1_000 })
+    #expect(times.count == 4)
   }
 
   @Test func `a timed write that is only repeated waits for the periodic summary`() {
@@ -37,17 +63,23 @@ struct SummaryReporterTests {
     fixture.advance(by: .milliseconds(5_500))
     fixture.join([Peer(1)])
     fixture.advance(by: .seconds(1))
-    let counts = [7, 7, 8].map { (value: Int64) in
-      let effects = fixture.handle(.writeRequested(.setTimed(value, for: .seconds(60), then: 0), RequestID(1)))
-      return Self.summaries(effects.map { (0, $0) } + fixture.timeline(.milliseconds(1_100))).count
+
+    let writes: [(value: Int64, summaries: Int)] = [(7, 1), (7, 0), (8, 1)]
+    for write in writes {
+      var effects = fixture.handle(.writeRequested(.setTimed(write.value, for: .seconds(60), then: 0), RequestID(1)))
+      effects += fixture.advance(by: .milliseconds(1_100))
+      let summaries = effects.compactMap { Summary($0) }
+      #expect(summaries.count == write.summaries)
     }
-    #expect(counts == [1, 0, 1])
   }
 
   @Test func `an interval of zero turns summaries off`() {
     var fixture = NodeFixture { $0.reportInterval = .zero }
     fixture.join([Peer(1)])
-    #expect(Self.summaries(fixture.timeline(.seconds(12))).isEmpty)
+
+    let summaries = fixture.summaries(during: .seconds(12))
+
+    #expect(summaries.isEmpty)
   }
 
   @Test func `above 32 members a summary lists only those that changed`() {
@@ -57,27 +89,30 @@ struct SummaryReporterTests {
     var peer = Peer(7)
     peer.incarnation += 1
     fixture.receive(from: peer, rumours: [peer.record()])
-    let line = Self.summaries(fixture.timeline(.seconds(8)))
-    #expect(line.map(\.members).prefix(2) == [1, 0])
-    #expect(line.allSatisfy { $0.active == 33 })
+
+    let summaries = fixture.summaries(during: .seconds(8))
+
+    #expect(summaries.map(\.listedCount).prefix(2) == [1, 0])
+    #expect(summaries.allSatisfy { $0.activeCount == 33 })
   }
 
   @Test func `a summary of thirty-two members lists all, whoever changed`() {
     var fixture = NodeFixture()
     fixture.join((1...31).map { Peer($0) })
-    let summaries = fixture.advance(by: .seconds(12)).reports.compactMap {
-      if case .summary(let members, _, _) = $0 { members.count } else { nil }
-    }
-    #expect(!summaries.isEmpty && summaries.allSatisfy { $0 == 32 }, "\(summaries)")
+
+    let summaries = fixture.summaries(during: .seconds(12))
+
+    #expect(!summaries.isEmpty)
+    #expect(summaries.allSatisfy { $0.listedCount == 32 })
   }
 
   @Test func `an interval below a second is kept after a change`() {
     var fixture = NodeFixture { $0.reportInterval = .milliseconds(300) }
     fixture.advance(by: .milliseconds(1_000))
     fixture.join([Peer(1)])
-    let summaries = fixture.timeline(.seconds(1)).filter {
-      if case .report(.summary) = $0.effect { true } else { false }
-    }
-    #expect(summaries.map(\.at) == [200, 500, 800])
+
+    let summaries = fixture.summaries(during: .seconds(1))
+
+    #expect(summaries.map(\.millisecond) == [200, 500, 800])
   }
 }

@@ -1,4 +1,4 @@
-// A voter on behalf of its clients: what it tells them, by when, and how long it waits for a proposer.
+// How a voter submits its clients' operations: their results and deadlines, and when it takes over from the proposer.
 
 import Testing
 
@@ -7,63 +7,89 @@ import Testing
 struct BatchSubmitterTests {
   private let state = VoterFixture.state()
 
-  @Test func `operations that wait share the next batch, and each gets its own result`() throws {
-    var voting = VoterFixture.seated()
-    let asked = voting.request(.add(1))
-    #expect(asked.messages.map(\.to) == [Peer(1).address])
-    let first = state.next(applying: try #require(asked.batches.first))
-    let waiting = [
-      voting.request(.set(.max), if: first.stamp), voting.request(.add(1)), voting.request(.set(0), if: first.stamp),
-      voting.fixture.handle(.setRequested(7, RequestID(9))),
-    ]
-    #expect(waiting.flatMap { $0 }.messages.isEmpty)
-    let committed = voting.receive(.commit(first), from: 1)
-    #expect(committed.results == [.done(first.stamp)])
-    #expect(committed.batches.map(\.after) == [first.round])
-    let (second, full) = (
-      first.next(applying: try #require(committed.batches.first)), Stamp(generation: 5, value: .max)
-    )
-    #expect(
-      voting.receive(.commit(second), from: 1).results == [
-        .done(full), .overflow(full), .conditionFailed(full), .done(Stamp(generation: 6, value: 7)),
-      ])
-    let counts = try #require(voting.status?.outcomes)
-    #expect(
-      [counts.done, counts.overflow, counts.conditionFailed, counts.notApplied, counts.unknown] == [3, 1, 1, 0, 0])
+  /// One of three voters, which has just restarted and has met nobody yet.
+  private func restartedVoter() -> NodeFixture {
+    NodeFixture(name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))) {
+      $0.voters = VoterSet(["p0", "p1", "p2"])
+    }
   }
 
+  @Test func `operations that wait share the next batch, and each gets its own result`() throws {
+    var voter = VoterFixture.seated()
+
+    var effects = voter.request(.add(1))
+    #expect(effects.messages.map(\.to) == [Peer(1).address])
+
+    // Four operations arrive while the first batch is in flight.
+    let first = try state.next(applyingBatchIn: effects)
+    effects = voter.request(.set(.max), if: first.stamp)
+    effects += voter.request(.add(1))
+    effects += voter.request(.set(0), if: first.stamp)
+    effects += voter.fixture.handle(.setRequested(7, RequestID(9)))
+    #expect(effects.messages.isEmpty)
+
+    effects = voter.receive(.commit(first), from: 1)
+    #expect(effects.results == [.done(first.stamp)])
+    #expect(effects.batches.map(\.after) == [first.round])
+
+    let second = try first.next(applyingBatchIn: effects)
+    effects = voter.receive(.commit(second), from: 1)
+    let maximum = Stamp(generation: 5, value: .max)
+    let last = Stamp(generation: 6, value: 7)
+    #expect(effects.results == [.done(maximum), .overflow(maximum), .conditionFailed(maximum), .done(last)])
+
+    let counts = try #require(voter.status?.outcomes)
+    #expect(counts.done == 3)
+    #expect(counts.overflow == 1)
+    #expect(counts.conditionFailed == 1)
+    #expect(counts.notApplied == 0)
+    #expect(counts.unknown == 0)
+  }
+
+  /// The first of 200 writes is sent alone. Values are varints, so fewer large ones fit into a batch.
   @Test(
     arguments: [
-      ([1], [1, 165, 34]), ([.min], [1, 30, 30, 30, 30, 30, 30, 19]), ([1000, .max], [1, 46, 46, 46, 46, 15]),
+      (values: [1], batchSizes: [1, 165, 34]),
+      (values: [.min], batchSizes: [1, 30, 30, 30, 30, 30, 30, 19]),
+      (values: [1000, .max], batchSizes: [1, 46, 46, 46, 46, 15]),
     ] as [([Int64], [Int])])
-  func `a batch holds no more than fits a small datagram, and the rest follows`(values: [Int64], expected: [Int]) {
-    var (voting, state) = (VoterFixture.seated(), state)
-    var effects = (0..<200).flatMap { voting.request(.set(values[$0 % values.count])) }
+  func `a batch holds no more than fits a small datagram, and the rest follows`(values: [Int64], batchSizes: [Int]) {
+    var voter = VoterFixture.seated()
+    var state = state
+    var effects: [Effect] = []
+    for index in 0..<200 { effects += voter.request(.set(values[index % values.count])) }
+
     var sizes: [Int] = []
     while let batch = effects.batches.first {
       sizes.append(batch.operations.count)
       state = state.next(applying: batch)
-      effects = voting.receive(.commit(state), from: 1)
+      effects = voter.receive(.commit(state), from: 1)
     }
-    #expect(sizes == expected)
-    #expect(voting.fixture.node.stamp.generation == VoterFixture.stamp.generation + 200)
+
+    #expect(sizes == batchSizes)
+    #expect(voter.fixture.node.stamp.generation == VoterFixture.stamp.generation + 200)
   }
 
-  @Test func `a commit in which our seat has not moved decides nothing, nor does an old one`() throws {
-    var voting = VoterFixture.seated()
-    let batch = try #require(voting.request(.add(1)).batches.first)
-    let effects =
-      [7, 4].flatMap { voting.receive(.commit(VoterFixture.state(round: $0)), from: 1) }
-      + voting.advance(by: .milliseconds(10))
+  @Test func `a batch stays in flight after an old commit, or one that does not change its voter's seat`() throws {
+    var voter = VoterFixture.seated()
+    let batch = try #require(voter.request(.add(1)).batches.first)
+
+    var effects = voter.receive(.commit(VoterFixture.state(round: 7)), from: 1)
+    effects += voter.receive(.commit(VoterFixture.state(round: 4)), from: 1)
+    effects += voter.advance(by: .milliseconds(10))
+
     #expect(effects.results.isEmpty)
     #expect(effects.batches == [batch])
-    #expect(voting.status?.round == 7)
+    #expect(voter.status?.round == 7)
   }
 
   @Test func `if another batch of ours has taken the round, the operations go into a new one`() throws {
-    var voting = VoterFixture.seated()
-    let batch = try #require(voting.request(.add(1)).batches.first)
-    let effects = voting.receive(.commit(state.next(batch: batch.id &+ 2)), from: 1)
+    var voter = VoterFixture.seated()
+    let batch = try #require(voter.request(.add(1)).batches.first)
+    let otherBatchID = batch.id &+ 2
+
+    let effects = voter.receive(.commit(state.next(batch: otherBatchID)), from: 1)
+
     let again = try #require(effects.batches.first)
     #expect(effects.results.isEmpty)
     #expect(again.operations == batch.operations)
@@ -71,107 +97,152 @@ struct BatchSubmitterTests {
     #expect(again.after == 6)
   }
 
-  @Test func `a batch whose receipt went with the seat is not tried again`() throws {
-    var voting = VoterFixture.seated()
-    let applied = state.next(applying: try #require(voting.request(.add(1)).batches.first))
-    let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
-    let effects = voting.receive(.commit(reconfigured), from: 1)
+  /// A seat records its last batch. Vacating the seat erases that record.
+  @Test func `a batch is unknown, and is not retried, if its seat was vacated meanwhile`() throws {
+    var voter = VoterFixture.seated()
+    let submitted = voter.request(.add(1))
+    let applied = try state.next(applyingBatchIn: submitted)
+    let vacated = applied.next(holder: Seat.vacant, batch: 0)
+    let seatedAgain = vacated.next(batch: 0)
+
+    var effects = voter.receive(.commit(seatedAgain), from: 1)
     #expect(effects.results == [.unknown(.noSeat)])
-    #expect((effects + voting.advance(by: .milliseconds(100))).batches.isEmpty)
+
+    effects += voter.advance(by: .milliseconds(100))
+    #expect(effects.batches.isEmpty)
   }
 
   // MARK: Deadlines
 
   @Test func `at the deadline a write that was sent is unknown, and one that was not is not applied`() {
-    var voting = VoterFixture.seated()
-    voting.request(.add(1))
-    voting.request(.add(2))
-    #expect(voting.advance(by: .milliseconds(1999)).results.isEmpty)
-    let effects = voting.advance(by: .milliseconds(1)) + voting.advance(by: .seconds(1))
+    var voter = VoterFixture.seated()
+    voter.request(.add(1))
+
+    voter.request(.add(2))
+    var effects = voter.advance(by: .milliseconds(1999))
+    #expect(effects.results.isEmpty)
+
+    effects = voter.advance(by: .milliseconds(1))
+    effects += voter.advance(by: .seconds(1))
     #expect(effects.results == [.unknown(.timeout), .notApplied(.timeout)])
     #expect(effects.batches.allSatisfy { !$0.operations.contains(ConsensusOperation(.add(2))) })
   }
 
   @Test func `each operation has its own deadline, in flight or not`() throws {
-    var voting = VoterFixture.seated()
-    let first = state.next(applying: try #require(voting.requestNoOpRound().batches.first))
-    voting.request(.add(1), within: .seconds(30))
-    voting.request(.add(10), within: .milliseconds(15))
-    voting.request(.add(100), within: .milliseconds(5))
-    #expect(voting.advance(by: .milliseconds(5)).results == [.notApplied(.timeout)])
-    let second = first.next(applying: try #require(voting.receive(.commit(first), from: 1).batches.first))
-    #expect(voting.advance(by: .milliseconds(10)).results == [.unknown(.timeout)])
-    #expect(voting.advance(by: .seconds(20)).results.isEmpty)
-    #expect(voting.receive(.commit(second), from: 1).results == [.done(Stamp(generation: 4, value: 46))])
+    var voter = VoterFixture.seated()
+    let firstSubmit = voter.requestNoOpRound()
+    let first = try state.next(applyingBatchIn: firstSubmit)
+    voter.request(.add(1), within: .seconds(30))
+    voter.request(.add(10), within: .milliseconds(15))
+
+    voter.request(.add(100), within: .milliseconds(5))
+    var effects = voter.advance(by: .milliseconds(5))
+    #expect(effects.results == [.notApplied(.timeout)])
+
+    // The two remaining operations go into the second batch.
+    let secondSubmit = voter.receive(.commit(first), from: 1)
+    let second = try first.next(applyingBatchIn: secondSubmit)
+    effects = voter.advance(by: .milliseconds(10))
+    #expect(effects.results == [.unknown(.timeout)])
+
+    effects = voter.advance(by: .seconds(20))
+    #expect(effects.results.isEmpty)
+
+    effects = voter.receive(.commit(second), from: 1)
+    #expect(effects.results == [.done(Stamp(generation: 4, value: 46))])
   }
 
   @Test func `no client waits longer than two minutes`() {
-    var voting = VoterFixture.seated()
-    voting.request(.add(1), within: .seconds(1000))
-    #expect(voting.advance(by: .milliseconds(119_999)).results.isEmpty)
-    #expect(voting.advance(by: .milliseconds(1)).results == [.unknown(.timeout)])
+    var voter = VoterFixture.seated()
+
+    voter.request(.add(1), within: .seconds(1000))
+    var effects = voter.advance(by: .milliseconds(119_999))
+    #expect(effects.results.isEmpty)
+
+    effects = voter.advance(by: .milliseconds(1))
+    #expect(effects.results == [.unknown(.timeout)])
   }
 
   @Test func `a read that fails is never unknown`() {
-    var voting = VoterFixture.seated()
-    voting.request(.read)
-    #expect(voting.advance(by: .seconds(2)).results == [.notApplied(.timeout)])
+    var voter = VoterFixture.seated()
+
+    voter.request(.read)
+    let effects = voter.advance(by: .seconds(2))
+
+    #expect(effects.results == [.notApplied(.timeout)])
   }
 
   @Test func `a write that is applied after its deadline is not completed twice, and later ones count it`() throws {
-    var voting = VoterFixture.seated()
-    let first = state.next(applying: try #require(voting.requestNoOpRound().batches.first))
-    voting.request(.add(1))
-    voting.advance(by: .milliseconds(5))
-    voting.request(.add(10))
-    let second = first.next(applying: try #require(voting.receive(.commit(first), from: 1).batches.first))
-    #expect(voting.advance(by: .milliseconds(1996)).results == [.unknown(.timeout)])
-    #expect(voting.receive(.commit(second), from: 1).results == [.done(Stamp(generation: 5, value: 56))])
+    var voter = VoterFixture.seated()
+    let firstSubmit = voter.requestNoOpRound()
+    let first = try state.next(applyingBatchIn: firstSubmit)
+    voter.request(.add(1))
+    voter.advance(by: .milliseconds(5))
+    voter.request(.add(10))
+    let secondSubmit = voter.receive(.commit(first), from: 1)
+    let second = try first.next(applyingBatchIn: secondSubmit)
+
+    // Only the earlier addition reaches its deadline of two seconds.
+    var effects = voter.advance(by: .milliseconds(1996))
+    #expect(effects.results == [.unknown(.timeout)])
+
+    effects = voter.receive(.commit(second), from: 1)
+    #expect(effects.results == [.done(Stamp(generation: 5, value: VoterFixture.stamp.value + 1 + 10))])
   }
 
   @Test func `a voter without a seat applies nothing, and says why`() {
-    var voting = VoterFixture.seated()
-    let vacated = voting.receive(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
-    #expect(vacated.batches.map(\.after) == [0])
-    let effects = voting.request(.add(1)) + voting.advance(by: .seconds(2))
+    var voter = VoterFixture.seated()
+
+    let vacated = voter.receive(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
+    #expect(vacated.batches.map(\.after) == [0], "a batch after round 0 is a claim to a seat")
+
+    var effects = voter.request(.add(1))
+    effects += voter.advance(by: .seconds(2))
     #expect(effects.results == [.notApplied(.noSeat)])
     #expect(effects.batches.allSatisfy { $0.after == 0 })
   }
 
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
-    var fixture = NodeFixture(
-      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
-    ) {
-      $0.voters = VoterSet(["p0", "p1", "p2"])
-    }
-    #expect(fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1))).results.isEmpty)
-    #expect(fixture.advance(by: .seconds(2)).results == [.notApplied(.noMajority)])
+    var fixture = restartedVoter()
+
+    var effects = fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1)))
+    #expect(effects.results.isEmpty)
+
+    effects = fixture.advance(by: .seconds(2))
+    #expect(effects.results == [.notApplied(.noMajority)])
   }
 
   @Test func `without a majority an operation is refused at once`() {
-    var voting = VoterFixture.seated()
-    voting.leave(Peer(1), Peer(2))
-    #expect(voting.request(.add(1)).results == [.notApplied(.noMajority)])
-    #expect(voting.states == [.voting, .away, .away])
-    #expect(voting.fixture.node.state == .ready(.alone), "local reads must not go with the majority")
+    var voter = VoterFixture.seated()
+    voter.receiveGoodbye(from: Peer(1), Peer(2))
+
+    let effects = voter.request(.add(1))
+
+    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(voter.states == [.voting, .away, .away])
+    #expect(voter.fixture.node.state == .ready(.alone), "local reads must work without a majority")
   }
 
   @Test func `a voter refuses more operations than may wait, and any while it leaves`() {
-    var voting = VoterFixture.seated { $0.maximumWaitingWrites = 2 }
-    #expect((0..<3).flatMap { _ in voting.request(.add(1)) }.results == [.overloaded])
-    _ = voting.fixture.handle(.leaveRequested)
-    #expect(voting.request(.add(1)).results == [.notReady(.leaving)])
+    var voter = VoterFixture.seated { $0.maximumWaitingWrites = 2 }
+
+    var effects = (0..<3).flatMap { _ in voter.request(.add(1)) }
+    #expect(effects.results == [.overloaded])
+
+    _ = voter.fixture.handle(.leaveRequested)
+    effects = voter.request(.add(1))
+    #expect(effects.results == [.notReady(.leaving)])
   }
 
   @Test func `a notify is never merged`() {
-    var voting = VoterFixture.seated()
-    let ahead = voting.fixture.handle(.notified(Stamp(generation: 4, value: 1), by: "", RequestID(1)))
-    #expect(
-      ahead.results == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
-    #expect(
-      voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).results == [
-        .done(VoterFixture.stamp)
-      ])
+    var voter = VoterFixture.seated()
+
+    let ahead = voter.fixture.handle(.notified(Stamp(generation: 4, value: 1), by: "", RequestID(1)))
+    #expect(ahead.results == [.notAgreed(current: VoterFixture.stamp)])
+    #expect(voter.fixture.node.stamp == VoterFixture.stamp)
+
+    let effects = voter.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2)))
+    #expect(effects.results == [.done(VoterFixture.stamp)])
   }
 
   // MARK: The takeover timeout
@@ -181,187 +252,257 @@ struct BatchSubmitterTests {
     var submitter = BatchSubmitter(seat: 0, identity: VoterFixture.disk(0))
     var generator = Generator(seed: 1)
     var output = ConsensusOutput()
-    let start = Instant(microseconds: 0)
     let seatedAt = start + .seconds(10)
     submitter.beginBatch(at: start, using: &generator)
     submitter.learn(state, endsImpasse: false, at: seatedAt, into: &output)
     submitter.beginBatch(at: seatedAt, using: &generator)
     let takeover = submitter.takeoverTime(mayHaveProposer: true, networkTime: .zero, expectedRoundEnd: { $0 })
+
     #expect(takeover - seatedAt <= .milliseconds(30))
   }
 
-  /// The milliseconds until the voter begins a ballot.
-  private func patience(of voting: inout VoterFixture) throws -> Int64 {
-    let start = voting.fixture.time
-    _ = try voting.takeOver()
-    return (voting.fixture.time - start) / 1000
+  /// Runs the voter until it begins a ballot, and returns how long that took.
+  private func millisecondsToTakeOver(_ voter: inout VoterFixture) throws -> Int64 {
+    let start = voter.fixture.time
+    _ = try voter.takeOver()
+    return (voter.fixture.time - start) / 1000
   }
 
-  @Test func `a voter waits 20 to 30 ms for a proposer, and not each for the same time`() throws {
+  @Test func `a voter waits a random 20 to 30 ms for a proposer`() throws {
     let waits = try (1...20 as ClosedRange<UInt64>).map { seed in
-      var voting = VoterFixture.seated(seed: seed)
-      voting.request(.add(1))
-      return try patience(of: &voting)
+      var voter = VoterFixture.seated(seed: seed)
+      voter.request(.add(1))
+      return try millisecondsToTakeOver(&voter)
     }
-    #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 })
+
+    #expect(waits.allSatisfy { (20...30).contains($0) })
     #expect(Set(waits).count > 3)
   }
 
-  @Test(arguments: [(1000, 3000...3001), (nil, 8000...8001)] as [(Int?, ClosedRange<Int64>)])
-  func `a voter whose own disk is slow waits four syncs for the proposer, unless that disk hangs`(
-    sync: Int?, rest: ClosedRange<Int64>
-  ) throws {
-    var voting = VoterFixture.seated()
-    voting.fixture.syncsAtOnce = false
-    try depose(&voting)
-    voting.request(.add(1), within: .seconds(60))
-    if let sync {
-      #expect(voting.advance(by: .milliseconds(sync)).prepares.isEmpty)
-      voting.fixture.syncsAtOnce = true
-      #expect(voting.fixture.handle(.stored).prepares.isEmpty)
-    }
-    #expect(rest.contains(try patience(of: &voting)))
+  /// A voter whose client waits, and whose disk has just begun to sync a promise.
+  private func syncingVoter() throws -> VoterFixture {
+    var voter = VoterFixture.seated()
+    voter.fixture.syncsAtOnce = false
+    try depose(&voter)
+    voter.request(.add(1), within: .seconds(60))
+    return voter
   }
 
-  /// Another voter begins the next ballot.
+  @Test func `a voter whose own disk is slow waits four syncs for the proposer`() throws {
+    var voter = try syncingVoter()
+
+    var effects = voter.advance(by: .seconds(1))
+    #expect(effects.prepares.isEmpty)
+
+    voter.fixture.syncsAtOnce = true
+    effects = voter.fixture.handle(.stored)
+    #expect(effects.prepares.isEmpty)
+
+    let remainingWait = try millisecondsToTakeOver(&voter)
+    #expect((3000...3001).contains(remainingWait))
+  }
+
+  @Test func `a voter whose own disk hangs waits eight seconds for the proposer`() throws {
+    var voter = try syncingVoter()
+    let wait = try millisecondsToTakeOver(&voter)
+
+    #expect((8000...8001).contains(wait))
+  }
+
+  /// The voter p1 begins the next ballot.
   @discardableResult
-  private func depose(_ voting: inout VoterFixture) throws -> Ballot {
-    let ballot = Ballot(counter: try #require(voting.status?.ballot) + 1, seat: 1, random: 0)
-    voting.receive(.prepare(ballot), from: 1)
+  private func depose(_ voter: inout VoterFixture) throws -> Ballot {
+    let counter = try #require(voter.status?.ballot)
+    let ballot = Ballot(counter: counter + 1, seat: 1, random: 0)
+    voter.receive(.prepare(ballot), from: 1)
     return ballot
   }
 
   @Test func `the timeout doubles with each ballot that decides nothing, far beyond a slow round`() throws {
-    var voting = VoterFixture()
+    var voter = VoterFixture()
+    // Each iteration has two ballots: one of this voter, and one of p1.
     for minimumWait: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
-      #expect((minimumWait...minimumWait * 3 / 2).contains(try patience(of: &voting)))
-      try depose(&voting)
+      let maximumWait = minimumWait * 3 / 2
+      let wait = try millisecondsToTakeOver(&voter)
+      #expect((minimumWait...maximumWait).contains(wait))
+
+      try depose(&voter)
     }
   }
 
-  @Test(arguments: ["says so", "is gone", "is heard by nobody"])
-  func `a long timeout is cut short when it is known that nobody proposes`(proposer: String) throws {
-    var voting = VoterFixture()
-    let ballot = try (0..<12).map { _ in try depose(&voting) }[11]
-    var (first, second) = (VoterFixture.pollResponse(1), VoterFixture.pollResponse(2))
-    (first.highestBallot, first.isProposing, second.responsiveSeats) = (ballot, false, SeatSet(bits: 0b101))
-    voting.fixture.pollResponses[Peer(1).address] = nil
-    // Another voter still hears it.
-    #expect(voting.advance(by: .seconds(10)).prepares.isEmpty)
-    let effects =
-      switch proposer {
-      case "says so": voting.respondToPolls(with: first, from: Peer(1))
-      case "is gone": voting.leave(Peer(1))
-      default: voting.respondToPolls(with: second, from: Peer(2))
-      }
+  enum ProposerLoss: CaseIterable { case stoppedProposing, left, unreachableForAll }
+
+  @Test(arguments: ProposerLoss.allCases)
+  func `a long timeout is cut short when it is known that nobody proposes`(loss: ProposerLoss) throws {
+    var voter = VoterFixture()
+    var ballot = Ballot.zero
+    for _ in 0..<12 { ballot = try depose(&voter) }
+
+    // The proposer stops responding to this voter, but p2 still reaches it.
+    voter.fixture.pollResponses[Peer(1).address] = nil
+    var effects = voter.advance(by: .seconds(10))
+    #expect(effects.prepares.isEmpty)
+
+    switch loss {
+    case .stoppedProposing:
+      var response = VoterFixture.pollResponse(seat: 1)
+      response.highestBallot = ballot
+      response.isProposing = false
+      effects = voter.respondToPolls(with: response, from: Peer(1))
+    case .left:
+      effects = voter.receiveGoodbye(from: Peer(1))
+    case .unreachableForAll:
+      var response = VoterFixture.pollResponse(seat: 2)
+      response.responsiveSeats = SeatSet(bits: 0b101)
+      effects = voter.respondToPolls(with: response, from: Peer(2))
+    }
     #expect(effects.prepares.count == 1)
   }
 
-  @Test func `a voter begins no ballot and serves no read before it has heard what the cluster holds`() {
-    var fixture = NodeFixture(
-      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
-    ) {
-      $0.voters = VoterSet(["p0", "p1", "p2"])
-    }
+  @Test func `a voter begins no ballot and serves no read while it waits for the cluster's value`() {
+    var fixture = restartedVoter()
     var peer = Peer(1)
     peer.isAuthoritative = false
-    fixture.pollResponses[peer.address] = VoterFixture.pollResponse(1, VoterFixture.state())
+    fixture.pollResponses[peer.address] = VoterFixture.pollResponse(seat: 1, VoterFixture.state())
     fixture.join([peer])
-    var effects = [ConsensusOperation(.read), ConsensusOperation(.add(1))].enumerated().flatMap {
-      fixture.handle(.operationRequested($1, RequestID(UInt64($0))))
-    }
+
+    // The wait ends after 1.5 seconds.
+    var effects = fixture.handle(.operationRequested(ConsensusOperation(.read), RequestID(0)))
+    effects += fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1)))
     effects += fixture.advance(by: .milliseconds(1400))
     #expect(effects.prepares.isEmpty)
     #expect(effects.results.isEmpty)
+
     effects = fixture.advance(by: .milliseconds(110))
     #expect(effects.prepares.count == 1)
     #expect(effects.results == [.done(VoterFixture.stamp)])
   }
 
   @Test func `an impasse does not count as the time of a round`() throws {
-    var voting = VoterFixture.seated()
+    var voter = VoterFixture.seated()
     let later = VoterFixture.state(round: 15, stamp: Stamp(generation: 13, value: 55))
-    voting.gossip(later.stamp)
-    let ballot = try voting.takeOver()
-    voting.promise(ballot, from: 1)
-    voting.advance(by: .seconds(20))
-    voting.accept(try #require(voting.promise(ballot, from: 2, later).proposals.first), in: ballot, from: 2)
-    try depose(&voting)
-    voting.request(.add(1))
-    #expect(try patience(of: &voting) <= 30)
+    voter.receiveGossip(later.stamp)
+    let ballot = try voter.takeOver()
+
+    // The impasse lasts until p2 brings the later state.
+    voter.receivePromise(ballot, from: 1)
+    voter.advance(by: .seconds(20))
+    let proposal = try #require(voter.receivePromise(ballot, from: 2, later).proposals.first)
+    voter.receiveAccepted(proposal, in: ballot, from: 2)
+
+    try depose(&voter)
+    voter.request(.add(1))
+    let wait = try millisecondsToTakeOver(&voter)
+
+    #expect(wait <= 30)
   }
 
   @Test func `the timeout is four times what the last batch took`() throws {
-    var voting = VoterFixture.seated()
-    let batch = try #require(voting.request(.add(1)).batches.first)
-    voting.advance(by: .milliseconds(15))
-    voting.receive(.commit(state.next(applying: batch)), from: 1)
-    voting.request(.add(1))
-    #expect((60...90).contains(try patience(of: &voting)))
+    var voter = VoterFixture.seated()
+    let batch = try #require(voter.request(.add(1)).batches.first)
+    voter.advance(by: .milliseconds(15))
+    voter.receive(.commit(state.next(applying: batch)), from: 1)
+    voter.request(.add(1))
+    let wait = try millisecondsToTakeOver(&voter)
+
+    #expect((60...90).contains(wait))
   }
 
+  /// Three batches take 15 ms, `secondBatch` and 1 ms, with `pause` between them. All times are milliseconds.
   @Test(
-    arguments: [(1, 500, 60...90), (1, 15_500, 20...30), (10, 15_500, 60...90)] as [(Int, Int, ClosedRange<Int64>)])
-  func `a slow batch counts for half a minute after the last one that took over half as long`(
-    second: Int, pause: Int, wait: ClosedRange<Int64>
+    arguments: [
+      (secondBatch: 1, pause: 500, expectedWait: 60...90),
+      (secondBatch: 1, pause: 15_500, expectedWait: 20...30),
+      (secondBatch: 10, pause: 15_500, expectedWait: 60...90),
+    ] as [(Int, Int, ClosedRange<Int64>)])
+  func `a slow batch sets the timeout for 30 seconds, and a batch over half as slow renews that period`(
+    secondBatch: Int, pause: Int, expectedWait: ClosedRange<Int64>
   ) throws {
-    var (voting, last) = (VoterFixture.seated(), state)
-    for (before, taken) in [(0, 15), (pause, second), (pause, 1)] {
-      voting.advance(by: .milliseconds(before))
-      last = last.next(applying: try #require(voting.request(.add(1)).batches.last))
-      voting.advance(by: .milliseconds(taken))
-      voting.receive(.commit(last), from: 1)
+    var voter = VoterFixture.seated()
+    var state = state
+    func commitBatch(after pause: Int, taking duration: Int) throws {
+      voter.advance(by: .milliseconds(pause))
+      let batch = try #require(voter.request(.add(1)).batches.last)
+      state = state.next(applying: batch)
+      voter.advance(by: .milliseconds(duration))
+      voter.receive(.commit(state), from: 1)
     }
-    voting.request(.add(1))
-    #expect(wait.contains(try patience(of: &voting)))
+    try commitBatch(after: 0, taking: 15)
+    try commitBatch(after: pause, taking: secondBatch)
+    try commitBatch(after: pause, taking: 1)
+
+    voter.request(.add(1))
+    let wait = try millisecondsToTakeOver(&voter)
+
+    #expect(expectedWait.contains(wait))
   }
 
   @Test func `a voter with nothing to do only polls`() {
-    var voting = VoterFixture.seated()
-    #expect(voting.advance(by: .seconds(5)).messages.isEmpty)
+    var voter = VoterFixture.seated()
+
+    let effects = voter.advance(by: .seconds(5))
+
+    #expect(effects.messages.isEmpty)
   }
 
   // MARK: Reports
 
   @Test func `a lost majority is a fault until a second voter responds again`() {
-    var voting = VoterFixture.seated()
-    voting.leave(Peer(1), Peer(2))
-    voting.advance(by: .seconds(10))
-    #expect(voting.fixture.node.health.consensus?.problem == .noMajority)
-    #expect(voting.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
-    voting.fixture.join([Peer(21, named: "p1")])
-    #expect(voting.fixture.node.health.consensus?.problem == .noMajority)
-    voting.respondToPolls(with: VoterFixture.pollResponse(1), from: Peer(21, named: "p1"))
-    #expect(voting.fixture.node.health.consensus?.problem == nil)
+    var voter = VoterFixture.seated()
+
+    voter.receiveGoodbye(from: Peer(1), Peer(2))
+    voter.advance(by: .seconds(10))
+    #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
+    #expect(voter.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
+
+    voter.fixture.join([Peer(21, named: "p1")])
+    #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
+
+    voter.respondToPolls(with: VoterFixture.pollResponse(seat: 1), from: Peer(21, named: "p1"))
+    #expect(voter.fixture.node.health.consensus?.problem == nil)
   }
 
   @Test func `two members with one voter's name are a fault until one is gone`() {
-    var voting = VoterFixture.seated()
-    voting.fixture.join([Peer(20, named: "p2")])
-    #expect(voting.fixture.node.health.duplicateVoters == [Peer(2).address, Peer(20).address])
-    _ = voting.leave(Peer(2))
-    #expect(voting.fixture.node.health.duplicateVoters.isEmpty)
+    var voter = VoterFixture.seated()
+
+    voter.fixture.join([Peer(20, named: "p2")])
+    #expect(voter.fixture.node.health.duplicateVoters == [Peer(2).address, Peer(20).address])
+
+    _ = voter.receiveGoodbye(from: Peer(2))
+    #expect(voter.fixture.node.health.duplicateVoters.isEmpty)
   }
 
   @Test func `a voter reports once that it has its seat`() {
-    var voting = VoterFixture()
-    #expect(
-      [5, 6].flatMap { voting.receive(.commit(VoterFixture.state(round: $0)), from: 1) }.consensusReports == [.seated])
+    var voter = VoterFixture()
+
+    var effects = voter.receive(.commit(VoterFixture.state(round: 5)), from: 1)
+    effects += voter.receive(.commit(VoterFixture.state(round: 6)), from: 1)
+
+    #expect(effects.consensusReports == [.seated])
   }
 
-  @Test func `an old stamp on a vote or a submit draws no gossip, because the commit brings the new one`() {
-    var voting = VoterFixture.seated()
+  @Test func `an old stamp on a vote or a submit triggers no gossip, because the commit brings the new one`() {
+    var voter = VoterFixture.seated()
     var behind = Peer(2)
     behind.stamp = .initial
-    let submit = ConsensusMessage.submit(identity: 102, Batch(id: 1, after: 1, operations: []))
-    #expect(voting.receive(.vote(VoterFixture.record(102)), from: behind).sent(.gossip).isEmpty)
-    #expect(voting.receive(submit, from: behind).sent(.gossip).isEmpty)
-    #expect(voting.receive(.tokenWanted, from: behind).sent(.gossip).count == 1)
+    let submit = ConsensusMessage.submit(identity: VoterFixture.disk(2), Batch(id: 1, after: 1, operations: []))
+
+    var effects = voter.receive(.vote(VoterFixture.record(VoterFixture.disk(2))), from: behind)
+    #expect(effects.sent(.gossip).isEmpty)
+
+    effects = voter.receive(submit, from: behind)
+    #expect(effects.sent(.gossip).isEmpty)
+
+    effects = voter.receive(.tokenWanted, from: behind)
+    #expect(effects.sent(.gossip).count == 1)
   }
 
   @Test func `a vote that asks for an introduction still gets it`() {
-    var voting = VoterFixture.seated()
-    let vote = Message.Body.consensus(.vote(VoterFixture.record(102)))
-    #expect(voting.fixture.receive(vote, from: Peer(2), wantsIntroduction: true).sent(.gossip).count == 1)
+    var voter = VoterFixture.seated()
+    let vote = Message.Body.consensus(.vote(VoterFixture.record(VoterFixture.disk(2))))
+
+    let effects = voter.fixture.receive(vote, from: Peer(2), wantsIntroduction: true)
+
+    #expect(effects.sent(.gossip).count == 1)
   }
 }

@@ -1,27 +1,32 @@
-// The order of a voter's results, reports and datagrams, which its owner keeps.
+// The order of a voter's results, reports and datagrams. It matters because the agent carries out effects in order.
 
 import Testing
 
 @testable import UnumCore
 
 struct EffectOrderTests {
-  /// The effects of the vote that commits a client's addition, as words, without repetitions.
-  private func committing(whileAnotherWaits: Bool) throws -> [String] {
-    var (voting, ballot, _) = try VoterFixture.proposing()
-    let state = try #require(voting.request(.add(1)).proposals.first)
-    voting.fixture.syncsAtOnce = false
-    if whileAnotherWaits { voting.request(.add(1)) }
-    let words = voting.accept(state, in: ballot, from: 1).compactMap { effect in
-      switch effect {
-      case .publish: "publish"
-      case .storeVotes: "store"
-      case .send: "send"
-      case .complete: "result"
-      case .report(.valueChanged): "report"
-      default: nil as String?
-      }
+  private func kind(of effect: Effect) -> String? {
+    switch effect {
+    case .publish: "publish"
+    case .storeVotes: "store"
+    case .send: "send"
+    case .complete: "result"
+    case .report(.valueChanged): "report"
+    default: nil
     }
-    return words.reduce(into: []) { if $0.last != $1 { $0.append($1) } }
+  }
+
+  /// The kinds of effects of the vote that commits a client's addition. Consecutive effects of one kind count as one.
+  private func committing(whileAnotherWaits: Bool) throws -> [String] {
+    var (voter, ballot, _) = try VoterFixture.proposing()
+    let state = try #require(voter.request(.add(1)).proposals.first)
+    voter.fixture.syncsAtOnce = false
+    if whileAnotherWaits { voter.request(.add(1)) }
+    let effects = voter.receiveAccepted(state, in: ballot, from: 1)
+
+    var kinds: [String] = []
+    for kind in effects.compactMap(kind(of:)) where kind != kinds.last { kinds.append(kind) }
+    return kinds
   }
 
   @Test func `a client gets its result before the value is reported, and before the commit is sent`() throws {

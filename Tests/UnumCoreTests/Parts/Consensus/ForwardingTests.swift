@@ -1,147 +1,201 @@
-// Operations from nodes that do not vote take effect once at most, whatever comes twice or late.
+// Operations that a follower forwards to a voter take effect at most once, even if messages are duplicated or late.
 
 import Testing
 
 @testable import UnumCore
 
+extension VoterFixture {
+  /// The follower asks this voter for a forwarding token.
+  fileprivate mutating func issueToken() throws -> ForwardingToken {
+    let effects = receive(.tokenWanted, from: VoterFixture.follower)
+    return try #require(effects.forwardingTokens.first)
+  }
+
+  /// The follower forwards a batch with one addition to this voter.
+  fileprivate mutating func receiveBatch(
+    number: UInt64, token: ForwardingToken, process: UInt64 = 1, timeout: Duration = .seconds(2)
+  ) -> [Effect] {
+    let id = ForwardID(process: process, number: number)
+    let batch = ForwardedBatch(id: id, forwardingToken: token, timeout: timeout, operations: [.init(.add(1))])
+    return receive(.forward(batch), from: VoterFixture.follower)
+  }
+
+  /// The proposer commits the batch that `effects` submit, on top of `state`.
+  @discardableResult
+  fileprivate mutating func commit(_ effects: [Effect], on state: inout ConsensusState) throws -> [Effect] {
+    state = try state.next(applyingBatchIn: effects)
+    return receive(.commit(state), from: 1)
+  }
+}
+
 /// The voter's side.
 struct ForwardDeduplicatorTests {
-  private func forwardingToken(from voting: inout VoterFixture) throws -> ForwardingToken {
-    try #require(voting.receive(.tokenWanted, from: VoterFixture.follower).forwardingTokens.first)
-  }
-
-  private func forward(
-    _ number: UInt64, _ forwardingToken: ForwardingToken, process: UInt64 = 1, timeout: Duration = .seconds(2),
-    to voting: inout VoterFixture
-  ) -> [Effect] {
-    let forward = ForwardedBatch(
-      id: ForwardID(process: process, number: number), forwardingToken: forwardingToken, timeout: timeout,
-      operations: [.init(.add(1))])
-    return voting.receive(.forward(forward), from: VoterFixture.follower)
-  }
-
-  /// Commits the batch that these effects submit, on top of this state.
-  @discardableResult
-  private func commit(_ effects: [Effect], on state: inout ConsensusState, _ voting: inout VoterFixture) throws
-    -> [Effect]
-  {
-    state = state.next(applying: try #require(effects.batches.first))
-    return voting.receive(.commit(state), from: 1)
-  }
-
   @Test func `a batch is taken once, and its verdict is repeated until the forwarding token expires`() throws {
-    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
-    let forwardingToken = try forwardingToken(from: &voting)
-    let taken = forward(1, forwardingToken, to: &voting)
-    #expect(forward(1, forwardingToken, to: &voting).messages.isEmpty)
-    let committed = try commit(taken, on: &state, &voting)
+    var voter = VoterFixture.seated()
+    var state = VoterFixture.state()
+    let token = try voter.issueToken()
+    let submitted = voter.receiveBatch(number: 1, token: token)
+
+    let effects = voter.receiveBatch(number: 1, token: token)
+    #expect(effects.messages.isEmpty)
+
+    let committed = try voter.commit(submitted, on: &state)
     #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
     #expect(committed.batches.isEmpty)
     // The follower shows the stamp before it responds to its client.
     #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
-    voting.advance(by: .milliseconds(3999))
-    let again = forward(1, forwardingToken, to: &voting)
+
+    // A token lasts four seconds.
+    voter.advance(by: .milliseconds(3999))
+    let again = voter.receiveBatch(number: 1, token: token)
     #expect(again.verdicts == committed.verdicts)
     #expect(again.batches.isEmpty)
-    voting.advance(by: .milliseconds(1))
-    let expired = forward(1, forwardingToken, to: &voting)
+
+    voter.advance(by: .milliseconds(1))
+    let expired = voter.receiveBatch(number: 1, token: token)
     #expect(expired.verdicts == [.unknown(.timeout)])
     #expect(expired.batches.isEmpty)
   }
 
   @Test func `a batch with a long timeout gets its verdict after its forwarding token has expired`() throws {
-    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
-    let forwardingToken = try forwardingToken(from: &voting)
-    let taken = forward(1, forwardingToken, timeout: .seconds(30), to: &voting)
-    #expect(voting.advance(by: .seconds(20)).verdicts.isEmpty)
-    #expect(forward(1, forwardingToken, to: &voting).verdicts.isEmpty)
-    try commit(taken, on: &state, &voting)
-    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.applied(before: VoterFixture.stamp)])
+    var voter = VoterFixture.seated()
+    var state = VoterFixture.state()
+    let token = try voter.issueToken()
+    let submitted = voter.receiveBatch(number: 1, token: token, timeout: .seconds(30))
+
+    var effects = voter.advance(by: .seconds(20))
+    #expect(effects.verdicts.isEmpty)
+
+    effects = voter.receiveBatch(number: 1, token: token)
+    #expect(effects.verdicts.isEmpty)
+
+    try voter.commit(submitted, on: &state)
+    effects = voter.receiveBatch(number: 1, token: token)
+    #expect(effects.verdicts == [.applied(before: VoterFixture.stamp)])
   }
 
-  @Test func `a forwarding token comes with what its voter has measured`() {
-    var voting = VoterFixture.seated()
-    voting.leave(Peer(2))
-    #expect(
-      voting.receive(.tokenWanted, from: VoterFixture.follower).views == [
-        VoterView(states: [.voting, .voting, .away], proposer: 1)
-      ])
+  @Test func `a forwarding token comes with its voter's view of all voters`() {
+    var voter = VoterFixture.seated()
+    voter.receiveGoodbye(from: Peer(2))
+
+    let effects = voter.receive(.tokenWanted, from: VoterFixture.follower)
+
+    #expect(effects.views == [VoterView(states: [.voting, .voting, .away], proposer: 1)])
   }
 
-  @Test
-  func `a voter that has restarted takes no forwarding token of its last process, and does not say "not applied"`()
-    throws
-  {
-    var (voting, restarted) = (VoterFixture.seated(seed: 1), VoterFixture.seated(seed: 2))
-    let effects = forward(1, try forwardingToken(from: &voting), to: &restarted)
+  @Test func `a batch with a token from before the voter's restart is refused as unknown`() throws {
+    var voter = VoterFixture.seated(seed: 1)
+    let oldToken = try voter.issueToken()
+    var restarted = VoterFixture.seated(seed: 2)
+
+    let effects = restarted.receiveBatch(number: 1, token: oldToken)
+
     #expect(effects.verdicts == [.unknown(.timeout)])
     #expect(effects.batches.isEmpty)
   }
 
   @Test func `a forwarding token that would last longer than any of ours is refused`() throws {
-    var voting = VoterFixture.seated()
-    var forwardingToken = try forwardingToken(from: &voting)
-    forwardingToken.expires = .distantFuture
-    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.unknown(.timeout)])
+    var voter = VoterFixture.seated()
+    var token = try voter.issueToken()
+    token.expires = .distantFuture
+
+    let effects = voter.receiveBatch(number: 1, token: token)
+
+    #expect(effects.verdicts == [.unknown(.timeout)])
   }
 
-  @Test func `an earlier batch stays out until its own forwarding token expires, even if a later one's has`() throws {
-    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
-    let early = try forwardingToken(from: &voting)
-    voting.advance(by: .seconds(2))
-    let late = try forwardingToken(from: &voting)
-    try commit(forward(1, late, to: &voting), on: &state, &voting)
-    try commit(forward(2, early, to: &voting), on: &state, &voting)
-    voting.advance(by: .seconds(3))
-    #expect(forward(1, late, to: &voting).messages.isEmpty)
+  @Test func `a duplicate of an earlier batch is ignored, even after the token of a later batch has expired`() throws {
+    var voter = VoterFixture.seated()
+    var state = VoterFixture.state()
+    let olderToken = try voter.issueToken()
+    voter.advance(by: .seconds(2))
+    let newerToken = try voter.issueToken()
+    let first = voter.receiveBatch(number: 1, token: newerToken)
+    try voter.commit(first, on: &state)
+    let second = voter.receiveBatch(number: 2, token: olderToken)
+    try voter.commit(second, on: &state)
+
+    // Only the older token expires.
+    voter.advance(by: .seconds(3))
+    var effects = voter.receiveBatch(number: 1, token: newerToken)
+    #expect(effects.messages.isEmpty)
+
     // Another follower, or this one after a restart, has its own numbers.
-    #expect(forward(1, late, process: 2, to: &voting).batches.count == 1)
+    effects = voter.receiveBatch(number: 1, token: newerToken, process: 2)
+    #expect(effects.batches.count == 1)
   }
 
   @Test func `the verdict on an earlier batch is not kept for a later one`() throws {
-    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
-    let forwardingToken = try forwardingToken(from: &voting)
-    let first = forward(1, forwardingToken, to: &voting)
-    _ = forward(2, forwardingToken, to: &voting)
-    try commit(first, on: &state, &voting)
-    #expect(forward(2, forwardingToken, to: &voting).verdicts.isEmpty)
+    var voter = VoterFixture.seated()
+    var state = VoterFixture.state()
+    let token = try voter.issueToken()
+    let first = voter.receiveBatch(number: 1, token: token)
+    _ = voter.receiveBatch(number: 2, token: token)
+    try voter.commit(first, on: &state)
+
+    let effects = voter.receiveBatch(number: 2, token: token)
+
+    #expect(effects.verdicts.isEmpty)
   }
 
   @Test func `a batch that found no room is not taken when it comes again`() throws {
-    var (voting, state) = (VoterFixture.seated { $0.maximumWaitingWrites = 1 }, VoterFixture.state())
-    let (forwardingToken, own) = (try forwardingToken(from: &voting), voting.request(.add(1)))
-    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.notApplied(.timeout)])
-    try commit(own, on: &state, &voting)
-    let again = forward(1, forwardingToken, to: &voting)
+    var voter = VoterFixture.seated { $0.maximumWaitingWrites = 1 }
+    var state = VoterFixture.state()
+    let token = try voter.issueToken()
+    let ownWrite = voter.request(.add(1))
+
+    let effects = voter.receiveBatch(number: 1, token: token)
+    #expect(effects.verdicts == [.notApplied(.timeout)])
+
+    try voter.commit(ownWrite, on: &state)
+    let again = voter.receiveBatch(number: 1, token: token)
     #expect(again.verdicts == [.notApplied(.timeout)])
     #expect(again.batches.isEmpty)
   }
 
   @Test func `a voter that is about to leave honours its forwarding tokens, and gives no more`() throws {
-    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
-    let given = try forwardingToken(from: &voting)
-    _ = voting.fixture.handle(.drainRequested)
-    #expect(
-      try commit(forward(1, given, to: &voting), on: &state, &voting).verdicts == [.applied(before: VoterFixture.stamp)]
-    )
-    #expect(try forwardingToken(from: &voting).problem != nil && voting.status?.problem == nil)
+    var voter = VoterFixture.seated()
+    var state = VoterFixture.state()
+    let token = try voter.issueToken()
+    _ = voter.fixture.handle(.drainRequested)
+    let submitted = voter.receiveBatch(number: 1, token: token)
+    let committed = try voter.commit(submitted, on: &state)
+    #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
+
+    let laterToken = try voter.issueToken()
+    #expect(laterToken.problem != nil)
+    #expect(voter.status?.problem == nil)
   }
 
   @Test func `a voter whose disk has failed sends followers to the others`() throws {
-    var voting = VoterFixture.seated()
-    _ = voting.fixture.handle(.storeFailed("no room"))
-    #expect(try forwardingToken(from: &voting).problem != nil)
+    var voter = VoterFixture.seated()
+    _ = voter.fixture.handle(.storeFailed("no room"))
+    let token = try voter.issueToken()
+
+    #expect(token.problem != nil)
   }
 
-  @Test func `a forwarding token says why it would be of no use`() throws {
-    var voting = VoterFixture(.blank)
-    #expect(try forwardingToken(from: &voting).problem == .notBootstrapped)
+  @Test func `a forwarding token names the problem that keeps its voter from taking batches`() throws {
+    var voter = VoterFixture(.blank)
+    let token = try voter.issueToken()
+
+    #expect(token.problem == .notBootstrapped)
   }
 }
 
-/// The side of the node that does not vote.
+extension VoterFixture {
+  /// A voter sends this follower a forwarding token.
+  @discardableResult
+  fileprivate mutating func receiveToken(_ token: ForwardingToken, view: VoterView = .healthy, from seat: Int)
+    -> [Effect]
+  {
+    receive(.token(token, view), from: seat)
+  }
+}
+
+/// The follower's side.
 struct ForwarderTests {
-  private func forwardingToken(_ process: UInt64, problem: ConsensusProblem? = nil) -> ForwardingToken {
+  private func token(process: UInt64, problem: ConsensusProblem? = nil) -> ForwardingToken {
     ForwardingToken(process: process, expires: Instant(microseconds: 1), problem: problem)
   }
 
@@ -149,213 +203,281 @@ struct ForwarderTests {
   private func forwarding(_ change: ConsensusOperation.Change = .add(1), seed: UInt64 = 1) throws -> (
     VoterFixture, ForwardedBatch
   ) {
-    var voting = VoterFixture(name: "follower", seed: seed)
-    #expect(voting.request(change).tokenRequests.count == 3)
-    let forward = try #require(voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
-    return (voting, forward)
+    var follower = VoterFixture(name: "follower", seed: seed)
+    let effects = follower.request(change)
+    #expect(effects.tokenRequests.count == 3)
+    let forward = try #require(follower.receiveToken(token(process: 1), from: 1).forwards.first)
+    return (follower, forward)
   }
 
   @Test func `a verdict gives clients their results, and brings the forwarding token for those that wait`() throws {
-    var (voting, forward) = try forwarding()
-    #expect((voting.request(.add(2)) + voting.request(.read)).messages.isEmpty)
-    let effects = voting.receive(
-      .verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    var (follower, forward) = try forwarding()
+
+    var effects = follower.request(.add(2))
+    effects += follower.request(.read)
+    #expect(effects.messages.isEmpty)
+
+    effects = follower.receive(
+      .verdict(forward.id, .applied(before: VoterFixture.stamp), token(process: 2)), from: 1)
     #expect(effects.results == [.done(Stamp(generation: 4, value: 46))])
+
     let next = try #require(effects.forwards.first)
-    #expect(
-      next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1)
-        && next.forwardingToken == forwardingToken(2))
-    let refused = voting.receive(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
+    #expect(next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1))
+    #expect(next.forwardingToken == token(process: 2))
+
+    let refused = follower.receive(.verdict(next.id, .notApplied(.noSeat), token(process: 3)), from: 1)
     #expect(refused.results == [.notApplied(.noSeat), .notApplied(.noSeat)])
   }
 
   @Test func `a batch keeps its first forwarding token and its voter, and is unknown at the deadline`() throws {
-    var (voting, forward) = try forwarding()
+    var (follower, forward) = try forwarding()
     var effects: [Effect] = []
+
+    // Both voters keep offering new tokens until a millisecond before the deadline of two seconds.
     for _ in 0..<39 {
-      effects +=
-        [1, 2].flatMap { voting.receive(.token(forwardingToken(7), .healthy), from: $0) }
-        + voting.advance(by: .milliseconds(50))
+      effects += follower.receiveToken(token(process: 7), from: 1)
+      effects += follower.receiveToken(token(process: 7), from: 2)
+      effects += follower.advance(by: .milliseconds(50))
     }
-    effects += voting.advance(by: .milliseconds(49))
+    effects += follower.advance(by: .milliseconds(49))
     #expect(effects.messages.count > 5)
-    #expect(effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
+    #expect(effects.messages.allSatisfy { $0.message == .forward(forward) })
+    #expect(effects.messages.allSatisfy { $0.to == Peer(1).address })
     #expect(effects.results.isEmpty)
-    #expect(voting.advance(by: .milliseconds(1)).results == [.unknown(.timeout)])
-    #expect(voting.advance(by: .seconds(1)).forwards.isEmpty)
+
+    effects = follower.advance(by: .milliseconds(1))
+    #expect(effects.results == [.unknown(.timeout)])
+
+    effects = follower.advance(by: .seconds(1))
+    #expect(effects.forwards.isEmpty)
   }
 
-  @Test func `the voter gets a little less time than the client gives`() {
-    for (given, passed) in [(1000, 900), (30_000, 29_700)] {
-      var voting = VoterFixture(name: "follower")
-      voting.request(.add(1), within: .milliseconds(given))
-      #expect(
-        voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
-          .milliseconds(passed)
-        ])
-    }
+  @Test(arguments: [
+    (clientTimeout: Duration.seconds(1), voterTimeout: Duration.milliseconds(900)),
+    (clientTimeout: .seconds(30), voterTimeout: .milliseconds(29_700)),
+  ])
+  func `the voter gets a little less time than the client gives`(clientTimeout: Duration, voterTimeout: Duration) {
+    var follower = VoterFixture(name: "follower")
+    follower.request(.add(1), within: clientTimeout)
+
+    let effects = follower.receiveToken(token(process: 1), from: 1)
+
+    #expect(effects.forwards.map(\.timeout) == [voterTimeout])
   }
 
   @Test func `a short timeout does not cut short the other operations of its batch`() {
-    var voting = VoterFixture(name: "follower")
-    for seconds in [1, 30, 2] { voting.request(.add(1), within: .seconds(seconds)) }
-    #expect(
-      voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
-        .milliseconds(29_700)
-      ])
+    var follower = VoterFixture(name: "follower")
+    for seconds in [1, 30, 2] { follower.request(.add(1), within: .seconds(seconds)) }
+
+    let effects = follower.receiveToken(token(process: 1), from: 1)
+
+    #expect(effects.forwards.map(\.timeout) == [.milliseconds(29_700)])
   }
 
   @Test(arguments: [true, false])
-  func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
-    var voting = VoterFixture(name: "follower")
-    voting.request(.add(1), within: .seconds(60))
-    voting.receive(.token(forwardingToken(1), .healthy), from: 1)
-    #expect(
-      (voting.advance(by: .milliseconds(4999)) + voting.receive(.token(forwardingToken(2), .healthy), from: 2)).results
-        .isEmpty)
-    let effects =
-      isSilent
-      ? voting.advance(by: .milliseconds(1))
-      : voting.receive(.token(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
+  func `a batch ends early if its voter is silent for 5 s, or is the only one without a quorum`(isSilent: Bool) {
+    var follower = VoterFixture(name: "follower")
+    follower.request(.add(1), within: .seconds(60))
+
+    follower.receiveToken(token(process: 1), from: 1)
+    var effects = follower.advance(by: .milliseconds(4999))
+    effects += follower.receiveToken(token(process: 2), from: 2)
+    #expect(effects.results.isEmpty)
+
+    if isSilent {
+      effects = follower.advance(by: .milliseconds(1))
+    } else {
+      effects = follower.receiveToken(token(process: 1, problem: .noMajority), from: 1)
+    }
     #expect(effects.results == [.unknown(.timeout)])
   }
 
   @Test(arguments: [[1, 2], [2, 1]])
   func `of two voters with a quorum, a follower shows the view of the one that hears more`(order: [Int]) {
-    var voting = VoterFixture(name: "follower")
+    var follower = VoterFixture(name: "follower")
     let partial = VoterView(states: [.cutOff, .voting, .voting], proposer: 1)
-    for seat in order { voting.receive(.token(forwardingToken(1), seat == 1 ? .healthy : partial), from: seat) }
-    #expect(voting.states == VoterView.healthy.states)
+
+    for seat in order {
+      let view = seat == 1 ? VoterView.healthy : partial
+      follower.receiveToken(token(process: 1), view: view, from: seat)
+    }
+
+    #expect(follower.states == VoterView.healthy.states)
   }
 
   @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
-    var voting = VoterFixture(name: "follower")
-    let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
-    voting.receive(.token(forwardingToken(1), isolated), from: 1)
-    voting.receive(
-      .token(
-        forwardingToken(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)),
-      from: 2)
-    #expect(voting.states == isolated.states)
-    #expect(voting.status?.proposer == "p1")
-    #expect(voting.status?.problem == nil)
-    #expect(voting.advance(by: .milliseconds(1999)).messages.isEmpty)
-    #expect(voting.advance(by: .milliseconds(1)).messages.count == 3)
+    var follower = VoterFixture(name: "follower")
+    let majorityView = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
+    let isolatedView = VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)
+    follower.receiveToken(token(process: 1), view: majorityView, from: 1)
+
+    follower.receiveToken(token(process: 2, problem: .noMajority), view: isolatedView, from: 2)
+    #expect(follower.states == majorityView.states)
+    #expect(follower.status?.proposer == "p1")
+    #expect(follower.status?.problem == nil)
+
+    var effects = follower.advance(by: .milliseconds(1999))
+    #expect(effects.messages.isEmpty)
+
+    effects = follower.advance(by: .milliseconds(1))
+    #expect(effects.messages.count == 3)
+
     // Nobody responds any more.
-    #expect(voting.advance(by: .milliseconds(500)).messages.count == 3)
-    voting.advance(by: .milliseconds(2500))
-    #expect(voting.states == [.cutOff, .cutOff, .cutOff])
-    #expect(voting.status?.proposer == nil)
-    #expect(voting.request(.add(1)).results == [.notApplied(.noMajority)])
+    effects = follower.advance(by: .milliseconds(500))
+    #expect(effects.messages.count == 3)
+
+    follower.advance(by: .milliseconds(2500))
+    #expect(follower.states == [.cutOff, .cutOff, .cutOff])
+    #expect(follower.status?.proposer == nil)
+
+    effects = follower.request(.add(1))
+    #expect(effects.results == [.notApplied(.noMajority)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
-    var voting = VoterFixture(name: "follower")
-    voting.receive(.token(forwardingToken(2), .healthy), from: 2)
-    #expect(voting.leave(Peer(1)).messages.count == 2)
-    #expect(voting.states == [.voting, .away, .voting])
-    #expect(voting.status?.proposer == nil)
+    var follower = VoterFixture(name: "follower")
+    follower.receiveToken(token(process: 2), from: 2)
+
+    let effects = follower.receiveGoodbye(from: Peer(1))
+
+    #expect(effects.messages.count == 2, "a token request to each remaining voter")
+    #expect(follower.states == [.voting, .away, .voting])
+    #expect(follower.status?.proposer == nil)
   }
 
   @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
-    var (voting, _) = try forwarding()
-    voting.request(.add(2))
-    #expect(voting.leave(Peer(1)).results == [.unknown(.timeout)])
-    #expect(
-      voting.receive(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
-        [.init(.add(2))]
-      ])
+    var (follower, _) = try forwarding()
+    follower.request(.add(2))
+
+    var effects = follower.receiveGoodbye(from: Peer(1))
+    #expect(effects.results == [.unknown(.timeout)])
+
+    effects = follower.receiveToken(token(process: 2), from: 2)
+    #expect(effects.forwards.map(\.operations) == [[.init(.add(2))]])
   }
 
   @Test func `reads go to another voter when theirs is gone`() throws {
-    var (voting, _) = try forwarding(.read)
-    #expect(voting.leave(Peer(1)).results.isEmpty)
-    #expect(
-      voting.receive(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
-        [.init(.read)]
-      ]
-    )
+    var (follower, _) = try forwarding(.read)
+
+    var effects = follower.receiveGoodbye(from: Peer(1))
+    #expect(effects.results.isEmpty)
+
+    effects = follower.receiveToken(token(process: 2), from: 2)
+    #expect(effects.forwards.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a verdict counts only for its own batch and process, and from its own voter`() throws {
-    var (voting, forward) = try forwarding()
-    let (_, earlier) = try forwarding(seed: 2)
-    let verdict = { (id: ForwardID) in ConsensusMessage.verdict(id, .notApplied(.timeout), forwardingToken(2)) }
-    let ids = [earlier.id, ForwardID(process: forward.id.process, number: forward.id.number - 1)]
-    #expect(
-      (ids.flatMap { voting.receive(verdict($0), from: 1) } + voting.receive(verdict(forward.id), from: 2)).results
-        .isEmpty)
-    #expect(voting.receive(verdict(forward.id), from: 1).results.count == 1)
+    var (follower, forward) = try forwarding()
+    let (_, ofOtherProcess) = try forwarding(seed: 2)
+    let previousID = ForwardID(process: forward.id.process, number: forward.id.number - 1)
+    func verdict(on id: ForwardID) -> ConsensusMessage { .verdict(id, .notApplied(.timeout), token(process: 2)) }
+
+    var effects = follower.receive(verdict(on: ofOtherProcess.id), from: 1)
+    effects += follower.receive(verdict(on: previousID), from: 1)
+    effects += follower.receive(verdict(on: forward.id), from: 2)
+    #expect(effects.results.isEmpty)
+
+    effects = follower.receive(verdict(on: forward.id), from: 1)
+    #expect(effects.results.count == 1)
   }
 
   @Test func `an operation that never got a forwarding token is not applied`() {
-    var voting = VoterFixture(name: "follower")
-    voting.fixture.join([VoterFixture.follower])
-    let asked =
-      voting.request(.add(1)) + voting.receive(.token(forwardingToken(1), .healthy), from: VoterFixture.follower)
-    let effects =
-      asked + voting.receive(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
-      + voting.advance(by: .milliseconds(2500))
+    var follower = VoterFixture(name: "follower")
+    follower.fixture.join([VoterFixture.follower])
+
+    var effects = follower.request(.add(1))
+    // Neither token is usable: one is not from a voter, and the other names a problem.
+    effects += follower.receive(.token(token(process: 1), .healthy), from: VoterFixture.follower)
+    effects += follower.receiveToken(token(process: 1, problem: .notBootstrapped), from: 1)
+    effects += follower.advance(by: .milliseconds(2500))
+
     #expect(effects.forwards.isEmpty)
     #expect(effects.results == [.notApplied(.notBootstrapped)])
   }
 
   @Test func `an old forwarding token is not used, because its voter may have died since`() throws {
-    var (voting, forward) = try forwarding()
-    voting.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    voting.advance(by: .milliseconds(21))
-    #expect(voting.request(.add(1)).tokenRequests.count == 3)
+    var (follower, forward) = try forwarding()
+    follower.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), token(process: 2)), from: 1)
+    // A follower uses a token only within 20 ms.
+    follower.advance(by: .milliseconds(21))
+
+    let effects = follower.request(.add(1))
+
+    #expect(effects.tokenRequests.count == 3)
   }
 
-  @Test(arguments: [(1999, false), (2000, true)])
-  func `a busy follower chooses its voter anew after two seconds`(elapsed: Int, choosesAnew: Bool) throws {
-    var voting = VoterFixture(name: "follower")
-    voting.request(.add(1), within: .seconds(30))
-    let forward = try #require(voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
-    voting.advance(by: .milliseconds(elapsed))
-    voting.request(.add(1))
-    let effects = voting.receive(
-      .verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    #expect(effects.forwards.isEmpty == choosesAnew)
-    #expect(effects.tokenRequests.count == (choosesAnew ? 3 : 0))
+  @Test(arguments: [
+    (elapsed: Duration.milliseconds(1999), forwards: 1, tokenRequests: 0),
+    (elapsed: .seconds(2), forwards: 0, tokenRequests: 3),
+  ])
+  func `a busy follower chooses its voter anew after two seconds`(elapsed: Duration, forwards: Int, tokenRequests: Int)
+    throws
+  {
+    var follower = VoterFixture(name: "follower")
+    follower.request(.add(1), within: .seconds(30))
+    let forward = try #require(follower.receiveToken(token(process: 1), from: 1).forwards.first)
+    follower.advance(by: elapsed)
+    follower.request(.add(1))
+
+    let effects = follower.receive(
+      .verdict(forward.id, .applied(before: VoterFixture.stamp), token(process: 2)), from: 1)
+
+    #expect(effects.forwards.count == forwards)
+    #expect(effects.tokenRequests.count == tokenRequests)
   }
 
-  @Test func `a late response to an earlier question does not choose the voter`() throws {
-    var voting = VoterFixture(name: "follower")
-    let first = try #require(voting.request(.add(1)).tokenRequests.first)
-    let response = { (time: Instant) in
-      ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, requestSentAt: time)
-    }
-    let forward = try #require(voting.receive(response(first), from: 1).forwards.first)
-    voting.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    voting.advance(by: .milliseconds(80))
-    voting.receive(response(first), from: 2)
-    let second = try #require(voting.request(.add(1)).tokenRequests.first)
-    #expect(voting.receive(response(first), from: 2).forwards.isEmpty)
-    #expect(voting.receive(response(second), from: 1).messages.map(\.to) == [Peer(1).address])
+  private func response(to requestTime: Instant) -> ConsensusMessage {
+    .forwardingToken(token(process: 1), .healthy, requestSentAt: requestTime)
   }
 
-  @Test(arguments: [true, false])
-  func `a response counts although its question was repeated, unless that operation has ended`(hasEnded: Bool) throws {
-    var voting = VoterFixture(name: "follower")
-    let first = try #require(voting.request(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenRequests.first)
-    try #require(!voting.advance(by: .milliseconds(80)).tokenRequests.isEmpty)
-    voting.request(.add(1))
-    let effects = voting.receive(.forwardingToken(forwardingToken(1), .healthy, requestSentAt: first), from: 1)
-    #expect(effects.forwards.isEmpty == hasEnded)
+  @Test func `a late response to an earlier token request does not choose the voter`() throws {
+    var follower = VoterFixture(name: "follower")
+    let firstRequest = try #require(follower.request(.add(1)).tokenRequests.first)
+    let forward = try #require(follower.receive(response(to: firstRequest), from: 1).forwards.first)
+    follower.receive(.verdict(forward.id, .applied(before: VoterFixture.stamp), token(process: 2)), from: 1)
+    follower.advance(by: .milliseconds(80))
+
+    // The late response of p2 arrives both before and after the next operation.
+    follower.receive(response(to: firstRequest), from: 2)
+    let secondRequest = try #require(follower.request(.add(1)).tokenRequests.first)
+    var effects = follower.receive(response(to: firstRequest), from: 2)
+    #expect(effects.forwards.isEmpty)
+
+    effects = follower.receive(response(to: secondRequest), from: 1)
+    #expect(effects.messages.map(\.to) == [Peer(1).address])
+  }
+
+  @Test(arguments: [
+    (timeout: Duration.milliseconds(50), forwards: 0),
+    (timeout: .seconds(1), forwards: 1),
+  ])
+  func `a token counts although its request was resent, unless that operation has timed out`(
+    timeout: Duration, forwards: Int
+  ) throws {
+    var follower = VoterFixture(name: "follower")
+    let firstRequest = try #require(follower.request(.add(1), within: timeout).tokenRequests.first)
+
+    let resent = follower.advance(by: .milliseconds(80)).tokenRequests
+    try #require(!resent.isEmpty)
+
+    follower.request(.add(1))
+    let effects = follower.receive(response(to: firstRequest), from: 1)
+    #expect(effects.forwards.count == forwards)
   }
 
   @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
-    var voting = VoterFixture(name: "follower")
-    voting.receive(.token(forwardingToken(1), .healthy), from: 1)
-    voting.advance(by: .seconds(2))
-    voting.request(.add(1))
-    #expect(
-      voting.receive(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).results == [
-        .notApplied(.disksLost)
-      ])
-    #expect(
-      voting.request(.add(1)).results.isEmpty
-        && voting.receive(.token(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
+    var follower = VoterFixture(name: "follower")
+    follower.receiveToken(token(process: 1), from: 1)
+    follower.advance(by: .seconds(2))
+    follower.request(.add(1))
+
+    var effects = follower.receiveToken(token(process: 1, problem: .disksLost), from: 1)
+    #expect(effects.results == [.notApplied(.disksLost)])
+
+    effects = follower.request(.add(1))
+    #expect(effects.results.isEmpty)
+
+    effects = follower.receiveToken(token(process: 1), from: 1)
+    #expect(effects.forwards.count == 1)
   }
 }

@@ -8,11 +8,14 @@ import Testing
 @testable import UnumCore
 
 struct ModelTests {
-  private static let python = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
-    .map { "\($0)/python3" }.first(where: FileManager.default.isExecutableFile)
+  private static var python: String? {
+    guard let path = ProcessInfo.processInfo.environment["PATH"] else { return nil }
+    let candidates = path.split(separator: ":").map { "\($0)/python3" }
+    return candidates.first(where: FileManager.default.isExecutableFile)
+  }
 
-  /// The running `record.py`; nil without Python. The test's condition starts it, which happens before any test runs:
-  /// a starting process holds copies of all our descriptors, and would keep the ports and locks that other tests free.
+  /// The running `record.py`, or nil without Python. The `.enabled` trait starts it before any test runs. A later start
+  /// would briefly copy all our descriptors, and so keep ports and locks open that other tests have freed.
   private static let recorder = Result { try python.map(startRecorder) }
 
   private static func startRecorder(with python: String) throws -> (process: Process, output: Pipe) {
@@ -35,25 +38,30 @@ struct ModelTests {
 
   @Test(.enabled(if: try recorder.get() != nil, "the model needs python3"))
   func `the core's roles decide as the model's do`() throws {
-    var run = ""
+    var heading = ""
     var voters: [Int: ReplayedVoter] = [:]
-    var kinds: Set<String> = []
-    for line in try record().utf8.split(separator: UInt8(ascii: "\n")).map(Substring.init) {
-      guard !line.hasPrefix("#") else {
-        run = String(line)
+    var seenKinds: Set<String> = []
+    let lines = try record().utf8.split(separator: UInt8(ascii: "\n")).map(Substring.init)
+    for line in lines {
+      if line.hasPrefix("#") {
+        heading = String(line)
         continue
       }
+      // A line is: <process> <input> <arguments> | <decision> | <decision> …
       var words = Words(line)
       let process: Int = words.number()
       let input = words.word()
       if input == "start" { voters[process] = ReplayedVoter(&words) }
-      let core = try #require(voters[process]).take(input, &words)
-      let model = words.decisions()
+      let voter = try #require(voters[process])
+      let coreDecisions = voter.replay(input, &words)
+      let modelDecisions = words.decisions()
       // Later differences would only follow from this one.
-      try #require(core == model, "\(run), at the line \(line)")
-      kinds.formUnion(model.map(\.kind))
+      try #require(coreDecisions == modelDecisions, "\(heading), at the line \(line)")
+
+      seenKinds.formUnion(modelDecisions.map(\.kind))
     }
-    #expect(kinds == Decision.kinds)
+
+    #expect(seenKinds == Decision.kinds)
   }
 }
 
@@ -64,6 +72,7 @@ private enum Decision: Equatable {
   case propose(ConsensusState)
   case commit(to: Int, ConsensusState)
   case overtaken
+  /// Submits a batch that must be applied after this round.
   case after(UInt64)
   case applied(request: UInt64, before: Stamp)
   case notApplied(request: UInt64)
@@ -75,6 +84,7 @@ private enum Decision: Equatable {
     "vote", "store", "propose", "commit", "overtaken", "after", "applied", "notApplied", "unknown", "retry", "read",
   ]
 
+  /// The name of the case.
   var kind: String { Mirror(reflecting: self).children.first?.label ?? "\(self)" }
 }
 
@@ -89,6 +99,7 @@ private final class ReplayedVoter {
   private var generator = Generator(seed: 1)
   /// The core draws its own ID for the batch in flight, and its own nonces.
   private var batchID: (model: UInt64, core: UInt64)?
+  /// The core's nonce for each of the model's poll numbers.
   private var nonces: [UInt64: UInt64] = [:]
   private var pollTime = ReplayedVoter.start
 
@@ -103,7 +114,8 @@ private final class ReplayedVoter {
     submitter = BatchSubmitter(seat: seat, identity: record.identity)
   }
 
-  func take(_ input: String, _ words: inout Words) -> [Decision] {
+  /// Gives one input to the role that handles it. `words` holds the input's arguments.
+  func replay(_ input: String, _ words: inout Words) -> [Decision] {
     var output = ConsensusOutput()
     var others: [Decision] = []
     switch input {
@@ -147,8 +159,9 @@ private final class ReplayedVoter {
     if input == "synced" {
       acceptor.storeCompleted(at: Self.start, into: &output)
       // The model responds in the order of the seats, which means nothing on a network.
-      output.messages.sort {
-        if case (.seat(let one), .seat(let other)) = ($0.to, $1.to) { one < other } else { false }
+      output.messages.sort { first, second in
+        guard case .seat(let firstSeat) = first.to, case .seat(let secondSeat) = second.to else { return false }
+        return firstSeat < secondSeat
       }
     } else {
       let sender: Int = words.number()
@@ -168,7 +181,7 @@ private final class ReplayedVoter {
       proposer?.voteReceived(words.record(), from: sender, at: Self.start, into: &output)
     } else {
       let identity: UInt64 = words.number()
-      let batch = Batch(id: words.number(), after: words.number(), operations: words.list { $0.operation() })
+      let batch = Batch(id: words.number(), after: words.number(), operations: words.operations())
       proposer?.batchReceived(batch, from: identity, in: sender)
     }
     let blocker = proposer?.advance(activeVoters, shown: shown, hasQuorum: true, at: Self.start, into: &output)
@@ -177,14 +190,14 @@ private final class ReplayedVoter {
 
   private func beginBatch(_ words: inout Words, into output: inout ConsensusOutput) {
     let id: UInt64 = words.number()
-    let requests = words.list { (deadline: $0.instant(), operations: $0.list { $0.operation() }) }
+    let requests = words.list { (deadline: $0.instant(), operations: $0.operations()) }
     for (index, request) in requests.enumerated() {
       let owner = OperationGroup.Owner.client(RequestID(UInt64(index)))
       submitter.pending.add(OperationGroup(owner: owner, operations: request.operations, deadline: request.deadline))
     }
     submitter.beginBatch(at: Self.start, using: &generator)
     submitter.send(to: 0, at: Self.start, into: &output)
-    if case .submit(_, let batch) = output.messages.first?.message { batchID = (id, batch.id) }
+    if case .submit(_, let batch) = output.messages.first?.message { batchID = (model: id, core: batch.id) }
   }
 
   private func learn(_ state: ConsensusState, into output: inout ConsensusOutput) -> [Decision] {
@@ -194,9 +207,10 @@ private final class ReplayedVoter {
     }
     submitter.learn(state, endsImpasse: false, at: Self.start, into: &output)
     guard submitter.pending.isWaiting else { return [] }
-    // The model says what the next batch has.
-    defer { submitter.pending = PendingOperations() }
-    return [.retry(requests: submitter.pending.count)]
+    let retried = submitter.pending.count
+    // The model's next "batch" line adds these requests again.
+    submitter.pending = PendingOperations()
+    return [.retry(requests: retried)]
   }
 
   /// Each poll gets one read, whose verdict shows what the poll has found.
@@ -212,7 +226,8 @@ private final class ReplayedVoter {
 
   private func receivePollResponse(_ words: inout Words) -> [Decision] {
     var output = ConsensusOutput()
-    let nonce = nonces[words.number()] ?? .max
+    let unknownNonce = UInt64.max
+    let nonce = nonces[words.number()] ?? unknownNonce
     let sender: Int = words.number()
     let response = PollResponse(
       nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highestBallot: .zero,
@@ -222,7 +237,7 @@ private final class ReplayedVoter {
   }
 }
 
-/// Reads a line of `record.py`, whose functions `format_…` write what the functions here read.
+/// Parses a line of `record.py`. Each method here reads what one of its `format_…` functions has written.
 private struct Words {
   private var rest: ArraySlice<Substring.UTF8View>
 
@@ -230,16 +245,24 @@ private struct Words {
 
   mutating func word() -> String { String(Substring(rest.removeFirst())) }
   mutating func number<Number: FixedWidthInteger>() -> Number { Number(word())! }
+
+  /// A count, followed by that many items.
   mutating func list<Item>(_ item: (inout Words) -> Item) -> [Item] {
-    (0..<number() as Range<Int>).map { _ in item(&self) }
+    let count: Int = number()
+    return (0..<count).map { _ in item(&self) }
   }
+
+  /// A list of at most one item.
+  mutating func optional<Item>(_ item: (inout Words) -> Item) -> Item? { list(item).first }
+  mutating func operations() -> [ConsensusOperation] { list { $0.operation() } }
   mutating func instant() -> Instant { Instant(microseconds: number()) }
   mutating func ballot() -> Ballot { Ballot(counter: number(), proposer: number()) }
 
   /// The model's milliseconds are seconds here, because the core has no shorter timers.
+  mutating func duration() -> Duration { .seconds(number() as Int) }
+
   mutating func stamp() -> Stamp {
-    Stamp(
-      generation: number(), value: number(), timer: Stamp.Timer(duration: .seconds(number() as Int), then: number()))
+    Stamp(generation: number(), value: number(), timer: Stamp.Timer(duration: duration(), then: number()))
   }
 
   mutating func state() -> ConsensusState {
@@ -263,10 +286,10 @@ private struct Words {
       switch kind {
       case "add": .add(argument)
       case "set": .set(argument)
-      case "timed": .setTimed(argument, for: .seconds(number() as Int), then: list { $0.number() as Int64 }.first)
+      case "timed": .setTimed(argument, for: duration(), then: optional { $0.number() as Int64 })
       default: .read
       }
-    return ConsensusOperation(change, if: list { $0.stamp() }.first)
+    return ConsensusOperation(change, if: optional { $0.stamp() })
   }
 
   mutating func decisions() -> [Decision] {

@@ -1,58 +1,71 @@
-// Whole nodes with voters, on a perfect network: the pieces fit together. Faults at random belong to the simulation.
+// Integration tests of whole nodes with voters, on a perfect network. Random faults belong to the simulation.
 
 import Testing
 
 @testable import UnumCore
+
+extension Harness {
+  /// Adds 1 at each of these nodes at the same moment, and returns all effects until the last addition has completed.
+  @discardableResult
+  fileprivate mutating func increment(at names: String...) -> [Effect] {
+    let logStart = log.count
+    for (number, name) in names.enumerated() {
+      let uniqueID = RequestID(UInt64(logStart + number))
+      handle(name, .operationRequested(ConsensusOperation(.add(1)), uniqueID))
+    }
+    let didComplete = run(atMost: .seconds(3)) { $0.effects(since: logStart).results.count == names.count }
+    #expect(didComplete)
+    return effects(since: logStart)
+  }
+}
 
 struct VotingClusterTests {
   /// These voters and the follower f, three seconds after their start.
   private func cluster(_ voters: [String] = ["a", "b", "c"], initial: Stamp = .initial) -> Harness {
     var harness = Harness()
     harness.configure = { $0.voters = VoterSet(voters, initial: initial) }
-    for name in voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
+    harness.startCluster(voters + ["f"])
     harness.run(.seconds(3))
     return harness
   }
 
-  /// Adds 1 at each of these nodes at the same moment, and returns all that happens until all have completed.
-  private func add(at names: String..., in harness: inout Harness) -> [Effect] {
-    let start = harness.log.count
-    let effects = { (harness: Harness) in harness.log[start...].map(\.effect) }
-    for (number, name) in names.enumerated() {
-      harness.handle(name, .operationRequested(ConsensusOperation(.add(1)), RequestID(UInt64(start + number))))
-    }
-    #expect(harness.run(atMost: .seconds(3)) { effects($0).results.count == names.count })
-    return effects(harness)
-  }
-
-  private func done(_ generation: UInt64) -> RequestResult {
-    .done(Stamp(generation: generation, value: 42 + Int64(generation)))
+  /// The result of the cluster's nth increment.
+  private func done(increment count: UInt64) -> RequestResult {
+    .done(Stamp(generation: count, value: Stamp.initial.value + Int64(count)))
   }
 
   @Test(arguments: [["a"], ["a", "b", "c"], ["a", "b", "c", "d", "e"]])
   func `additions at the same moment each get a number of their own, and all nodes show the last`(voters: [String]) {
     var harness = cluster(voters)
-    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).results
-    #expect((1...5).allSatisfy { outcomes.contains(done($0)) })
+    let middleVoter = voters[voters.count / 2]
+    let lastVoter = voters[voters.count - 1]
+
+    let results = harness.increment(at: "a", "f", middleVoter, "f", lastVoter).results
+    #expect((1...5).allSatisfy { results.contains(done(increment: $0)) })
+
     harness.run(.milliseconds(50))
-    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 47 && $0.node.consensusStatus?.problem == nil })
+    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == Stamp.initial.value + 5 })
+    #expect(harness.hosts.allSatisfy { $0.node.consensusStatus?.problem == nil })
   }
 
   @Test func `the voters begin with the stamp that they were given`() {
     var harness = cluster(initial: Stamp(generation: 1000, value: -5))
-    #expect(add(at: "f", in: &harness).results == [.done(Stamp(generation: 1001, value: -4))])
+
+    let effects = harness.increment(at: "f")
+
+    #expect(effects.results == [.done(Stamp(generation: 1001, value: -4))])
   }
 
   @Test func `a write costs each voter one sync, and the last stamp reaches every disk`() {
     var harness = cluster()
-    let start = harness.log.count
-    for _ in 0..<50 { _ = add(at: "b", in: &harness) }
+    let logStart = harness.log.count
+    for _ in 0..<50 { harness.increment(at: "b") }
     harness.run(.seconds(1))
-    for host in harness.hosts.prefix(3) {
-      let effects = harness.log[start...].filter { $0.name == host.name }.map(\.effect)
-      #expect(effects.storedVotes.count == 51)
+    for name in ["a", "b", "c"] {
+      let effects = harness.log[logStart...].filter { $0.name == name }.map(\.effect)
+      #expect(effects.storedVotes.count == 51, "one sync for each write, and one for the last stamp")
       #expect(effects.prepares.isEmpty)
-      #expect(host.disk?.stamp.value == 92)
+      #expect(harness.disk(of: name)?.stamp.value == Stamp.initial.value + 50)
     }
   }
 
@@ -61,15 +74,24 @@ struct VotingClusterTests {
     let proposer = try #require(harness["a"].consensusStatus?.proposer)
     harness.crash(proposer)
     let start = harness.time
-    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).results == [done(1)])
-    #expect(harness.time - start < 50_000)
+    let survivor = proposer == "a" ? "b" : "a"
+
+    let effects = harness.increment(at: survivor)
+
+    #expect(effects.results == [done(increment: 1)])
+    #expect(Duration.microseconds(harness.time - start) < .milliseconds(50))
   }
 
-  @Test func `a write survives a power cut of all nodes, and is shown without another`() {
+  @Test func `a write survives a power cut of all nodes, and is shown without a further write`() {
     var harness = cluster()
-    #expect(add(at: "b", in: &harness).results == [done(1)])
+
+    let effects = harness.increment(at: "b")
+    #expect(effects.results == [done(increment: 1)])
+
     for host in harness.hosts { harness.crash(host.name) }
-    #expect(harness.hosts.allSatisfy { $0.disk?.stamp ?? .initial == .initial })
+    let disks = harness.hosts.compactMap(\.disk)
+    #expect(disks.allSatisfy { $0.stamp == .initial }, "only the votes have the write so far")
+
     for host in harness.hosts { harness.start(host.name, seeds: host.seeds) }
     harness.run(.seconds(3))
     #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 43 })
@@ -81,40 +103,48 @@ struct VotingClusterTests {
       harness.wipe(name)
       harness.start(name, seeds: ["f"])
       harness.run(.seconds(2))
-      #expect(add(at: name, in: &harness).results == [done(UInt64(number) + 1)])
+      let effects = harness.increment(at: name)
+      #expect(effects.results == [done(increment: UInt64(number) + 1)])
     }
   }
 
   @Test func `with two of three disks gone nothing is written, until one of them is back`() {
     var harness = cluster()
-    _ = add(at: "a", in: &harness)
-    let disk = harness.hosts[1].disk
+    harness.increment(at: "a")
+    let disk = harness.disk(of: "b")
     for name in ["b", "c"] {
       harness.wipe(name)
       harness.start(name, seeds: ["f"])
     }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", in: &harness).results == [.notApplied(.disksLost), .notApplied(.disksLost)])
+
+    var effects = harness.increment(at: "b", "c")
+    #expect(effects.results == [.notApplied(.disksLost), .notApplied(.disksLost)])
+
     harness.mount(disk, on: "b")
     harness.start("b", seeds: ["f"])
     harness.run(.seconds(5))
-    #expect(add(at: "c", in: &harness).results == [done(2)])
-    #expect(add(at: "f", in: &harness).results == [done(3)])
+    effects = harness.increment(at: "c")
+    #expect(effects.results == [done(increment: 2)])
+
+    effects = harness.increment(at: "f")
+    #expect(effects.results == [done(increment: 3)])
   }
 
   @Test func `reads at any node cause no sync, nor does a voter's restart`() {
     var harness = cluster()
-    _ = add(at: "a", in: &harness)
+    harness.increment(at: "a")
     harness.run(.seconds(1))
-    let start = harness.log.count
+    let logStart = harness.log.count
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(1))
     for (number, name) in ["a", "b", "c", "f"].enumerated() {
       harness.handle(name, .operationRequested(ConsensusOperation(.read), RequestID(UInt64(number))))
     }
     harness.run(.seconds(5))
-    let effects = harness.log[start...].map(\.effect)
-    #expect(effects.results == Array(repeating: done(1), count: 4))
+    let effects = harness.effects(since: logStart)
+
+    #expect(effects.results == Array(repeating: done(increment: 1), count: 4))
     #expect(effects.storedVotes.isEmpty)
   }
 
@@ -125,16 +155,20 @@ struct VotingClusterTests {
     for name in ["b", "c", "f"] {
       #expect(harness[name].consensusStatus?.voters.map(\.state) == [.cutOff, .voting, .voting])
     }
-    #expect(add(at: "a", in: &harness).results == [.notApplied(.noMajority)])
-    #expect(add(at: "f", in: &harness).results == [done(1)])
+
+    var effects = harness.increment(at: "a")
+    #expect(effects.results == [.notApplied(.noMajority)])
+
+    effects = harness.increment(at: "f")
+    #expect(effects.results == [done(increment: 1)])
+
     harness.link(["b"], ["c"], isCut: true)
     harness.run(.seconds(10))
     for host in harness.hosts {
       #expect(host.node.consensusStatus?.problem == .noMajority)
       #expect(host.node.consensusStatus?.proposer == nil)
-      #expect(
-        host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff]
-          && host.node.activeMembers.count == 4)
+      #expect(host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff])
+      #expect(host.node.activeMembers.count == 4)
     }
   }
 
@@ -142,83 +176,117 @@ struct VotingClusterTests {
     var harness = cluster()
     harness.crash("c")
     harness.run(.seconds(3))
-    _ = add(at: "a", in: &harness)
-    let disk = harness.hosts[1].disk
-    for mounted in [nil, disk] {
-      harness.mount(mounted, on: "b")
-      harness.start("b", seeds: ["f"])
-      harness.run(.seconds(5))
-    }
-    #expect(add(at: "b", in: &harness).results == [done(2)])
+    harness.increment(at: "a")
+    let disk = harness.disk(of: "b")
+
+    harness.wipe("b")
+    harness.start("b", seeds: ["f"])
+    harness.run(.seconds(5))
+
+    harness.mount(disk, on: "b")
+    harness.start("b", seeds: ["f"])
+    harness.run(.seconds(5))
+    let effects = harness.increment(at: "b")
+
+    #expect(effects.results == [done(increment: 2)])
   }
 
   @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
     var harness = cluster()
-    let copy = harness.hosts[1].disk
+    let backup = harness.disk(of: "b")
     harness.crash("c")
-    for _ in 0..<3 { _ = add(at: "a", in: &harness) }
+    for _ in 0..<3 { harness.increment(at: "a") }
     harness.run(.seconds(1))
+
+    // Now no running voter has the three writes on its disk, but the follower still gossips their stamp.
     harness.crash("a")
-    harness.mount(copy, on: "b")
+    harness.mount(backup, on: "b")
     for name in ["b", "c"] { harness.start(name, seeds: ["f"]) }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", "f", in: &harness).results == Array(repeating: .notApplied(.belowKnown), count: 3))
+    var effects = harness.increment(at: "b", "c", "f")
+    #expect(effects.results == Array(repeating: .notApplied(.belowKnown), count: 3))
+
     harness.start("a", seeds: ["f"])
     harness.run(.seconds(3))
-    #expect(add(at: "b", in: &harness).results == [done(4)])
+    effects = harness.increment(at: "b")
+    #expect(effects.results == [done(increment: 4)])
   }
 
   @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {
     var harness = cluster()
-    _ = add(at: "a", in: &harness)
+    harness.increment(at: "a")
     for name in ["a", "c"] { harness.crash(name) }
     harness.wipe("b")
     harness.start("b", seeds: ["f"])
     harness.run(.seconds(5))
+
+    // The newcomer g can get the value only from b.
     harness.crash("f")
     harness.start("g", seeds: ["b"])
     harness.run(.milliseconds(100))
-    #expect(harness["b"].state.awaitsSeat && harness["b"].state.isCutOff)
-    #expect(harness["g"].state == .ready(.alone) && harness["g"].stamp.value == 43)
+    #expect(harness["b"].state.awaitsSeat)
+    #expect(harness["b"].state.isCutOff)
+    #expect(harness["g"].state == .ready(.alone))
+    #expect(harness["g"].stamp.value == 43)
+
     for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
-    #expect(harness.run(atMost: .seconds(5)) { $0["b"].state == .ready(.synchronised) })
+    let becameReady = harness.run(atMost: .seconds(5)) { $0["b"].state == .ready(.synchronised) }
+    #expect(becameReady)
     #expect(harness["b"].consensusStatus?.voters[1].state == .voting)
   }
 
-  @Test func `no disk promises anything before all voters have met`() {
+  @Test func `no disk promises anything before all voters have met`() throws {
     var harness = Harness()
     harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(10))
-    #expect(harness.hosts.allSatisfy { $0.disk?.votes.promised.counter ?? 0 == 0 })
+    let disks = harness.hosts.compactMap(\.disk)
+    #expect(disks.allSatisfy { $0.votes.promised.counter == 0 })
+
     harness.start("c", seeds: ["a"])
     harness.run(.seconds(3))
-    #expect(harness.hosts.allSatisfy { $0.disk?.votes.state.round ?? 0 > 0 })
+    for host in harness.hosts {
+      let disk = try #require(host.disk)
+      #expect(disk.votes.state.round > 0)
+    }
   }
 
-  @Test func `readiness needs neither the bootstrap nor a quorum`() {
+  @Test func `a voter is ready before the bootstrap`() {
     var harness = Harness()
     harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.run(.seconds(3))
+
     #expect(harness["a"].state == .ready(.alone))
-    harness = cluster()
+  }
+
+  @Test func `a restarted voter is ready without a quorum`() {
+    var harness = cluster()
     for host in harness.hosts { harness.crash(host.name) }
     harness.start("a")
     harness.run(.seconds(2))
+
     #expect(harness["a"].state == .ready(.alone))
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {
-    let initials = ["0.42", "7.1", "7.1.1000.0", "7.1.2000.0", "7.1.1000.5"].map { Stamp(text: $0)! }
+    let initials: [Stamp] = [
+      .initial,
+      Stamp(generation: 7, value: 1),
+      .timed(7, 1, seconds: 1, then: 0),
+      .timed(7, 1, seconds: 2, then: 0),
+      .timed(7, 1, seconds: 1, then: 5),
+    ]
     let sets: [VoterSet?] = [nil, VoterSet(["b"])] + initials.map { VoterSet(["a"], initial: $0) }
     let identities = sets.map { voters in
       var settings = Settings()
       settings.voters = voters
       return settings.clusterIdentity
     }
-    #expect(Set(identities).count == sets.count && identities[0] == Settings().cluster)
+
+    #expect(Set(identities).count == sets.count)
+    #expect(identities[0] == Settings().cluster)
     #expect(VoterSet(["c", "a", "b"]) == VoterSet(["a", "b", "c"]))
   }
 }

@@ -1,81 +1,128 @@
-// What led to the latest write, compared with a twin that walks up a tree of all writes.
+// `Ancestry` knows which stamps led to the latest write. It is compared with a tree of all writes.
 
 import Testing
 
 @testable import UnumCore
 
 struct AncestryTests {
-  /// A tree in which each write knows its whole path from the first stamp.
+  /// A write, and all stamps from the initial one up to its own.
+  private struct TreeNode {
+    var write = StampWithLineage.initial
+    var path: [Stamp] = [.initial]
+  }
+
   private struct Tree {
-    var writes: [(write: StampWithLineage, path: [Stamp])] = [(.initial, [.initial])]
+    var nodes = [TreeNode()]
+    var stamps: [Stamp] { nodes.map(\.write.stamp) }
 
-    /// Adds a few writes on top of a recent one. No two stamps of a generation have the same hash.
-    mutating func grow(using generator: inout Generator) {
-      var (write, path) = writes[writes.count - 1 - generator.below(min(writes.count, 20))]
-      for _ in 0...generator.below(generator.chance(0.2) ? 12 : 3) {
-        let taken = writes.filter { $0.write.generation == write.generation + 1 }.map {
-          Lineage.hash(of: $0.write.stamp)
-        }
-        var value = Int64(writes.count)
-        while taken.contains(Lineage.hash(of: write.next(value).stamp)) { value += 1 }
-        write = write.next(value)
-        path.append(write.stamp)
-        writes.append((write, path))
+    /// Adds a branch on top of one of the last 20 writes, and returns its tip.
+    mutating func grow(using generator: inout Generator) -> TreeNode {
+      let stepsBack = generator.below(min(nodes.count, 20))
+      var node = nodes[nodes.count - 1 - stepsBack]
+      let maximumLength = generator.chance(0.2) ? 12 : 3
+      for _ in 0...generator.below(maximumLength) {
+        node.write = childWithoutHashCollision(of: node.write)
+        node.path.append(node.write.stamp)
+        nodes.append(node)
       }
+      return node
+    }
+
+    private func childWithoutHashCollision(of parent: StampWithLineage) -> StampWithLineage {
+      let sameGeneration = nodes.filter { $0.write.generation == parent.generation + 1 }
+      let usedHashes = sameGeneration.map { Lineage.hash(of: $0.write.stamp) }
+      var value = Int64(nodes.count)
+      while usedHashes.contains(Lineage.hash(of: parent.next(value).stamp)) { value += 1 }
+      return parent.next(value)
     }
   }
 
-  @Test(arguments: 1...20 as ClosedRange<UInt64>) func `an ancestry knows all that it can, and nothing false`(
-    seed: UInt64
-  ) {
-    var (generator, tree, ancestry) = (Generator(seed: seed), Tree(), Ancestry(of: .initial))
-    var known: Set<Stamp> = [.initial]
+  /// What an ancestry should know, derived from the true paths.
+  private struct Model {
+    private var ancestors: Set<Stamp> = [.initial]
+    private var knownGenerations: Set<UInt64> = [0]
+
+    mutating func follow(_ node: TreeNode) {
+      let lineageLength = node.write.lineage == .unknown ? 0 : Int(Lineage.reach)
+      let revealed = node.path.suffix(lineageLength + 1)
+      // Older ancestors stay known only if the revealed stamps connect to them.
+      if ancestors.isDisjoint(with: revealed) { ancestors = [] }
+      ancestors = ancestors.intersection(node.path).union(revealed)
+      knownGenerations = Set(ancestors.map(\.generation))
+    }
+
+    func contains(_ stamp: Stamp) -> Bool? {
+      guard knownGenerations.contains(stamp.generation) else { return nil }
+      return ancestors.contains(stamp)
+    }
+  }
+
+  @Test(arguments: 1...20 as ClosedRange<UInt64>)
+  func `an ancestry knows all that the lineages reveal, and nothing false`(seed: UInt64) {
+    var generator = Generator(seed: seed)
+    var tree = Tree()
+    var ancestry = Ancestry(of: .initial)
+    var model = Model()
     for _ in 0..<40 {
-      tree.grow(using: &generator)
-      var (write, path) = tree.writes[tree.writes.count - 1]
-      if generator.chance(0.1) { write.lineage = .unknown }
-      ancestry.follow(write)
-      let told = path.suffix(write.lineage == .unknown ? 1 : 9)
-      known = (known.isDisjoint(with: told) ? [] : known.intersection(path)).union(told)
-      let generations = Set(known.map(\.generation))
-      let wrong = tree.writes.map(\.write.stamp).filter { stamp in
-        ancestry.contains(stamp) != (generations.contains(stamp.generation) ? known.contains(stamp) : nil)
-      }
-      #expect(wrong == [], "at \(write.stamp)")
+      var tip = tree.grow(using: &generator)
+      if generator.chance(0.1) { tip.write.lineage = .unknown }
+      ancestry.follow(tip.write)
+      model.follow(tip)
+
+      let mismatches = tree.stamps.filter { ancestry.contains($0) != model.contains($0) }
+      #expect(mismatches == [], "at \(tip.write.stamp)")
     }
   }
 
-  @Test func `an ancestry forgets its older half when it is twice its reach`() {
+  @Test func `an ancestry forgets its older half when it grows to twice its reach`() {
     let reach = UInt64(Ancestry.reach)
-    var (write, ancestry) = (StampWithLineage.initial, Ancestry(of: .initial))
-    func contains(_ generations: UInt64...) -> [Bool?] {
-      generations.map { ancestry.contains(Stamp(generation: $0, value: 42)) }
-    }
-    while write.generation < 2 * reach - 1 {
-      if write.generation == 2 * reach - 2 { #expect(contains(0) == [true]) }
+    let lastGeneration = 2 * reach - 1
+    var write = StampWithLineage.initial
+    var ancestry = Ancestry(of: .initial)
+    while write.generation < lastGeneration - 1 {
       write = write.next(42)
       ancestry.follow(write)
     }
-    #expect(contains(reach - 1, reach, 2 * reach - 1, 2 * reach) == [nil, true, true, nil])
+    #expect(ancestry.contains(.initial) == true)
+
+    ancestry.follow(write.next(42))
+    #expect(ancestry.contains(Stamp(generation: reach - 1, value: 42)) == nil)
+    #expect(ancestry.contains(Stamp(generation: reach, value: 42)) == true)
+    #expect(ancestry.contains(Stamp(generation: lastGeneration, value: 42)) == true)
+    #expect(ancestry.contains(Stamp(generation: lastGeneration + 1, value: 42)) == nil)
   }
 
-  @Test(arguments: [1000, 1001]) func `an ancestry spans forced writes, also after it forgets`(every: Int) {
-    var (write, ancestry, path) = (StampWithLineage.initial, Ancestry(of: .initial), [Stamp.initial])
+  @Test(arguments: [1000, 1001])
+  func `an ancestry spans forced writes, also after it forgets its older half`(forceInterval: Int) {
+    let generationJump: UInt64 = 1 << 36
+    var write = StampWithLineage.initial
+    var ancestry = Ancestry(of: .initial)
+    var path = [Stamp.initial]
+
     for number in 1..<2 * Ancestry.reach {
-      let forced = Stamp(generation: write.generation + (1 << 36), value: 1)
-      write = number % every == 0 ? write.forcing(forced) : write.next(2)
+      if number.isMultiple(of: forceInterval) {
+        write = write.forcing(Stamp(generation: write.generation + generationJump, value: 1))
+      } else {
+        write = write.next(2)
+      }
       ancestry.follow(write)
       path.append(write.stamp)
     }
     #expect(ancestry.contains(path[Ancestry.reach - 1]) == nil)
-    #expect(path[Ancestry.reach...].count { ancestry.contains($0) != true } == 0)
-    #expect(ancestry.contains(Stamp(generation: path[40 * every].generation - 1, value: 1)) == false)
+
+    let knowsNewerHalf = path[Ancestry.reach...].allSatisfy { ancestry.contains($0) == true }
+    #expect(knowsNewerHalf)
+
+    let recentForcedWrite = path[40 * forceInterval]
+    let skipped = Stamp(generation: recentForcedWrite.generation - 1, value: 1)
+    #expect(ancestry.contains(skipped) == false)
   }
 
   @Test func `a lineage that reaches before the first generation does no harm`() {
     let write = StampWithLineage(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
     var ancestry = Ancestry(of: .initial)
     ancestry.follow(write)
+
     #expect(ancestry.contains(write.stamp) == true)
     #expect(ancestry.contains(.initial) == false)
   }

@@ -1,91 +1,111 @@
-// How wrong clocks may be, and what happens if they are worse.
+// How much clock skew a node tolerates, and how it recovers from more.
 
 import Testing
 
 @testable import UnumCore
 
+extension NodeFixture {
+  fileprivate mutating func correctClock() { wallAtStart = NodeFixture.wall }
+}
+
 struct ClocksTests {
-  private static let day: UInt64 = 86_400_000_000
+  // In microseconds, like the wall clock.
+  private static let second: UInt64 = 1_000_000
+  private static let day = 86_400 * second
   private static let year = 365 * day
-  /// Members that started at true time, and one whose clock is right.
+  // Members with correct clocks.
   private let one = Peer(1)
   private let two = Peer(2)
 
   private func isGivenUp(_ report: Report) -> Bool { if case .stampGivenUp = report { true } else { false } }
+  private func days(_ count: Int) -> Duration { .seconds(count * 86_400) }
 
-  private func differences(_ effects: [Effect]) -> [Duration] {
-    effects.reports.compactMap { if case .note(.clocksDiffer(_, _, let by)) = $0 { by } else { nil } }
-  }
-
-  /// A node whose clock is years ahead takes the highest notify that it can.
-  private func ahead(by years: UInt64, knowing peers: [Peer] = []) -> (fixture: NodeFixture, lie: Stamp) {
-    var fixture = NodeFixture(wall: NodeFixture.wall + years * Self.year)
+  /// A node whose clock is years ahead, and which has accepted the highest stamp that a notify may give it.
+  private func nodeAhead(years: UInt64, at address: Address = Peer(0).address, knowing peers: [Peer] = [])
+    -> NodeFixture
+  {
+    var fixture = NodeFixture(wall: NodeFixture.wall + years * Self.year, address: address)
     fixture.join(peers)
     fixture.advance(by: .seconds(2))
-    let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
-    #expect(fixture.handle(.notified(lie, by: "liar", RequestID(1))).published == [lie])
-    return (fixture, lie)
+    let futureStamp = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
+    let effects = fixture.handle(.notified(futureStamp, by: "liar", RequestID(1)))
+    #expect(effects.published == [futureStamp])
+    return fixture
   }
 
   @Test func `a node that was years ahead accepts writes as soon as its clock is corrected`() {
-    var (fixture, lie) = ahead(by: 3)
-    fixture.wallAtStart = NodeFixture.wall
-    let effects = fixture.handle(.setRequested(5, RequestID(2)))
-    // Alone, it keeps the value and counts from the start again.
+    var fixture = nodeAhead(years: 3)
+    let futureStamp = fixture.node.stamp
+    fixture.correctClock()
+
+    var effects = fixture.handle(.setRequested(5, RequestID(2)))
+    // A node without members keeps the value, and restarts its generations at 1.
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
-    #expect(effects.reports.contains(.stampGivenUp(lie, for: Stamp(generation: 1, value: 666))))
+    #expect(effects.reports.contains(.stampGivenUp(futureStamp, for: Stamp(generation: 1, value: 666))))
     #expect(effects.results == [.done(Stamp(generation: 2, value: 5))])
     #expect(fixture.status.stamp == Stamp(generation: 2, value: 5))
     #expect(fixture.status.retractions == 1)
-    #expect(!fixture.advance(by: .seconds(10)).reports.contains(where: isGivenUp))
+
+    effects = fixture.advance(by: .seconds(10))
+    #expect(!effects.reports.contains(where: isGivenUp))
   }
 
-  @Test func `a timed write that starts its generation over still ends`() {
-    var fixture = ahead(by: 3).fixture
+  @Test func `a timed write still ends after a clock correction resets its generation`() {
+    var fixture = nodeAhead(years: 3)
     _ = fixture.handle(.writeRequested(.setTimed(5, for: .seconds(2), then: 9), RequestID(2)))
-    fixture.wallAtStart = NodeFixture.wall
+
+    fixture.correctClock()
     fixture.advance(by: .seconds(5))
+
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 9))
   }
 
   @Test func `a member's timed stamp ends on a node that gave up its own for it`() {
-    var right = Peer(1)
-    right.stamp = .timed(7, 70, seconds: 10, then: 9)
-    var fixture = ahead(by: 3, knowing: [right]).fixture
-    fixture.wallAtStart = NodeFixture.wall
+    var member = Peer(1)
+    member.stamp = .timed(7, 70, seconds: 10, then: 9)
+    var fixture = nodeAhead(years: 3, knowing: [member])
+
+    fixture.correctClock()
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.stamp == right.stamp)
+    #expect(fixture.node.stamp == member.stamp)
+
     fixture.advance(by: .seconds(10))
     #expect(fixture.node.stamp == Stamp(generation: 8, value: 9))
   }
 
   @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
-    var (right, wrong) = (Peer(1), Peer(2))
-    right.stamp = Stamp(generation: 7, value: 70)
-    var (fixture, lie) = ahead(by: 3, knowing: [right])
-    // Another node was ahead too, and took a greater one.
-    wrong.stamp = Stamp(generation: lie.generation + 5, value: 1)
-    fixture.join([wrong], responding: false)
-    fixture.receive(from: wrong)
-    fixture.receive(from: right)
-    #expect(fixture.node.stamp == wrong.stamp)
-    fixture.wallAtStart = NodeFixture.wall
+    var member = Peer(1)
+    member.stamp = Stamp(generation: 7, value: 70)
+    var fixture = nodeAhead(years: 3, knowing: [member])
+    // Another member's clock is ahead too, and it holds an even greater stamp.
+    var skewedMember = Peer(2)
+    skewedMember.stamp = Stamp(generation: fixture.node.stamp.generation + 5, value: 1)
+    fixture.join([skewedMember], responding: false)
+    fixture.receive(from: skewedMember)
+
+    fixture.receive(from: member)
+    #expect(fixture.node.stamp == skewedMember.stamp)
+
+    fixture.correctClock()
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.stamp == right.stamp)
-    let effects = fixture.advance(by: .milliseconds(20))
-    #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp })
+    #expect(fixture.node.stamp == member.stamp)
+
+    var effects = fixture.advance(by: .milliseconds(20))
+    #expect(effects.sent.allSatisfy { $0.message.stamp == member.stamp })
     #expect(!effects.sent.isEmpty)
+
     // The node now drops the other's stamp, and reports whose clock is off.
-    #expect(differences(fixture.receive(from: wrong)).count == 1)
-    #expect(fixture.node.stamp == right.stamp)
+    effects = fixture.receive(from: skewedMember)
+    #expect(effects.reportedSkews.count == 1)
+    #expect(fixture.node.stamp == member.stamp)
     #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
-    #expect(fixture.member(wrong)?.convergence != .current)
+    #expect(fixture.member(skewedMember)?.convergence != .current)
   }
 
   @Test func `after a node gives up its stamp, members count as unheard and no clock counts as ahead`() {
-    var right = Peer(1)
-    right.stamp = Stamp(generation: 7, value: 70)
-    var (fixture, _) = ahead(by: 3, knowing: [right])
+    var member = Peer(1)
+    member.stamp = Stamp(generation: 7, value: 70)
+    var fixture = nodeAhead(years: 3, knowing: [member])
     fixture.advance(by: .milliseconds(5))
     var behind = Peer(2)
     behind.stamp = Stamp(generation: 6, value: 60)
@@ -93,115 +113,139 @@ struct ClocksTests {
     fixture.receive(from: behind)
     fixture.advance(by: .milliseconds(5))
     fixture.responding = []
-    fixture.wallAtStart = NodeFixture.wall
+
+    fixture.correctClock()
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.stamp == right.stamp)
-    // We heard it when we held another stamp, so nobody here knows what it holds now.
+
+    #expect(fixture.node.stamp == member.stamp)
+    // The member has sent nothing since the node's stamp changed.
     #expect(fixture.member(behind)?.convergence == .unheard)
     #expect(fixture.status.clocksAhead == 0)
   }
 
   @Test func `a write that was given up is not reported as lost when others write later`() {
-    var right = Peer(1)
-    right.stamp = Stamp(generation: 7, value: 70)
-    var (fixture, _) = ahead(by: 3, knowing: [right])
+    var member = Peer(1)
+    member.stamp = Stamp(generation: 7, value: 70)
+    var fixture = nodeAhead(years: 3, knowing: [member])
     _ = fixture.handle(.setRequested(5, RequestID(2)))
-    fixture.wallAtStart = NodeFixture.wall
+
+    fixture.correctClock()
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.stamp == right.stamp)
-    right.stamp = Stamp(generation: 7, value: 71)
-    fixture.receive(from: right)
-    #expect(fixture.node.stamp == right.stamp)
+    #expect(fixture.node.stamp == member.stamp)
+
+    member.stamp = Stamp(generation: 7, value: 71)
+    fixture.receive(from: member)
+    #expect(fixture.node.stamp == member.stamp)
     #expect(fixture.status.overwrittenWrites == 0)
   }
 
-  /// It uses the release date in place of its clock, and once reported the difference as a month.
-  @Test func `a node whose clock is 300 days behind says so`() {
+  /// Such a node uses the release date in place of its clock, but must measure the skew from its real clock.
+  @Test func `a node whose clock is before the release reports the full skew`() {
     var fixture = NodeFixture(wall: NodeFixture.wall - 300 * Self.day)
-    // A month after the release.
     var member = one
     member.incarnation += 30 * Self.day
-    let differences = differences(fixture.join([member]))
-    #expect(!differences.isEmpty)
-    #expect(differences.allSatisfy { (329...330).contains($0.microseconds / 86_400_000_000) })
+
+    let skews = fixture.join([member]).reportedSkews
+
+    #expect(!skews.isEmpty)
+    #expect(skews.allSatisfy { (days(329)..<days(331)).contains($0) })
   }
 
   @Test(arguments: [1, 2] as [UInt64])
   func `a stamp accepted within the tolerance stays, and later writes go on top of it`(years: UInt64) {
-    // From a year ahead of the truth to a year behind.
-    var (fixture, lie) = ahead(by: years)
-    fixture.wallAtStart = NodeFixture.wall
-    #expect(
-      fixture.handle(.setRequested(5, RequestID(2))).results == [
-        .done(Stamp(generation: lie.generation + 1, value: 5))
-      ])
+    // The tolerance is two years: a clock may step from a year ahead to a year behind.
+    var fixture = nodeAhead(years: years)
+    let futureStamp = fixture.node.stamp
+    fixture.correctClock()
+
+    let effects = fixture.handle(.setRequested(5, RequestID(2)))
+
+    #expect(effects.results == [.done(Stamp(generation: futureStamp.generation + 1, value: 5))])
     #expect(fixture.status.retractions == 0)
   }
 
-  @Test(arguments: [(day - 1_000_000, true), (day + 1_000_000, false)])
-  func `a node pings an unknown member, however far ahead others say its clock is`(
-    ahead: UInt64, isPlausible: Bool
-  ) {
+  @Test(
+    arguments: [
+      (ahead: day - second, drops: 0),
+      (ahead: day + second, drops: 1),
+    ] as [(UInt64, UInt64)])
+  func `a node pings an unknown member, however far ahead others say its clock is`(ahead: UInt64, drops: UInt64) {
     var fixture = NodeFixture()
     fixture.join([one])
+
     let effects = fixture.receive(from: one, rumours: [two.record(incarnation: NodeFixture.wall + ahead)])
+
     #expect(fixture.member(two) == nil)
     #expect(effects.sent(.ping, to: two.address).count == 1)
-    #expect(fixture.node.outbox.counters.dropCount(.incarnation) == (isPlausible ? 0 : 1))
+    #expect(fixture.node.outbox.counters.dropCount(.incarnation) == drops)
   }
 
-  @Test func `a node whose clock is far behind accepts claims about members that spoke for themselves`() {
+  @Test func `a node whose clock is far behind accepts rumours about incarnations that it knows first-hand`() {
     var fixture = NodeFixture(wall: NodeFixture.wall - 30 * Self.day) { $0.released = 0 }
     fixture.join([one, two])
     let accusation = two.record(.suspect, accuser: one.address)
+
     fixture.receive(from: one, rumours: [accusation])
     #expect(fixture.member(two)?.status == .suspect)
+
     fixture.receive(from: one, rumours: [two.record(.left)])
     #expect(fixture.member(two)?.status == .left)
     #expect(fixture.node.outbox.counters.dropCount(.incarnation) == 0)
   }
 
-  /// It gives 0 as the time.
+  /// Such a clock reads as 0.
   @Test func `others understand a node whose clock is before 1970`() {
     var fixture = NodeFixture(wall: 0)
+
     fixture.join([one])
+
     #expect(fixture.member(one)?.status == .alive)
   }
 
   @Test func `a clock that is too far ahead is reported at once, and then more and more rarely`() {
     var fixture = NodeFixture()
-    var early = one
-    early.incarnation = NodeFixture.wall + 3 * Self.day
-    var told = differences(fixture.join([early]))
-    for _ in 0..<3600 { told += differences(fixture.advance(by: .seconds(1))) }
-    #expect((8...10).contains(told.count), "\(told.count)")
-    #expect(told.allSatisfy { $0 > .seconds(2 * 86_400) && $0 <= .seconds(3 * 86_400) })
+    var member = one
+    member.incarnation = NodeFixture.wall + 3 * Self.day
+
+    var skews = fixture.join([member]).reportedSkews
+    for _ in 0..<3600 { skews += fixture.advance(by: .seconds(1)).reportedSkews }
+
+    #expect((8...10).contains(skews.count))
+    #expect(skews.allSatisfy { $0 > days(2) })
+    #expect(skews.allSatisfy { $0 <= days(3) })
     #expect(fixture.status.clocksAhead == 1)
-    var fine = NodeFixture()
-    early.incarnation = NodeFixture.wall + 2 * Self.day - 1_000_000
-    #expect(differences(fine.join([early]) + fine.advance(by: .seconds(60))).isEmpty)
-    #expect(fine.status.clocksAhead == 0)
+  }
+
+  @Test func `a clock that is less than two days ahead is not reported`() {
+    var fixture = NodeFixture()
+    var member = one
+    member.incarnation = NodeFixture.wall + 2 * Self.day - Self.second
+
+    var effects = fixture.join([member])
+    effects += fixture.advance(by: .seconds(60))
+
+    #expect(effects.reportedSkews.isEmpty)
+    #expect(fixture.status.clocksAhead == 0)
   }
 
   @Test func `a node that gives up its stamp adopts a member's, even from the lowest address`() {
-    let years: UInt64 = 3 * 365 * 86_400_000_000
-    var fixture = NodeFixture(wall: NodeFixture.wall + years, address: Peer(9).address)
-    var right = Peer(1)
-    right.stamp = Stamp(generation: 7, value: 70)
-    fixture.join([right])
-    fixture.advance(by: .seconds(2))
-    let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
-    _ = fixture.handle(.notified(lie, by: "liar", RequestID(1)))
-    fixture.wallAtStart = NodeFixture.wall
+    var member = Peer(1)
+    member.stamp = Stamp(generation: 7, value: 70)
+    var fixture = nodeAhead(years: 3, at: Peer(9).address, knowing: [member])
+
+    fixture.correctClock()
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.stamp == right.stamp)
+
+    #expect(fixture.node.stamp == member.stamp)
   }
 
   @Test func `a clock that steps back does not take the node's time back`() {
     var fixture = NodeFixture.settled(peers: 1)
     let time = fixture.node.context.time
-    fixture.time -= 500_000
+
+    fixture.skipTime(.milliseconds(-500))
     _ = fixture.handle(.timePassed)
+
     #expect(fixture.node.context.time == time)
   }
 }

@@ -4,36 +4,46 @@ import Testing
 
 @testable import UnumCore
 
+/// How many of a node's own writes were lost, in each way.
+struct LostWrites: Equatable {
+  var replaced: UInt64 = 0
+  var overwritten: UInt64 = 0
+  var unknown: UInt64 = 0
+}
+
+extension NodeFixture {
+  /// The wall clock in milliseconds, which is the generation that a forced write takes.
+  fileprivate var clock: UInt64 { node.context.clockMilliseconds }
+  fileprivate var currentWrite: StampWithLineage { node.replica.register.current }
+  fileprivate var lostWrites: LostWrites {
+    LostWrites(replaced: status.replacedWrites, overwritten: status.overwrittenWrites, unknown: status.unknownWrites)
+  }
+
+  @discardableResult
+  fileprivate mutating func force(_ change: Write.Change) -> [Effect] {
+    handle(.writeRequested(change, RequestID(99), isForced: true))
+  }
+
+  /// Makes plain writes of the value 5.
+  fileprivate mutating func write(times count: UInt64) {
+    for number in 0..<count { _ = handle(.setRequested(5, RequestID(number))) }
+  }
+
+  fileprivate mutating func receiveNotify(_ write: StampWithLineage) {
+    _ = handle(.notified(write.stamp, write.lineage, by: "other", RequestID(50)))
+  }
+
+  fileprivate mutating func receiveGossip(_ write: StampWithLineage, from peer: Peer) -> [Effect] {
+    var peer = peer
+    peer.stamp = write.stamp
+    peer.lineage = write.lineage
+    peer.timeLeft = write.stamp.timer?.duration
+    return receive(from: peer)
+  }
+}
+
 struct ForcedWritesTests {
-  private func clock(_ fixture: NodeFixture) -> UInt64 { fixture.node.context.clockMilliseconds }
-
-  private func force(_ change: Write.Change = .set(1), in fixture: inout NodeFixture) -> [Effect] {
-    fixture.handle(.writeRequested(change, RequestID(99), isForced: true))
-  }
-
-  private func write(_ count: Int, in fixture: inout NodeFixture) {
-    for number in 0..<count { _ = fixture.handle(.setRequested(5, RequestID(UInt64(number)))) }
-  }
-
-  private func outcomes(_ fixture: NodeFixture) -> [UInt64] {
-    [fixture.status.replacedWrites, fixture.status.overwrittenWrites, fixture.status.unknownWrites]
-  }
-
-  private func receiptOutcomes(_ effects: [Effect]) -> [Receipt.Outcome] {
-    effects.results.compactMap { if case .copied(let receipt) = $0 { receipt.outcome } else { nil } }
-  }
-
-  private func notify(_ write: StampWithLineage, in fixture: inout NodeFixture) {
-    _ = fixture.handle(.notified(write.stamp, write.lineage, by: "other", RequestID(50)))
-  }
-
-  private func show(_ write: StampWithLineage, by number: Int, in fixture: inout NodeFixture) -> [Effect] {
-    var peer = Peer(number)
-    (peer.stamp, peer.lineage, peer.timeLeft) = (write.stamp, write.lineage, write.stamp.timer?.duration)
-    return fixture.receive(from: peer)
-  }
-
-  /// A node with silent peers, and its write of 1, whose client waits for all of them.
+  /// A node that has written the value 1. Its client waits for copies on all peers, which are silent.
   private func waiting(peers: Int, isForced: Bool = true) -> NodeFixture {
     var fixture = NodeFixture.settled(peers: peers)
     fixture.responding = []
@@ -42,172 +52,304 @@ struct ForcedWritesTests {
     return fixture
   }
 
-  @Test func `it takes the clock, and replaces this node's own writes without a warning`() {
+  @Test func `a forced write takes the clock as its generation, and replaces the node's own writes`() {
     var fixture = NodeFixture.settled(peers: 1)
-    write(20, in: &fixture)
-    let effects = force(in: &fixture)
-    #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
+    fixture.write(times: 20)
+
+    var effects = fixture.force(.set(1))
+    #expect(effects.results == [.done(Stamp(generation: fixture.clock, value: 1))])
     #expect(effects.reports == [.writesReplaced(through: Stamp(generation: 20, value: 5))])
-    #expect(outcomes(fixture) == [20, 0, 0])
-    #expect(force(.set(0), in: &fixture).results == [.done(Stamp(generation: clock(fixture) + 1, value: 0))])
+    #expect(fixture.lostWrites == LostWrites(replaced: 20))
+
+    effects = fixture.force(.set(0))
+    #expect(effects.results == [.done(Stamp(generation: fixture.clock + 1, value: 0))])
   }
 
-  @Test(arguments: [(0, [20, 0, 0]), (6, [20, 0, 0]), (7, [0, 0, 20])] as [(Int, [UInt64])])
-  func `another side's writes count as replaced while the lineage shows the force`(onTop: Int, counts: [UInt64]) {
+  @Test(arguments: [
+    (writesOnTop: 0, expected: LostWrites(replaced: 20)),
+    (writesOnTop: 6, expected: LostWrites(replaced: 20)),
+    (writesOnTop: 7, expected: LostWrites(unknown: 20)),
+  ])
+  func `writes count as replaced as long as the winner's lineage shows a forced write`(
+    writesOnTop: Int, expected: LostWrites
+  ) {
     var fixture = NodeFixture.settled(peers: 1)
-    write(20, in: &fixture)
-    var other = StampWithLineage.initial.forcing(Stamp(generation: clock(fixture), value: 1))
-    for _ in 0..<onTop { other = other.next(2) }
-    _ = fixture.handle(.notified(other.stamp, other.lineage, by: "other", RequestID(50)))
-    #expect(outcomes(fixture) == counts)
+    fixture.write(times: 20)
+    var winner = StampWithLineage.initial.forcing(Stamp(generation: fixture.clock, value: 1))
+    for _ in 0..<writesOnTop { winner = winner.next(2) }
+
+    fixture.receiveNotify(winner)
+
+    #expect(fixture.lostWrites == expected)
   }
 
-  @Test func `a write that came after the forced one, and lost to it, is still reported`() {
+  @Test func `a write that came after the forced one, and lost to it, counts as overwritten`() {
     var fixture = NodeFixture.settled(peers: 1)
-    write(3, in: &fixture)
-    let forced = Stamp(generation: clock(fixture), value: 1)
+    fixture.write(times: 3)
+    let forced = Stamp(generation: fixture.clock, value: 1)
     fixture.advance(by: .milliseconds(5))
-    write(2, in: &fixture)
-    notify(StampWithLineage.initial.forcing(forced), in: &fixture)
-    #expect(outcomes(fixture) == [3, 2, 0])
+    fixture.write(times: 2)
+
+    fixture.receiveNotify(StampWithLineage.initial.forcing(forced))
+
+    #expect(fixture.lostWrites == LostWrites(replaced: 3, overwritten: 2))
   }
 
-  @Test(arguments: [(1000, [3, 0, 0]), (1001, [1, 2, 0])] as [(UInt64, [UInt64])])
-  func `a forced write from our future replaces only its ancestors`(lead: UInt64, counts: [UInt64]) {
+  @Test(arguments: [
+    (millisecondsAhead: UInt64(1000), expected: LostWrites(replaced: 3)),
+    (millisecondsAhead: UInt64(1001), expected: LostWrites(replaced: 1, overwritten: 2)),
+  ])
+  func `a forced write that is over a second ahead replaces only its ancestors`(
+    millisecondsAhead: UInt64, expected: LostWrites
+  ) {
     var fixture = NodeFixture.settled(peers: 1)
-    write(3, in: &fixture)
-    notify(StampWithLineage.initial.next(5).forcing(Stamp(generation: clock(fixture) + lead, value: 1)), in: &fixture)
-    #expect(outcomes(fixture) == counts)
+    fixture.write(times: 3)
+    let firstWrite = StampWithLineage.initial.next(5)
+
+    fixture.receiveNotify(firstWrite.forcing(Stamp(generation: fixture.clock + millisecondsAhead, value: 1)))
+
+    #expect(fixture.lostWrites == expected)
   }
 
-  /// Each story lists the stamps that a member shows after our forced write of 1, separated by commas. A stamp is built
-  /// on `ours` or on the initial `base`, by forced writes (`f2`), timed forced writes (`t1`) and plain writes (`p2`).
-  /// Timers end with 1.
-  @Test(
-    arguments: [
-      ("ours f1", .copied), ("ours f2", .copied), ("ours p2 p3 f4 p5", .copied), ("ours f2 f2 f2", .copied),
-      ("base f1", .copied), ("base f2 f3 f1", .copied), ("base f1 p2", .copied), ("base f1 f2", .copied),
-      ("base f2 p1", .copied), ("ours f2, base f2", .copied), ("base f1, ours f2", .copied), ("ours t1", .copied),
-      ("ours f2, ours f3, ours f4, ours f5, ours f6, base f6", .copied),
-      ("base f2", .overwritten), ("base t1", .overwritten), ("base f2 p3 p3 p3", .overwritten),
-      ("base f1, base f2", .overwritten), ("ours p2, base f2", .overwritten),
-      ("base f2 p3 p3 p3 p3", .unknown), ("base f2 f3", .unknown), ("ours f2 f3", .unknown),
-      ("base t2 t3", .unknown), ("base t2 p3", .unknown), ("base f2 p1 p3", .unknown),
-    ] as [(String, Receipt.Outcome)])
-  func `its wait and the report agree on whether it is kept`(story: String, outcome: Receipt.Outcome) {
-    var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.current
-    var (generation, last, effects) = (ours.generation, ours, [Effect]())
-    for words in story.split(separator: ",").map({ $0.split(separator: " ") }) {
-      last = words[0] == "ours" ? ours : .initial
-      for word in words.dropFirst() {
-        generation += 20
-        let timer = word.first == "t" ? Stamp.Timer(duration: .seconds(9), then: 1) : nil
-        let stamp = Stamp(generation: generation, value: Int64(word.dropFirst())!, timer: timer)
-        last = word.first == "p" ? last.next(stamp.value) : last.forcing(stamp)
+  /// Another node's write, with its value.
+  enum Step {
+    case plain(Int64)
+    case forced(Int64)
+    /// Its timer ends with the value 1.
+    case forcedTimed(Int64)
+
+    func apply(to write: StampWithLineage, clock: UInt64) -> StampWithLineage {
+      switch self {
+      case .plain(let value): write.next(value)
+      case .forced(let value): write.forcing(Stamp(generation: clock, value: value))
+      case .forcedTimed(let value): write.forcing(.timed(clock, value, seconds: 9, then: 1))
       }
-      effects += show(last, by: 1, in: &fixture)
     }
-    #expect(!receiptOutcomes(effects).contains(.copied))
-    #expect(receiptOutcomes(effects + show(last, by: 2, in: &fixture)) == [outcome])
-    #expect(outcomes(fixture) == [0, outcome == .overwritten ? 1 : 0, outcome == .unknown ? 1 : 0])
+  }
+
+  /// A series of writes, either on top of our forced write or on top of the initial stamp.
+  struct Branch {
+    var isOnOurs: Bool
+    var steps: [Step]
+
+    static func onOurs(_ steps: Step...) -> Branch { Branch(isOnOurs: true, steps: steps) }
+    static func onInitial(_ steps: Step...) -> Branch { Branch(isOnOurs: false, steps: steps) }
+  }
+
+  /// The branches that a member gossips after our forced write of the value 1, and the outcome of that write.
+  private static let histories: [([Branch], Receipt.Outcome)] = [
+    ([.onOurs(.forced(1))], .copied),
+    ([.onOurs(.forced(2))], .copied),
+    ([.onOurs(.plain(2), .plain(3), .forced(4), .plain(5))], .copied),
+    ([.onOurs(.forced(2), .forced(2), .forced(2))], .copied),
+    ([.onInitial(.forced(1))], .copied),
+    ([.onInitial(.forced(2), .forced(3), .forced(1))], .copied),
+    ([.onInitial(.forced(1), .plain(2))], .copied),
+    ([.onInitial(.forced(1), .forced(2))], .copied),
+    ([.onInitial(.forced(2), .plain(1))], .copied),
+    ([.onOurs(.forced(2)), .onInitial(.forced(2))], .copied),
+    ([.onInitial(.forced(1)), .onOurs(.forced(2))], .copied),
+    ([.onOurs(.forcedTimed(1))], .copied),
+    (
+      [
+        .onOurs(.forced(2)), .onOurs(.forced(3)), .onOurs(.forced(4)), .onOurs(.forced(5)), .onOurs(.forced(6)),
+        .onInitial(.forced(6)),
+      ], .copied
+    ),
+    ([.onInitial(.forced(2))], .overwritten),
+    ([.onInitial(.forcedTimed(1))], .overwritten),
+    ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3))], .overwritten),
+    ([.onInitial(.forced(1)), .onInitial(.forced(2))], .overwritten),
+    ([.onOurs(.plain(2)), .onInitial(.forced(2))], .overwritten),
+    ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3), .plain(3))], .unknown),
+    ([.onInitial(.forced(2), .forced(3))], .unknown),
+    ([.onOurs(.forced(2), .forced(3))], .unknown),
+    ([.onInitial(.forcedTimed(2), .forcedTimed(3))], .unknown),
+    ([.onInitial(.forcedTimed(2), .plain(3))], .unknown),
+    ([.onInitial(.forced(2), .plain(1), .plain(3))], .unknown),
+  ]
+
+  @Test(arguments: histories)
+  func `the receipt and the counters agree on the outcome of a forced write`(
+    branches: [Branch], outcome: Receipt.Outcome
+  ) {
+    var fixture = waiting(peers: 2)
+    let ours = fixture.currentWrite
+    var clock = ours.generation
+    var tip = ours
+    var effects = [Effect]()
+
+    for branch in branches {
+      tip = branch.isOnOurs ? ours : .initial
+      for step in branch.steps {
+        clock += 20
+        tip = step.apply(to: tip, clock: clock)
+      }
+      effects += fixture.receiveGossip(tip, from: Peer(1))
+    }
+    #expect(!effects.receiptOutcomes.contains(.copied), "p2 has no copy yet")
+
+    effects += fixture.receiveGossip(tip, from: Peer(2))
+    #expect(effects.receiptOutcomes == [outcome])
+
+    switch outcome {
+    case .overwritten: #expect(fixture.lostWrites == LostWrites(overwritten: 1))
+    case .unknown: #expect(fixture.lostWrites == LostWrites(unknown: 1))
+    default: #expect(fixture.lostWrites == LostWrites())
+    }
   }
 
   @Test func `a member counts only if its own stamp keeps the write`() {
     var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.current
+    let ours = fixture.currentWrite
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
-    #expect(
-      receiptOutcomes(show(rival.forcing(Stamp(generation: ours.generation + 2, value: 1)), by: 1, in: &fixture)) == [])
-    var other = fixture
-    #expect(receiptOutcomes(show(rival, by: 2, in: &fixture)) == [])
-    #expect(receiptOutcomes(show(ours, by: 2, in: &other)) == [.copied])
+    let ourValueAgain = rival.forcing(Stamp(generation: ours.generation + 2, value: 1))
+
+    var effects = fixture.receiveGossip(ourValueAgain, from: Peer(1))
+    #expect(effects.receiptOutcomes == [])
+
+    var fork = fixture
+    effects = fixture.receiveGossip(rival, from: Peer(2))
+    #expect(effects.receiptOutcomes == [])
+
+    effects = fork.receiveGossip(ours, from: Peer(2))
+    #expect(effects.receiptOutcomes == [.copied])
   }
 
-  @Test func `a rival is no copy because a later write on top of ours has its value`() {
+  @Test func `a rival is not a copy, even if a later write on top of ours has the same value`() {
     var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.current
+    let ours = fixture.currentWrite
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
     let later = ours.forcing(Stamp(generation: ours.generation + 2, value: 2))
-    #expect(receiptOutcomes(show(later, by: 1, in: &fixture)) == [])
-    #expect(receiptOutcomes(show(rival, by: 2, in: &fixture)) == [])
-    #expect(receiptOutcomes(show(later, by: 2, in: &fixture)) == [.copied])
+
+    var effects = fixture.receiveGossip(later, from: Peer(1))
+    #expect(effects.receiptOutcomes == [])
+
+    effects = fixture.receiveGossip(rival, from: Peer(2))
+    #expect(effects.receiptOutcomes == [])
+
+    effects = fixture.receiveGossip(later, from: Peer(2))
+    #expect(effects.receiptOutcomes == [.copied])
   }
 
-  @Test(arguments: [1, 2] as [Int64]) func `a wait outlasts a notify without a lineage`(value: Int64) {
+  @Test(arguments: [
+    (value: Int64(1), expected: LostWrites()),
+    (value: Int64(2), expected: LostWrites(unknown: 1)),
+  ])
+  func `a wait outlasts a notify without a lineage`(value: Int64, expected: LostWrites) {
     var fixture = waiting(peers: 1)
-    let ours = fixture.node.replica.register.current
+    let ours = fixture.currentWrite
     let next = ours.forcing(Stamp(generation: ours.generation + 50, value: value))
-    notify(StampWithLineage(next.stamp), in: &fixture)
-    #expect(receiptOutcomes(fixture.advance(by: .milliseconds(30))) == [])
-    #expect(outcomes(fixture) == [0, 0, value == 1 ? 0 : 1])
-    #expect(receiptOutcomes(show(next, by: 1, in: &fixture)) == [.copied])
+
+    fixture.receiveNotify(StampWithLineage(next.stamp, .unknown))
+    var effects = fixture.advance(by: .milliseconds(30))
+    #expect(effects.receiptOutcomes == [])
+    #expect(fixture.lostWrites == expected)
+
+    effects = fixture.receiveGossip(next, from: Peer(1))
+    #expect(effects.receiptOutcomes == [.copied])
   }
 
-  @Test(arguments: [true, false]) func `a waiting plain write is kept only by a forced one on top`(isOnTop: Bool) {
+  @Test(arguments: [
+    (isOnTop: true, outcome: Receipt.Outcome.copied),
+    (isOnTop: false, outcome: .overwritten),
+  ])
+  func `a forced write is a copy of a plain write only if it is on top of it`(isOnTop: Bool, outcome: Receipt.Outcome) {
     var fixture = waiting(peers: 1, isForced: false)
-    let ours = fixture.node.replica.register.current
-    let forced = (isOnTop ? ours : .initial).forcing(Stamp(generation: clock(fixture), value: 1))
-    #expect(receiptOutcomes(show(forced, by: 1, in: &fixture)) == [isOnTop ? .copied : .overwritten])
+    let parent = isOnTop ? fixture.currentWrite : .initial
+    let forced = parent.forcing(Stamp(generation: fixture.clock, value: 1))
+
+    let effects = fixture.receiveGossip(forced, from: Peer(1))
+
+    #expect(effects.receiptOutcomes == [outcome])
   }
 
-  @Test func `forced writes are not replaced with the many plain writes after them`() {
+  @Test func `lost forced writes never count as replaced, even below many plain writes`() {
     var fixture = NodeFixture.settled(peers: 1)
-    for _ in 0..<12 { _ = force(in: &fixture) }
-    write(20, in: &fixture)
-    #expect(outcomes(fixture) == [0, 0, 0])
-    notify(StampWithLineage.initial.forcing(Stamp(generation: clock(fixture) + 500, value: 0)), in: &fixture)
-    #expect(outcomes(fixture) == [20, 9, 3])
+    for _ in 0..<12 { fixture.force(.set(1)) }
+
+    fixture.write(times: 20)
+    #expect(fixture.lostWrites == LostWrites())
+
+    fixture.receiveNotify(StampWithLineage.initial.forcing(Stamp(generation: fixture.clock + 500, value: 0)))
+    #expect(fixture.lostWrites == LostWrites(replaced: 20, overwritten: 9, unknown: 3))
   }
 
-  @Test(arguments: [true, false]) func `it ends the wait for a majority once it is accepted`(hasDisk: Bool) {
-    var fixture = NodeFixture { ($0.size, $0.hasDisk) = (3, hasDisk) }
-    #expect(force(in: &fixture).results == [])
-    var effects = fixture.advance(by: fixture.node.settings.firstStampTimeout)
+  @Test(arguments: [true, false])
+  func `an accepted forced write ends the node's wait for a majority`(hasDisk: Bool) {
+    var fixture = NodeFixture {
+      $0.size = 3
+      $0.hasDisk = hasDisk
+    }
+
+    var effects = fixture.force(.set(1))
+    #expect(effects.results == [])
+
+    effects = fixture.advance(by: fixture.node.settings.firstStampTimeout)
     if hasDisk {
       #expect(effects.results == [])
       #expect(!fixture.node.lifecycle.gate.isAuthoritative)
+
       effects = fixture.handle(.stored)
     }
-    #expect(effects.results == [.done(Stamp(generation: clock(fixture), value: 1))])
+    #expect(effects.results == [.done(Stamp(generation: fixture.clock, value: 1))])
     #expect(effects.contains(.publishState(.ready(.alone))))
   }
 
-  @Test func `without a majority it is refused if it needs the old value, or cannot be forced`() {
+  @Test func `without a majority a forced write is refused if it needs the old value, or the stamp is ahead`() {
     var fixture = NodeFixture { $0.size = 3 }
     fixture.advance(by: .seconds(2))
     let refusal = [RequestResult.notReady(.withoutMajority(met: 1, needed: 2))]
-    #expect(force(.setBit(0, to: true), in: &fixture).results == refusal)
-    #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).results == refusal)
-    var ahead = fixture
-    notify(StampWithLineage(Stamp(generation: clock(ahead) + 5000, value: 7)), in: &ahead)
-    #expect(force(in: &ahead).results == refusal)
-    #expect(force(.setTimed(1, for: .seconds(5), then: 0), in: &fixture).published.count == 1)
+
+    var effects = fixture.force(.setBit(0, to: true))
+    #expect(effects.results == refusal)
+
+    effects = fixture.force(.setTimed(1, for: .seconds(5), then: nil))
+    #expect(effects.results == refusal)
+
+    var fork = fixture
+    fork.receiveNotify(StampWithLineage(Stamp(generation: fork.clock + 5000, value: 7)))
+    effects = fork.force(.set(1))
+    #expect(effects.results == refusal)
+
+    effects = fixture.force(.setTimed(1, for: .seconds(5), then: 0))
+    #expect(effects.published.count == 1)
   }
 
-  @Test(arguments: [1000, 1001] as [UInt64])
-  func `a stamp that is more than a second ahead makes it a plain write`(lead: UInt64) {
+  @Test(
+    arguments: [
+      (millisecondsAhead: 1000, reason: nil),
+      (millisecondsAhead: 1001, reason: .stampAhead(milliseconds: 1001)),
+    ] as [(UInt64, ForcedWrite.CannotForceError?)])
+  func `a forced write becomes a plain one if the stamp is over a second ahead`(
+    millisecondsAhead: UInt64, reason: ForcedWrite.CannotForceError?
+  ) {
     var fixture = NodeFixture.settled(peers: 1)
-    let ahead = Stamp(generation: clock(fixture) + lead, value: 7)
-    _ = fixture.handle(.notified(ahead, by: "other", RequestID(50)))
-    let effects = force(in: &fixture)
-    let written = Stamp(generation: ahead.generation + 1, value: 1)
-    let reason: ForcedWrite.CannotForceError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
-    #expect(effects.results == [.done(written, notForced: reason)])
+    let ahead = Stamp(generation: fixture.clock + millisecondsAhead, value: 7)
+    fixture.receiveNotify(StampWithLineage(ahead))
+
+    let effects = fixture.force(.set(1))
+
+    #expect(effects.results == [.done(Stamp(generation: ahead.generation + 1, value: 1), notForced: reason)])
   }
 
-  @Test(arguments: [false, true]) func `an unset clock makes it a plain write`(hasDisk: Bool) {
+  @Test(arguments: [false, true]) func `a forced write becomes a plain one if the clock is unset`(hasDisk: Bool) {
     var fixture = NodeFixture(wall: 1_000_000) { $0.hasDisk = hasDisk }
     fixture.advance(by: .seconds(2))
-    var effects = force(in: &fixture)
+
+    var effects = fixture.force(.set(1))
     if hasDisk { effects += fixture.handle(.stored) }
+
     #expect(effects.results == [.done(Stamp(generation: 1, value: 1), notForced: .beforeRelease)])
   }
 
-  @Test func `a timed one ends as usual`() {
+  @Test func `a forced timed write ends as usual`() {
     var fixture = NodeFixture.settled(peers: 1)
-    _ = force(.setTimed(1, for: .seconds(2), then: 0), in: &fixture)
-    let end = Stamp(generation: clock(fixture) + 1, value: 0)
-    #expect(fixture.advance(by: .seconds(3)).published == [end])
+    fixture.force(.setTimed(1, for: .seconds(2), then: 0))
+    let end = Stamp(generation: fixture.clock + 1, value: 0)
+
+    let effects = fixture.advance(by: .seconds(3))
+
+    #expect(effects.published == [end])
   }
 }

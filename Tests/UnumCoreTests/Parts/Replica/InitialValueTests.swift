@@ -1,4 +1,4 @@
-// Generation 0 is a node's own setting: it never spreads, and members that differ in it say so.
+// The value of generation 0 is a node's own setting. It never spreads, and a node reports a member that has another.
 
 import Testing
 
@@ -9,19 +9,26 @@ struct InitialValueTests {
 
   /// A node that holds one stamp, after ten seconds beside a member that holds another.
   private func pair(ours: Stamp, theirs: Stamp) -> NodeFixture {
-    var (fixture, peer) = (NodeFixture(restored: ours), Peer(1))
+    var fixture = NodeFixture(restored: ours)
+    var peer = Peer(1)
     peer.stamp = theirs
     fixture.join([peer])
     fixture.advance(by: .seconds(10))
     return fixture
   }
 
-  @Test(arguments: [true, false])
-  func `a greater initial value is not adopted, and is a fault until a write or its member's end`(writes: Bool) {
+  enum Remedy: CaseIterable { case write, memberDies }
+
+  @Test(arguments: Remedy.allCases)
+  func `a greater initial value is not adopted, and is a fault until a write or its member's death`(remedy: Remedy) {
     var fixture = pair(ours: Self.zero, theirs: .initial)
     #expect(fixture.node.stamp == Self.zero)
     #expect(fixture.node.health.otherInitialValue?.value == 42)
-    if writes { _ = fixture.handle(.setRequested(7, RequestID(1))) } else { fixture.responding = [] }
+
+    switch remedy {
+    case .write: _ = fixture.handle(.setRequested(7, RequestID(1)))
+    case .memberDies: fixture.responding = []
+    }
     fixture.advance(by: .seconds(30))
     #expect(fixture.node.health.otherInitialValue == nil)
   }

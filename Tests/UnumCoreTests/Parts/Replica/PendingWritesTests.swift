@@ -8,14 +8,13 @@ struct PendingWritesTests {
   @Test func `a write that arrives just after the wait has ended queues behind those that waited`() {
     var fixture = NodeFixture()
     _ = fixture.handle(.setRequested(1, RequestID(1)))
-    // The node runs late, but not so late that it counts as a stall.
+    // The wait ends at 1.5 seconds. The node misses that deadline, but by too little to count as a stall.
     fixture.advance(by: .milliseconds(1_499))
-    fixture.time += 100_000
+    fixture.skipTime(.milliseconds(100))
     let effects = fixture.handle(.setRequested(2, RequestID(2)))
-    let results = effects.compactMap {
-      if case .complete(let request, let result) = $0 { (request, result) } else { nil }
-    }
-    #expect(results.map(\.0) == [RequestID(1), RequestID(2)])
+
+    let completed = effects.compactMap { if case .complete(let request, _) = $0 { request } else { nil } }
+    #expect(completed == [RequestID(1), RequestID(2)])
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 2))
   }
 }

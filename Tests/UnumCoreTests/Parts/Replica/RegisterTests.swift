@@ -1,3 +1,5 @@
+// The register, which holds a node's stamp and its lineage.
+
 import Testing
 
 @testable import UnumCore
@@ -32,10 +34,13 @@ extension Register {
 struct RegisterTests {
   @Test func `a lineage that arrives after its stamp is adopted`() {
     var register = Register(after: [7])
-    let (first, stamp) = (register.stamp, Stamp(generation: 2, value: 0))
+    let first = register.stamp
+    let stamp = Stamp(generation: 2, value: 0)
+
     register.hear(stamp)
     #expect(register.lineage == .unknown)
     #expect(register.ancestry.contains(first) == nil)
+
     let lineage = Lineage.unknown.child(of: first)
     register.hear(stamp, lineage)
     register.hear(stamp, .unknown)
@@ -46,19 +51,29 @@ struct RegisterTests {
   @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
     var register = Register(after: [])
     let write = StampWithLineage(Stamp(generation: 3, value: 1))
-    #expect([10, 20].map { register.merge(write, at: Instant(microseconds: $0)) } == [true, false])
+    let firstMergeChanged = register.merge(write, at: Instant(microseconds: 10))
+    let secondMergeChanged = register.merge(write, at: Instant(microseconds: 20))
+
+    #expect(firstMergeChanged)
+    #expect(!secondMergeChanged)
     #expect(register.changedAt == Instant(microseconds: 10))
   }
 
   @Test func `a restored node holds its stamp from the start, and writes on top of it`() {
     let kept = Stamp(generation: 7, value: 70)
     var fixture = NodeFixture(restored: kept)
-    let older = fixture.handle(.notified(Stamp(generation: 3, value: 9), by: "it", RequestID(1)))
+
+    let older = fixture.handle(.notified(Stamp(generation: 3, value: 9), by: "other", RequestID(1)))
     #expect(older.published.isEmpty)
     #expect(fixture.node.stamp == kept)
+
     // A write waits as on any new node: others may hold a newer stamp.
-    #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.advance(by: .milliseconds(1499))).results.isEmpty)
-    #expect(fixture.advance(by: .milliseconds(1)).results == [.done(Stamp(generation: 8, value: 5))])
+    var effects = fixture.handle(.setRequested(5, RequestID(2)))
+    effects += fixture.advance(by: .milliseconds(1499))
+    #expect(effects.results.isEmpty)
+
+    effects = fixture.advance(by: .milliseconds(1))
+    #expect(effects.results == [.done(Stamp(generation: 8, value: 5))])
     #expect(fixture.status.overwrittenWrites == 0)
     #expect(fixture.status.unknownWrites == 0)
   }

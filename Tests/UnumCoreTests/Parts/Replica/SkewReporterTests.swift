@@ -6,26 +6,28 @@ import Testing
 
 struct SkewReporterTests {
   @Test func `a clock that differs is reported more and more rarely`() {
-    var reports = SkewReporter(at: start)
-    let seconds = (0..<400).filter { second in
+    var reporter = SkewReporter(at: start)
+    var reportSeconds: [Int] = []
+
+    for second in 0..<400 {
       var outbox = Outbox()
-      reports.skewDetected(
-        with: Peer(1).address, claimedTime: .max, Context.withPeers(2, at: .seconds(second)), into: &outbox)
-      return !outbox.effects.isEmpty
+      let context = Context.withPeers(2, at: .seconds(second))
+      reporter.skewDetected(with: Peer(1).address, claimedTime: .max, context, into: &outbox)
+      if !outbox.effects.isEmpty { reportSeconds.append(second) }
     }
-    #expect(seconds == [0, 10, 30, 70, 150, 310])
+
+    #expect(reportSeconds == [0, 10, 30, 70, 150, 310])
   }
 
-  @Test func `byte counters start at zero, and a stamp from the future reports how far the clock is off`() {
-    #expect(Counters().bytesReceived == 0)
-    #expect(Counters().bytesSent == 0)
+  @Test func `a stamp from the future makes a node report how far the clocks differ`() throws {
     var fixture = NodeFixture.settled(peers: 1)
-    var far = Peer(1)
-    let ahead: UInt64 = 4 * 365 * 86_400_000_000
-    far.stamp = Stamp(generation: fixture.now.wall + ahead, value: 1)
-    let told = fixture.receive(from: far).reports.compactMap {
-      if case .note(.clocksDiffer(_, _, let by)) = $0 { by } else { nil }
-    }
-    #expect(told.count == 1 && told.allSatisfy { abs($0.inSeconds - Double(ahead) / 1_000_000) < 10 }, "\(told)")
+    let fourYears = Duration.seconds(4 * 365 * 86_400)
+    var peer = Peer(1)
+    peer.stamp = Stamp(generation: fixture.now.wall + UInt64(fourYears.microseconds), value: 1)
+
+    let skews = fixture.receive(from: peer).reportedSkews
+
+    try #require(skews.count == 1)
+    #expect(abs(skews[0].inSeconds - fourYears.inSeconds) < 10)
   }
 }

@@ -1,4 +1,4 @@
-// Timed writes and single bits in one node without voters: the count, the end, and writes on top.
+// Timed writes and writes of single bits on one node: the countdown, its end, and writes on top.
 
 import Testing
 
@@ -16,7 +16,7 @@ extension NodeFixture {
   fileprivate mutating func write(_ change: Write.Change) -> [Effect] { handle(.writeRequested(change, RequestID(1))) }
 
   @discardableResult
-  fileprivate mutating func hear(_ stamp: Stamp, secondsLeft: Int) -> [Effect] {
+  fileprivate mutating func receiveGossip(_ stamp: Stamp, secondsLeft: Int) -> [Effect] {
     var peer = Peer(1)
     peer.stamp = stamp
     peer.timeLeft = .seconds(secondsLeft)
@@ -25,112 +25,156 @@ extension NodeFixture {
 }
 
 extension [Effect] {
+  /// The time left on the timer in each write to the disk.
   fileprivate var storedTimes: [Duration?] {
-    flatMap { effect -> [Duration?] in if case .store(_, _, let left) = effect { [left] } else { [] } }
+    var times: [Duration?] = []
+    for case .store(_, _, let timeLeft) in self { times.append(timeLeft) }
+    return times
   }
 }
 
 struct TimedWritesTests {
-  private let tenSeconds = Stamp.timed(1, 5, seconds: 10, then: 9)
+  private let timedStamp = Stamp.timed(1, 5, seconds: 10, then: 9)
 
   @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(peers: 1)
-    #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).results == [.done(tenSeconds)])
-    #expect(fixture.advance(by: .seconds(10) - .microseconds(1)).published.isEmpty)
+
+    var effects = fixture.write(.setTimed(5, for: .seconds(10), then: 9))
+    #expect(effects.results == [.done(timedStamp)])
+
+    effects = fixture.advance(by: .seconds(10) - .microseconds(1))
+    #expect(effects.published.isEmpty)
     #expect(fixture.status.timeLeft == .microseconds(1))
-    let effects = fixture.advance(by: .microseconds(1))
+
+    effects = fixture.advance(by: .microseconds(1))
     #expect(effects.published == [Stamp(generation: 2, value: 9)])
-    #expect(effects.reports.contains(.timerEnded(tenSeconds)))
+    #expect(effects.reports.contains(.timerEnded(timedStamp)))
     #expect(fixture.status.timeLeft == nil)
   }
 
-  @Test func `the value from before follows however often the write is repeated`() {
+  @Test func `the original value returns, however often a timed write is renewed`() {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.set(3))
     for _ in 0..<3 {
       fixture.write(.setTimed(5, for: .seconds(2), then: nil))
-      #expect(fixture.advance(by: .seconds(1.5)).published.isEmpty)
+      let effects = fixture.advance(by: .seconds(1.5))
+      #expect(effects.published.isEmpty)
     }
-    #expect(fixture.advance(by: .seconds(0.5)).published == [Stamp(generation: 7, value: 3)])
+
+    // A write on top of a timed one skips the generation that its end would take.
+    let effects = fixture.advance(by: .seconds(0.5))
+
+    #expect(effects.published == [Stamp(generation: 7, value: 3)])
   }
 
-  @Test func `a write on top is greater than the end that a cut-off node makes`() throws {
+  @Test func `a write on top of a timed write wins over a cut-off node that ends the timer`() throws {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 9))
     fixture.write(.set(-1))
     var effects = fixture.advance(by: .seconds(20))
-    effects += fixture.hear(try #require(tenSeconds.end), secondsLeft: 0)
+    let endOfTimer = try #require(timedStamp.end)
+    effects += fixture.receiveGossip(endOfTimer, secondsLeft: 0)
+
     #expect(effects.published.isEmpty)
     #expect(fixture.node.stamp == Stamp(generation: 3, value: -1))
     #expect(fixture.status.overwrittenWrites == 0)
   }
 
-  @Test func `members shorten the count but never lengthen it`() {
+  @Test func `members shorten the countdown but never lengthen it`() {
     var fixture = NodeFixture.settled(peers: 1)
-    for (told, counted) in [(8, 8), (9, 8), (4, 4)] {
-      fixture.hear(tenSeconds, secondsLeft: told)
-      #expect(fixture.status.timeLeft == .seconds(counted))
-    }
-    fixture.hear(.timed(1, 4, seconds: 10, then: 9), secondsLeft: 1)
+
+    fixture.receiveGossip(timedStamp, secondsLeft: 8)
+    #expect(fixture.status.timeLeft == .seconds(8))
+
+    fixture.receiveGossip(timedStamp, secondsLeft: 9)
+    #expect(fixture.status.timeLeft == .seconds(8))
+
+    fixture.receiveGossip(timedStamp, secondsLeft: 4)
+    #expect(fixture.status.timeLeft == .seconds(4))
+
+    fixture.receiveGossip(.timed(1, 4, seconds: 10, then: 9), secondsLeft: 1)
     #expect(fixture.status.timeLeft == .seconds(4), "the time of a lesser stamp says nothing about ours")
   }
 
-  @Test func `datagrams say the time that is left rounded up`() {
+  @Test func `a datagram rounds the time left up to a millisecond`() {
     var fixture = NodeFixture.settled(peers: 1)
-    fixture.hear(tenSeconds, secondsLeft: 8)
+    fixture.receiveGossip(timedStamp, secondsLeft: 8)
     fixture.advance(by: .microseconds(1_999))
+
     let acks = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 7).sent(.ack)
+
     #expect(acks.map(\.message.timeLeft) == [.milliseconds(7_999)])
   }
 
-  @Test func `after a stall the end comes before the next write`() {
+  @Test func `after a stall an expired timer ends before the next write`() {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 8))
-    fixture.time += 60_000_000
-    #expect(fixture.write(.setBit(0, to: true)).published.map(\.value) == [8, 9])
+    fixture.skipTime(.seconds(60))
+
+    let effects = fixture.write(.setBit(0, to: true))
+
+    #expect(effects.published.map(\.value) == [8, 9])
   }
 
   @Test func `a restart goes on with the time on the disk`() {
-    var fixture = NodeFixture(restored: tenSeconds, timeLeft: .seconds(3))
-    #expect(fixture.advance(by: .milliseconds(2_999)).published.isEmpty)
-    #expect(fixture.advance(by: .milliseconds(1)).published.map(\.value) == [9])
+    var fixture = NodeFixture(restored: timedStamp, timeLeft: .seconds(3))
+
+    var effects = fixture.advance(by: .milliseconds(2_999))
+    #expect(effects.published.isEmpty)
+
+    effects = fixture.advance(by: .milliseconds(1))
+    #expect(effects.published.map(\.value) == [9])
   }
 
   @Test func `a process that has just started stores the time after 1, 2, 4 seconds and so on`() {
-    var fixture = NodeFixture(restored: tenSeconds, timeLeft: .seconds(9)) { $0.hasDisk = true }
-    let times = (1...17).flatMap { _ in fixture.advance(by: .milliseconds(500)) + fixture.handle(.stored) }.storedTimes
-    #expect(times == [8, 7, 5, 1].map { .seconds($0) })
+    var fixture = NodeFixture(restored: timedStamp, timeLeft: .seconds(9)) { $0.hasDisk = true }
+    var effects: [Effect] = []
+    while fixture.elapsed < .milliseconds(8500) {
+      effects += fixture.advance(by: .milliseconds(500))
+      effects += fixture.handle(.stored)
+    }
+
+    let storeTimes: [Duration] = [.seconds(1), .seconds(2), .seconds(4), .seconds(8)]
+    #expect(effects.storedTimes == storeTimes.map { Duration.seconds(9) - $0 })
   }
 
   @Test func `the disk gets the time each minute and at a leave`() {
     var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
     fixture.advance(by: .seconds(60))
-    #expect(fixture.write(.setTimed(5, for: .seconds(100), then: 0)).storedTimes == [.seconds(100)])
+
+    var effects = fixture.write(.setTimed(5, for: .seconds(100), then: 0))
+    #expect(effects.storedTimes == [.seconds(100)])
+
     fixture.advance(by: .milliseconds(100))
     _ = fixture.handle(.stored)
-    #expect(
-      fixture.advance(by: .seconds(60)).storedTimes == [.seconds(40)], "the count began when the disk had the write")
+    effects = fixture.advance(by: .seconds(60))
+    #expect(effects.storedTimes == [.seconds(40)], "the countdown began when the disk had the write")
+
     _ = fixture.handle(.stored)
     fixture.advance(by: .seconds(5))
-    #expect(fixture.handle(.leaveRequested).storedTimes == [.seconds(35)])
+    effects = fixture.handle(.leaveRequested)
+    #expect(effects.storedTimes == [.seconds(35)])
   }
 
   @Test func `a voter stores the time with its votes, although they have not changed`() {
-    var voting = VoterFixture.seated()
-    voting.advance(by: .seconds(60))
-    voting.receive(.commit(VoterFixture.state(round: 6, stamp: .timed(4, 5, seconds: 100, then: 0))), from: 1)
-    voting.advance(by: .seconds(30))
-    let times = voting.advance(by: .seconds(31)).compactMap {
+    var voter = VoterFixture.seated()
+    voter.advance(by: .seconds(60))
+    voter.receive(.commit(VoterFixture.state(round: 6, stamp: .timed(4, 5, seconds: 100, then: 0))), from: 1)
+
+    voter.advance(by: .seconds(30))
+    let times = voter.advance(by: .seconds(31)).compactMap {
       if case .storeVotes(_, _, let left) = $0 { left } else { nil }
     }
+
     #expect(times == [.seconds(40)])
   }
 
   @Test func `an unverified peer learns nothing of a timed stamp`() throws {
     var fixture = NodeFixture.settled(peers: 1)
-    fixture.hear(tenSeconds, secondsLeft: 8)
+    fixture.receiveGossip(timedStamp, secondsLeft: 8)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 7)
     let ack = try #require(effects.sent(.ack).first).message
+
     #expect(ack.withholdsStamp)
     #expect(!ack.sender.isAuthoritative)
   }
@@ -141,20 +185,30 @@ struct TimedWritesTests {
     peer.stamp = .minimum
     peer.isAuthoritative = false
     fixture.join([peer], responding: false)
-    // The fixture's own responses would adopt the node's stamp.
+
+    // The test acks by hand, because a responding peer would adopt the node's stamp.
     for _ in 0..<40 {
       for ping in fixture.advance(by: .milliseconds(100)).sent(.ping) {
         fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
       }
     }
+
     #expect(fixture.node.state.unreadyReason == .withoutMajority(met: 1, needed: 2))
   }
 
-  @Test(arguments: [(0, true, 0b1011), (1, true, 0b1010), (1, false, 0b1000), (63, true, Int64.min + 0b1010)])
+  @Test(arguments: [
+    (bit: 0, isOn: true, expected: 0b1011),
+    (bit: 1, isOn: true, expected: 0b1010),
+    (bit: 1, isOn: false, expected: 0b1000),
+    (bit: 63, isOn: true, expected: Int64.min + 0b1010),
+  ])
   func `one bit changes and the others stay`(bit: Int, isOn: Bool, expected: Int64) {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.set(0b1010))
-    #expect(fixture.write(.setBit(bit, to: isOn)).published == [Stamp(generation: 2, value: expected)])
+
+    let effects = fixture.write(.setBit(bit, to: isOn))
+
+    #expect(effects.published == [Stamp(generation: 2, value: expected)])
   }
 
   @Test func `a change builds on the write that still waits for the disk`() {
@@ -163,15 +217,21 @@ struct TimedWritesTests {
     fixture.write(.setBit(0, to: true))
     fixture.write(.setTimed(1, for: .seconds(10), then: nil))
     let timed = Stamp.timed(3, 1, seconds: 10, then: 0b101)
-    #expect(fixture.write(.setBit(1, to: true)).results == [.timerRunning(timed)])
+
+    let effects = fixture.write(.setBit(1, to: true))
+    #expect(effects.results == [.timerRunning(timed)])
+
     for _ in 0..<2 { _ = fixture.handle(.stored) }
     #expect(fixture.node.stamp == timed)
   }
 
   @Test func `a bit is refused while a timer runs`() {
     var fixture = NodeFixture.settled(peers: 1)
-    fixture.hear(tenSeconds, secondsLeft: 8)
-    #expect(fixture.write(.setBit(1, to: true)).results == [.timerRunning(tenSeconds)])
-    #expect(fixture.node.stamp == tenSeconds)
+    fixture.receiveGossip(timedStamp, secondsLeft: 8)
+
+    let effects = fixture.write(.setBit(1, to: true))
+
+    #expect(effects.results == [.timerRunning(timedStamp)])
+    #expect(fixture.node.stamp == timedStamp)
   }
 }

@@ -1,4 +1,4 @@
-// When a voter counts as a copy of a write. Its vote is on its disk one sync before the stamp that it would show.
+// When a voter counts as a copy of a write. A voter syncs its vote first, and the committed stamp in a later sync.
 
 import Testing
 
@@ -11,29 +11,29 @@ struct VoterCopiesTests {
   /// Three voters and the follower f, just after all have learnt of the write. Only the votes for it are on the disks.
   private func cluster() -> Harness {
     var harness = Harness()
-    harness.configure = { ($0.voters, $0.size) = (VoterSet(Self.voters), 4) }
-    for name in Self.voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
+    harness.configure = {
+      $0.voters = VoterSet(Self.voters)
+      $0.size = 4
+    }
+    harness.startCluster(Self.voters + ["f"])
     harness.run(.seconds(5))
     harness.set("a", Self.write.value)
     harness.run(.milliseconds(20))
-    #expect(harness.hosts.allSatisfy { $0.node.stamp == Self.write && $0.disk?.stamp != Self.write })
+    #expect(harness.hosts.allSatisfy { $0.node.stamp == Self.write })
+    #expect(harness.hosts.allSatisfy { $0.disk?.stamp != Self.write })
     return harness
   }
 
-  private func wish(_ goal: CopyGoal, request: UInt64 = 1000) -> Event {
+  private func copiesWanted(_ goal: CopyGoal, request: UInt64 = 1000) -> Event {
     .copiesWanted(Self.write, goal, within: .seconds(2), RequestID(request))
-  }
-
-  private func receipts(in effects: [Effect]) -> [Receipt] {
-    effects.results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
   }
 
   /// Runs the cluster until the first receipt.
   private func wait(for goal: CopyGoal, at name: String, in harness: inout Harness) throws -> Receipt {
-    let start = harness.log.count
-    harness.handle(name, wish(goal))
-    _ = harness.run(atMost: .seconds(3)) { !receipts(in: $0.log[start...].map(\.effect)).isEmpty }
-    return try #require(receipts(in: harness.log[start...].map(\.effect)).first)
+    let logStart = harness.log.count
+    harness.handle(name, copiesWanted(goal))
+    _ = harness.run(atMost: .seconds(3)) { !$0.effects(since: logStart).receipts.isEmpty }
+    return try #require(harness.effects(since: logStart).receipts.first)
   }
 
   @Test(arguments: [CopyGoal.all, .count(4)], ["a", "f"])
@@ -43,6 +43,7 @@ struct VoterCopiesTests {
     #expect(receipt.outcome == .copied)
     #expect(receipt.onDisk == 3)
     #expect(receipt.waited < .milliseconds(250))
+
     for name in Self.voters {
       harness.start(name)
       #expect(harness[name].stamp == Self.write)
@@ -55,6 +56,7 @@ struct VoterCopiesTests {
     var harness = cluster()
     harness.hangDisk(of: "c")
     let receipt = try wait(for: goal, at: writer, in: &harness)
+
     #expect(receipt.outcome == .tooFewCopies)
     #expect(receipt.copies == 3)
     #expect(receipt.behind == ["c"])
@@ -64,8 +66,9 @@ struct VoterCopiesTests {
     var harness = cluster()
     // Without the follower, a majority takes every voter, including the writer.
     harness.crash("f")
-    if anotherWaitsForAll { harness.handle("b", wish(.all, request: 1001)) }
+    if anotherWaitsForAll { harness.handle("b", copiesWanted(.all, request: 1001)) }
     let receipt = try wait(for: .majority, at: "b", in: &harness)
+
     #expect(receipt.outcome == .copied)
     #expect(receipt.waited < .milliseconds(10))
     #expect(!receipt.behind.contains("b"))
@@ -73,36 +76,42 @@ struct VoterCopiesTests {
 
   @Test func `in a stream of writes the voters count, although their disks never catch up`() {
     var harness = cluster()
-    harness.handle("a", wish(.all))
-    let start = harness.log.count
-    for value in 1...40 as ClosedRange<Int64> {
+    harness.handle("a", copiesWanted(.all))
+    let logStart = harness.log.count
+
+    for value: Int64 in 1...40 {
       harness.set("b", 100 + value)
       harness.run(.milliseconds(1))
     }
-    #expect(receipts(in: harness.log[start...].map(\.effect)).map(\.outcome) == [.copied])
+
+    #expect(harness.effects(since: logStart).receiptOutcomes == [.copied])
   }
 
   @Test func `the status shows what a voter serves, whatever its disk has`() {
     var harness = cluster()
     harness.hangDisk(of: "c")
     harness.handle("a", .statusRequested)
-    #expect(harness.run(.milliseconds(30)).map(\.effect).contains(.publishStatus(round: 1)))
+    let effects = harness.run(.milliseconds(30)).map(\.effect)
+
+    #expect(effects.contains(.publishStatus(round: 1)))
     #expect(harness["a"].replica.poller.reply(of: Harness.address("c"))?.stamp == Self.write)
   }
 
   @Test func `a voter's own copy counts at the end of the sync that has the stamp, not of an earlier one`() {
-    var voting = VoterFixture.seated()
-    voting.fixture.responding = []
-    voting.fixture.syncsAtOnce = false
+    var voter = VoterFixture.seated()
+    voter.fixture.responding = []
+    voter.fixture.syncsAtOnce = false
     let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 7))
-    var effects = voting.receive(.accept(VoterFixture.ballot, next), from: 1)
-    effects += voting.receive(.commit(next), from: 1)
-    effects += voting.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
-    effects += voting.fixture.handle(.stored)
-    effects += voting.advance(by: .milliseconds(101))
+
+    var effects = voter.receive(.accept(VoterFixture.ballot, next), from: 1)
+    effects += voter.receive(.commit(next), from: 1)
+    effects += voter.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
+    effects += voter.fixture.handle(.stored)
+    effects += voter.advance(by: .milliseconds(101))
     #expect(effects.storedVotes.count == 2)
-    #expect(receipts(in: effects).isEmpty)
-    let synced = voting.fixture.handle(.stored)
-    #expect(receipts(in: synced).map(\.outcome) == [.copied])
+    #expect(effects.receipts.isEmpty)
+
+    let synced = voter.fixture.handle(.stored)
+    #expect(synced.receiptOutcomes == [.copied])
   }
 }
