@@ -1,4 +1,4 @@
-// The one count, and when a cluster is healthy.
+// A cluster's status: how many members hold the value, and when the cluster counts as healthy.
 
 import Foundation
 import Testing
@@ -16,29 +16,40 @@ struct ClusterStatusTests {
     return member
   }
 
+  /// The status as n0 sees it.
   private func status(
-    _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, own: [Alarm] = [], voter: VoterState = .voting,
+    _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, ownAlarms: [Alarm] = [],
+    voter: VoterState = .voting,
     isReady: Bool = true
   ) -> ClusterStatus {
     var status = ClusterStatus(
-      cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: own,
+      cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: ownAlarms,
       voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
     if !isReady { status.add(problem: "Not ready") }
     status.judge(sizeSetting: "--size") { $0.joined(separator: ", ") }
     return status
   }
 
-  @Test(arguments: [(nil, 4, 0), (3, 4, 0), (5, 5, 0), (7, 7, 2)] as [(Int?, Int, Int)])
-  func `all is the size, or the active members if they are more`(size: Int?, all: Int, missing: Int) {
+  @Test(
+    arguments: [
+      (size: nil, all: 4, missing: 0),
+      (size: 3, all: 4, missing: 0),
+      (size: 5, all: 5, missing: 0),
+      (size: 7, all: 7, missing: 2),
+    ] as [(Int?, Int, Int)])
+  func `the total is the size, or the number of active members if that is greater`(size: Int?, all: Int, missing: Int) {
     let members = [
       Self.own, member(1, .suspect, .current), member(2, .alive, .behind), member(3, .alive, .unheard),
       member(4, .dead), member(5, .left), member(6, .replaced),
     ]
     let count = ValueCount(of: members, size: size)
+
     #expect(count.holding == 2)
     #expect(count.all == all)
     #expect(count.missing == missing)
-    #expect([count.behind, count.unheard, count.dead] == [["n2"], ["n3"], ["n4"]])
+    #expect(count.behind == ["n2"])
+    #expect(count.unheard == ["n3"])
+    #expect(count.dead == ["n4"])
   }
 
   @Test func `another member's alarm does not hide who is missing`() {
@@ -57,8 +68,9 @@ struct ClusterStatusTests {
     #expect(
       status(dead).problems == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
     #expect(status(size: 3).problems == ["2 of the 3 nodes are down or unreachable. Start them, or check the network"])
-    #expect(status(dead, size: 2, own: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
-    #expect(status(dead, size: 2, own: [Alarm(.cutOff, "facts")]).problems.isEmpty)
+    #expect(
+      status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
+    #expect(status(dead, size: 2, ownAlarms: [Alarm(.cutOff, "facts")]).problems.isEmpty)
   }
 
   @Test func `each fault by itself makes a cluster unhealthy`() {
@@ -66,7 +78,7 @@ struct ClusterStatusTests {
     #expect(!status(member(1, .alive, .behind)).isHealthy)
     #expect(!status(member(1, .alive, .unheard), size: 1).isHealthy)
     #expect(!status(member(1, .alive, .current, alarms: ["alarm_17"])).isHealthy)
-    #expect(!status(own: [Alarm(.cutOff, "facts")]).isHealthy)
+    #expect(!status(ownAlarms: [Alarm(.cutOff, "facts")]).isHealthy)
     #expect(!status(member(1, .alive, .current), member(2, .dead)).isHealthy, "without a size")
     #expect(!status(voter: .noSeat).isHealthy)
     #expect(!status(isReady: false).isHealthy)
@@ -75,10 +87,13 @@ struct ClusterStatusTests {
   }
 
   @Test func `each alarm is listed once with its members, also in JSON`() throws {
-    let status = status(member(1, .alive, .current, alarms: ["cut_off", "alarm_17"]), own: [Alarm(.cutOff, "facts")])
+    let status = status(
+      member(1, .alive, .current, alarms: ["cut_off", "alarm_17"]), ownAlarms: [Alarm(.cutOff, "facts")])
     #expect(status.alarms.map(\.kind) == [.cutOff, nil])
     #expect(status.alarms.map(\.detail) == ["facts", nil])
-    #expect(status.alarms.map { status.members(with: $0).map(\.name) } == [["n0", "n1"], ["n1"]])
+    try #require(status.alarms.count == 2)
+    #expect(status.members(with: status.alarms[0]).map(\.name) == ["n0", "n1"])
+    #expect(status.members(with: status.alarms[1]).map(\.name) == ["n1"])
     #expect(try JSONDecoder().decode(ClusterStatus.self, from: JSONEncoder().encode(status)) == status)
   }
 }

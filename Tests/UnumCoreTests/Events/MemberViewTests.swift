@@ -15,7 +15,14 @@ struct MemberViewTests {
 
   @Test func `a member is behind only if we heard its older stamp after we got ours`() {
     var members = Context.withPeers(5).members
-    for (index, stamp, second) in [(1, Self.stamp, 5), (2, .initial, 11), (3, .initial, 10), (5, Self.stamp, 21)] {
+    // Member 0 is this node, and member 4 was never heard.
+    let contacts = [
+      (index: 1, stamp: Self.stamp, second: 5),
+      (index: 2, stamp: .initial, second: 11),
+      (index: 3, stamp: .initial, second: 10),
+      (index: 5, stamp: Self.stamp, second: 21),
+    ]
+    for (index, stamp, second) in contacts {
       members.updateObservations(at: index) {
         $0.recordStamp(stamp)
         $0.recordContact(at: start + .seconds(second), durability: .inMemory)
@@ -23,36 +30,44 @@ struct MemberViewTests {
     }
     members.update(at: 5, to: Peer(5).record(.dead), since: start)
     let views = Self.views(members)
+
     #expect(views.map(\.convergence) == [nil, .current, .behind, .unheard, .unheard, nil])
     #expect(views.map(\.lastHeard) == [.zero, .seconds(15), .seconds(9), .seconds(10), nil, .zero])
     #expect(views.map(\.stamp) == [Self.stamp, Self.stamp, .initial, .initial, nil, Self.stamp])
     #expect(views.filter(\.isSelf).map(\.name) == ["p0"])
   }
 
-  @Test func `only an inactive member has a time since it went`() {
+  @Test func `only a member that died or left shows how long it has been gone`() {
     var members = Context.withPeers(3).members
     members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(5))
     members.update(at: 2, to: Peer(2).record(.left), since: start + .seconds(8))
+
     #expect(Self.views(members).map(\.timeGone) == [nil, .seconds(15), .seconds(12), nil])
   }
 
-  @Test func `each class is counted by itself`() {
+  @Test func `current, behind and unheard members are counted separately`() {
     let count = ConvergenceCount(of: [.unheard, .behind, .unheard, .current, .unheard, .behind])
-    #expect([count.current, count.behind, count.unheard] == [1, 2, 3])
+    #expect(count.current == 1)
+    #expect(count.behind == 2)
+    #expect(count.unheard == 3)
   }
 
   @Test(arguments: [
-    (Record.State.dead, Record.State.alive, 1, MemberStatus.replaced), (.dead, .suspect, 1, .replaced),
-    (.dead, .alive, 0, .dead), (.dead, .dead, 1, .dead), (.left, .alive, 1, .left),
+    (old: Record.State.dead, new: Record.State.alive, incarnationLead: 1, shown: MemberStatus.replaced),
+    (old: .dead, new: .suspect, incarnationLead: 1, shown: .replaced),
+    (old: .dead, new: .alive, incarnationLead: 0, shown: .dead),
+    (old: .dead, new: .dead, incarnationLead: 1, shown: .dead),
+    (old: .left, new: .alive, incarnationLead: 1, shown: .left),
   ])
   func `a dead member is replaced if a later, active process has its name`(
-    old: Record.State, new: Record.State, later: Int, shown: MemberStatus
+    old: Record.State, new: Record.State, incarnationLead: Int, shown: MemberStatus
   ) {
     var members = Context.withPeers(2).members
-    var successor = Peer(2).record(new, incarnation: Peer(1).incarnation + UInt64(later))
+    var successor = Peer(2).record(new, incarnation: Peer(1).incarnation + UInt64(incarnationLead))
     successor.name = Peer(1).name
     members.update(at: 1, to: Peer(1).record(old), since: start)
     members.update(at: 2, to: successor, since: start)
+
     #expect(Self.views(members)[1].status == shown)
   }
 
@@ -62,17 +77,22 @@ struct MemberViewTests {
       $0.recordStamp(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
       $0.recordContact(at: start + .seconds(11), durability: .inMemory)
     }
+
     #expect(Self.views(members)[1].convergence == .behind)
   }
 
-  @Test(arguments: 2...5) func `one later process among earlier ones of the same name replaces a member`(later: Int) {
+  @Test(arguments: 2...5)
+  func `one later process among earlier ones of the same name replaces a member`(successorIndex: Int) {
     var members = Context.withPeers(5).members
     members.update(at: 1, to: Peer(1).record(.dead), since: start)
+
     for index in 2...5 {
-      var namesake = Peer(index).record(incarnation: index == later ? Peer(1).incarnation + 1 : 1)
+      var namesake = Peer(index).record(incarnation: 1)
+      if index == successorIndex { namesake.incarnation = Peer(1).incarnation + 1 }
       namesake.name = Peer(1).name
       members.update(at: index, to: namesake, since: start)
     }
+
     #expect(Self.views(members)[1].status == .replaced)
   }
 
@@ -80,11 +100,13 @@ struct MemberViewTests {
     var members = Context.withPeers(2).members
     members.updateObservations(at: 1) { $0.extendLifespan(to: start + .seconds(5)) }
     members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(6))
-    for (state, later) in [(Record.State.suspect, 10), (.alive, 11)] {
-      var namesake = Peer(2).record(state, incarnation: Peer(1).incarnation + UInt64(later))
-      namesake.name = Peer(1).name
-      members.update(at: 2, to: namesake, since: start + .seconds(later))
-    }
+    var namesake = Peer(2, named: Peer(1).name)
+    namesake.incarnation += 10
+    members.update(at: 2, to: namesake.record(.suspect), since: start + .seconds(10))
+
+    namesake.incarnation += 1
+    members.update(at: 2, to: namesake.record(.alive), since: start + .seconds(11))
+
     #expect(Self.views(members)[1].status == .dead)
   }
 }

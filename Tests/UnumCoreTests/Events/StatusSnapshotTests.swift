@@ -5,23 +5,30 @@ import Testing
 @testable import UnumCore
 
 struct StatusSnapshotTests {
-  @Test func `a member that restarts changes the list, and one that only speaks does not`() {
+  @Test func `the member list is published after a member's restart, but not after plain gossip`() {
     var fixture = NodeFixture.settled(peers: 2)
-    #expect(!fixture.receive(from: Peer(1)).contains(.publishMembers))
+
+    var effects = fixture.receive(from: Peer(1))
+    #expect(!effects.contains(.publishMembers))
+
     let restarted = Peer(1).record(incarnation: Peer(1).incarnation + 5)
-    #expect(fixture.receive(from: Peer(2), rumours: [restarted]).contains(.publishMembers))
+    effects = fixture.receive(from: Peer(2), rumours: [restarted])
+    #expect(effects.contains(.publishMembers))
   }
 
   @Test func `members count as current, behind or unheard, by what they sent since the write`() {
     var fixture = NodeFixture { $0.pushes = [] }
+
     fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
     fixture.advance(by: .milliseconds(1_600))
     #expect(fixture.status.convergence.current == 3)
-    // A datagram in the very instant of the write does not count as heard since.
+
+    // A datagram in the same instant as the write does not count as later than the write.
     fixture.receive(from: Peer(3))
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     #expect(fixture.status.convergence.unheard == 3)
-    fixture.time += 10
+
+    fixture.skipTime(.microseconds(10))
     var current = Peer(1)
     current.stamp = Stamp(generation: 1, value: 7)
     fixture.receive(from: current)
@@ -35,23 +42,29 @@ struct StatusSnapshotTests {
   @Test func `the status shows how long ago a member was heard`() throws {
     var fixture = NodeFixture()
     fixture.join([Peer(1)], responding: false)
-    fixture.time += 300_000
+    fixture.skipTime(.milliseconds(300))
     let heard = try #require(fixture.member(Peer(1))?.lastHeard)
+
     #expect(heard == .milliseconds(300))
   }
 
-  @Test(arguments: [(UInt64(0), MemberStatus.dead), (1, .replaced)])
+  @Test(arguments: [
+    (incarnationLead: UInt64(0), status: MemberStatus.dead),
+    (incarnationLead: 1, status: .replaced),
+  ])
   func `a dead member is replaced only by a higher incarnation under its name`(
-    above: UInt64, status: MemberStatus
+    incarnationLead: UInt64, status: MemberStatus
   ) {
     var fixture = NodeFixture.settled(peers: 3)
     let dead = Peer(1)
+
     fixture.responding.removeAll { $0 == dead }
     let isDead = fixture.advance(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
     #expect(isDead)
+
     var successor = Peer(4)
     successor.name = dead.name
-    successor.incarnation = dead.incarnation + above
+    successor.incarnation = dead.incarnation + incarnationLead
     fixture.join([successor])
     #expect(fixture.member(dead)?.status == status)
   }

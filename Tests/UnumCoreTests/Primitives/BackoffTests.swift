@@ -7,8 +7,11 @@ import Testing
 struct BackoffTests {
   @Test func `waits double up to the limit, and start over after a reset`() {
     var backoff = Backoff(from: .seconds(5), to: .seconds(18))
-    #expect((0..<4).map { _ in backoff.nextDelay() } == [5, 10, 18, 18].map { Duration.seconds($0) })
+    let delays = (0..<4).map { _ in backoff.nextDelay() }
+    #expect(delays == [.seconds(5), .seconds(10), .seconds(18), .seconds(18)])
+
     backoff.reset()
-    #expect((0..<2).map { _ in backoff.nextDelay() } == [5, 10].map { Duration.seconds($0) })
+    let delaysAfterReset = (0..<2).map { _ in backoff.nextDelay() }
+    #expect(delaysAfterReset == [.seconds(5), .seconds(10)])
   }
 }

@@ -1,4 +1,4 @@
-// Shares of attention: a flood uses up its own share, however many senders it seems to have.
+// A rate limiter with a share for each source. A flood uses up only its own share.
 
 import Testing
 
@@ -6,39 +6,51 @@ import Testing
 
 struct FairShareLimiterTests {
   private static let key = SecretKey(low: 1, high: 2)
-  private func at(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
+  /// A flood sends one request in each tick.
+  private let ticksPerSecond = 3000
+
+  private func time(ofTick tick: Int) -> Instant { start + .microseconds(333 * tick) }
+
   private func machine(_ number: UInt32) -> FairShareLimiter.Source {
     FairShareLimiter.Source(machineAt: Address(ipv4: number, port: 7946))
   }
 
   @Test func `a single source may take everything: the burst, and then the rate`() {
-    var share = FairShareLimiter(perSecond: 100, key: Self.key, at: at(0))
-    var taken = 0
-    for millisecond in 0..<10_000 where share.take(for: machine(1), at: at(Int64(millisecond))) { taken += 1 }
-    #expect((1_040...1_100).contains(taken), "\(taken)")
+    var limiter = FairShareLimiter(perSecond: 100, key: Self.key, at: start)
+    let granted = (0..<10_000).count { millisecond in
+      limiter.take(for: machine(1), at: start + .milliseconds(millisecond))
+    }
+
+    #expect((1_040...1_100).contains(granted))
   }
 
   @Test(arguments: [1, 10, 40] as [UInt32])
-  func `a modest source gets its share, however much one, ten or forty others take`(floods: UInt32) {
-    var share = FairShareLimiter(perSecond: 100, key: Self.key, at: at(0))
-    var (asked, taken) = (0, 0)
-    for tick in 0..<30_000 {
-      let time = Instant(microseconds: Int64(tick) * 333)
-      _ = share.take(for: machine(1000 + UInt32(tick) % floods), at: time)
-      // The first of forty use up the reserve at once; after a second or two it is full again.
-      guard tick > 9000, tick % 3000 == 1500 else { continue }
-      asked += 1
-      if share.take(for: machine(7), at: time) { taken += 1 }
+  func `a source with one request a second is always served, although others flood`(flooderCount: UInt32) {
+    var limiter = FairShareLimiter(perSecond: 100, key: Self.key, at: start)
+    // Forty flooders drain the reserve at first. It needs a second or two to refill.
+    let warmUpTicks = 3 * ticksPerSecond
+
+    for tick in 0..<10 * ticksPerSecond {
+      let flooder = machine(1000 + UInt32(tick) % flooderCount)
+      _ = limiter.take(for: flooder, at: time(ofTick: tick))
+
+      let isMiddleOfSecond = tick % ticksPerSecond == ticksPerSecond / 2
+      if isMiddleOfSecond, tick > warmUpTicks {
+        let isGranted = limiter.take(for: machine(7), at: time(ofTick: tick))
+        #expect(isGranted, "at tick \(tick)")
+      }
     }
-    #expect(taken == asked)
   }
 
   @Test func `a flood from everywhere gets no more than the total rate`() {
-    var share = FairShareLimiter(perSecond: 100, key: Self.key, at: at(0))
-    let taken = (0..<30_000).count { tick in
-      share.take(for: machine(UInt32(tick) &* 2_654_435_761), at: Instant(microseconds: Int64(tick) * 333))
+    var limiter = FairShareLimiter(perSecond: 100, key: Self.key, at: start)
+    let granted = (0..<10 * ticksPerSecond).count { tick in
+      // Knuth's multiplicative hash scatters the sources over all addresses.
+      let source = machine(UInt32(tick) &* 2_654_435_761)
+      return limiter.take(for: source, at: time(ofTick: tick))
     }
-    #expect((1_090...1_100).contains(taken), "\(taken)")
+
+    #expect((1_090...1_100).contains(granted))
   }
 
   @Test func `all addresses of an IPv6 network are one source, and all ports of an address`() {
@@ -47,21 +59,24 @@ struct FairShareLimiterTests {
     #expect(FairShareLimiter.Source(machineAt: one) == FairShareLimiter.Source(machineAt: other))
     #expect(FairShareLimiter.Source(exactly: one) != FairShareLimiter.Source(exactly: other))
     #expect(FairShareLimiter.Source(exactly: one) != FairShareLimiter.Source(exactly: one.with(port: 3)))
+
     let next = Address(high: 0x2001_0DB8_0000_0002, low: 1, port: 1)
     #expect(FairShareLimiter.Source(machineAt: one) != FairShareLimiter.Source(machineAt: next))
     #expect(machine(1) != machine(2))
   }
 
-  @Test func `a source shares a slot with a flood for a minute at most, and under another key not at all`() {
-    /// Whether a flood of the first keeps the second out in this minute.
-    func isKeptOut(_ number: UInt32, inMinute minute: Int64, key: SecretKey) -> Bool {
-      var share = FairShareLimiter(perSecond: 100, key: key, at: at(minute * 60_000))
-      for _ in 0..<200 { _ = share.take(for: machine(1), at: at(minute * 60_000)) }
-      return !share.take(for: machine(number), at: at(minute * 60_000))
+  @Test func `a source shares a slot with a flood for a minute at most, and under another key not at all`() throws {
+    /// Whether a flood from machine 1 blocks the machine with this number.
+    func isBlocked(_ number: UInt32, inMinute minute: Int, key: SecretKey = Self.key) -> Bool {
+      let now = start + .seconds(60 * minute)
+      var limiter = FairShareLimiter(perSecond: 100, key: key, at: now)
+      for _ in 0..<200 { _ = limiter.take(for: machine(1), at: now) }
+      return !limiter.take(for: machine(number), at: now)
     }
-    let sharing = (2...20_000).first { isKeptOut($0, inMinute: 5, key: Self.key) }
-    #expect(sharing != nil)
-    #expect(sharing.map { isKeptOut($0, inMinute: 6, key: Self.key) } == false)
-    #expect(sharing.map { isKeptOut($0, inMinute: 5, key: SecretKey(low: 3, high: 4)) } == false)
+    let candidates: ClosedRange<UInt32> = 2...20_000
+    let victim = try #require(candidates.first { isBlocked($0, inMinute: 5) })
+
+    #expect(!isBlocked(victim, inMinute: 6))
+    #expect(!isBlocked(victim, inMinute: 5, key: SecretKey(low: 3, high: 4)))
   }
 }

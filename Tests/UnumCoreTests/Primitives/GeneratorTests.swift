@@ -12,7 +12,9 @@ struct GeneratorTests {
       6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423, 4_593_380_528_125_082_431,
       16_408_922_859_458_223_821,
     ]
-    #expect(expected.map { _ in generator.next() } == expected)
+    let numbers = (0..<expected.count).map { _ in generator.next() }
+
+    #expect(numbers == expected)
   }
 
   @Test func `numbers below a bound are below it, and each is as frequent as the others`() {
@@ -21,16 +23,18 @@ struct GeneratorTests {
       var counts = [Int](repeating: 0, count: bound)
       let draws = 2_000 * bound
       for _ in 0..<draws { counts[generator.below(bound)] += 1 }
-      // Five standard deviations of a share of 2,000: the seed is fixed, so this cannot fail by chance.
-      for count in counts { #expect(abs(count - 2_000) <= (bound == 1 ? 0 : 225)) }
+      // The tolerance is five standard deviations. The seed is fixed, so this cannot fail by chance.
+      for count in counts { #expect(abs(count - 2_000) <= 225) }
     }
   }
 
-  @Test func `a bound of zero or less gives 0, and does not trap`() {
+  @Test func `extreme bounds do not trap, and a bound of zero or less gives 0`() {
     var generator = Generator(seed: 1)
     #expect(generator.below(0) == 0)
     #expect(generator.below(-3) == 0)
-    #expect((0..<100).allSatisfy { _ in (0..<Int.max).contains(generator.below(.max)) })
+
+    let numbers = (0..<100).map { _ in generator.below(.max) }
+    #expect(numbers.allSatisfy { (0..<Int.max).contains($0) })
   }
 
   @Test func `a chance comes true as often as it says`() {
@@ -39,12 +43,17 @@ struct GeneratorTests {
       let hits = (0..<10_000).count { _ in generator.chance(share) }
       #expect(abs(Double(hits) - share * 10_000) < 250)
     }
-    #expect((0..<1_000).allSatisfy { _ in generator.chance(1) && !generator.chance(0) && generator.chance(1.5) })
+    for _ in 0..<1_000 {
+      #expect(generator.chance(1) == true)
+      #expect(generator.chance(0) == false)
+      #expect(generator.chance(1.5) == true)
+    }
   }
 
   @Test func `shuffling keeps every element and reaches every order`() {
     var generator = Generator(seed: 3)
     var seen: [[Int]: Int] = [:]
+
     for _ in 0..<6_000 {
       var list = [1, 2, 3]
       generator.shuffle(&list)
@@ -52,30 +61,41 @@ struct GeneratorTests {
     }
     #expect(seen.count == 6)
     #expect(seen.values.allSatisfy { (850...1_150).contains($0) })
+
     var empty: [Int] = []
     generator.shuffle(&empty)
     #expect(empty.isEmpty)
   }
 
-  @Test func `mixing moves about half of the bits for each bit of its input`() {
+  @Test func `flipping one bit of the input flips about half of the mixed bits`() {
+    let inputs = (0..<64).map { UInt64($0) * 77 }
     for bit in 0..<64 {
-      let moved = (0..<64).map { (Hash.mix(UInt64($0) * 77) ^ Hash.mix(UInt64($0) * 77 ^ (1 << bit))).nonzeroBitCount }
-      #expect((26...38).contains(moved.reduce(0, +) / moved.count))
+      var flippedBits = 0
+      for input in inputs {
+        let changedInput = input ^ (1 << bit)
+        let difference = Hash.mix(input) ^ Hash.mix(changedInput)
+        flippedBits += difference.nonzeroBitCount
+      }
+      let average = flippedBits / inputs.count
+      #expect((26...38).contains(average))
     }
   }
 
   @Test func `names of clusters hash to fixed and different numbers`() {
     let names = ["unum", "unun", "", "a", "b", "ab", "ba", "Unum"]
     let hashes = names.map { Hash.of($0) }
-    for (left, hash) in hashes.enumerated() { #expect(hashes.firstIndex(of: hash) == left) }
-    // A change here makes old and new nodes of one cluster ignore each other.
-    #expect(Hash.of("unum") == Hash.mix((0xCBF2_9CE4_8422_2325 as UInt64).hashed("unum")))
-  }
-}
 
-extension UInt64 {
+    #expect(Set(hashes).count == names.count)
+    // A change here makes old and new nodes of one cluster ignore each other.
+    #expect(Hash.of("unum") == Hash.mix(fnv1a("unum")))
+  }
+
   /// FNV-1a, from its definition.
-  fileprivate func hashed(_ text: String) -> UInt64 {
-    text.utf8.reduce(self) { ($0 ^ UInt64($1)) &* 1_099_511_628_211 }
+  private func fnv1a(_ text: String) -> UInt64 {
+    let offsetBasis: UInt64 = 0xCBF2_9CE4_8422_2325
+    let prime: UInt64 = 1_099_511_628_211
+    var hash = offsetBasis
+    for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* prime }
+    return hash
   }
 }

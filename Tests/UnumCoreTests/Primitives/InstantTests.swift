@@ -12,7 +12,7 @@ struct InstantTests {
     #expect(Duration.seconds(3600).microseconds == 3_600_000_000)
   }
 
-  @Test func `instants and durations add up, and nothing is later than the distant future`() {
+  @Test func `instants and durations add up, and even the distant future does not overflow`() {
     let start = Instant(microseconds: 5)
     #expect((start + .seconds(1)) - start == .seconds(1))
     #expect((start + .seconds(1)) - .seconds(1) == start)

@@ -1,26 +1,53 @@
+// When an overloaded node drops datagrams unread.
+
 import Testing
 import UnumCore
 
 struct LoadShedderTests {
-  /// What becomes of reads, each with its time and the age of its datagrams in milliseconds.
-  private static func dropped(_ reads: [(at: Int64, age: Int, count: Int)]) -> [Bool] {
-    var backlog = LoadShedder()
-    return reads.map {
-      backlog.isStale(count: $0.count, age: .milliseconds($0.age), at: Instant(microseconds: $0.at * 1000))
+  /// One read from the socket. Times are milliseconds.
+  private struct Read {
+    var at: Int
+    var age: Int
+    /// A read of less than a full batch of 16 has emptied the queue.
+    var count = 16
+    var isDropped: Bool
+  }
+
+  private func expectDecisions(_ reads: [Read], sourceLocation: SourceLocation = #_sourceLocation) {
+    var shedder = LoadShedder()
+    for read in reads {
+      let isStale = shedder.isStale(count: read.count, age: .milliseconds(read.age), at: start + .milliseconds(read.at))
+      #expect(isStale == read.isDropped, "\(read)", sourceLocation: sourceLocation)
     }
   }
 
-  @Test func `a node that catches up at once drops only what is more than a second old, and never the newest`() {
-    #expect(Self.dropped([(0, 1001, 16), (1, 1000, 16), (2, 5000, 15)]) == [true, false, false])
+  @Test func `a short burst loses only datagrams that are over a second old, and never its last read`() {
+    expectDecisions([
+      Read(at: 0, age: 1001, isDropped: true),
+      Read(at: 1, age: 1000, isDropped: false),
+      Read(at: 2, age: 5000, count: 15, isDropped: false),
+    ])
   }
 
-  @Test func `a node that stays behind drops what a probe cannot wait for`() {
-    #expect(
-      Self.dropped([(0, 300, 16), (200, 300, 16), (201, 300, 16), (202, 200, 16)]) == [false, false, true, false])
+  @Test func `a queue that stays long for 200 ms loses datagrams that are over 200 ms old`() {
+    expectDecisions([
+      Read(at: 0, age: 300, isDropped: false),
+      Read(at: 200, age: 300, isDropped: false),
+      Read(at: 201, age: 300, isDropped: true),
+      Read(at: 202, age: 200, isDropped: false),
+    ])
   }
 
-  @Test func `a node that has caught up is not behind, and neither is one that keeps up with a flood`() {
-    #expect(Self.dropped([(0, 300, 16), (100, 0, 3), (400, 300, 16)]) == [false, false, false])
-    #expect(Self.dropped([(0, 300, 16), (300, 99, 16), (400, 300, 16)]) == [false, false, false])
+  @Test func `a queue that was empty or short in between loses nothing`() {
+    expectDecisions([
+      Read(at: 0, age: 300, isDropped: false),
+      Read(at: 100, age: 0, count: 3, isDropped: false),
+      Read(at: 400, age: 300, isDropped: false),
+    ])
+    expectDecisions([
+      Read(at: 0, age: 300, isDropped: false),
+      Read(at: 300, age: 99, isDropped: false),
+      Read(at: 400, age: 300, isDropped: false),
+    ])
   }
 }

@@ -1,3 +1,5 @@
+// SipHash, the keyed hash behind cookies and nonces.
+
 import Testing
 
 @testable import UnumCore
@@ -6,7 +8,7 @@ struct SipHashTests {
   /// The key of the reference implementation's vectors: the bytes 0 to 15.
   private static let key = SecretKey(low: 0x0706_0504_0302_0100, high: 0x0F0E_0D0C_0B0A_0908)
 
-  /// Its results for messages of 0, 1, 2 … bytes that count up from 0, and the example in the paper's appendix A.
+  /// The reference hashes of the bytes 0, 1, 2 and so on, by length. The last is from the paper's appendix A.
   private static let vectors: [(length: Int, hash: UInt64)] = [
     (0, 0x726F_DB47_DD0E_0E31), (1, 0x74F8_39C5_93DC_67FD), (2, 0x0D6C_8009_D9A9_4F5A), (3, 0x8567_6696_D7FB_7E2D),
     (4, 0xCF27_94E0_2771_87B7), (5, 0x1876_5564_CD99_A68D), (6, 0xCBC9_466E_58FE_E3CE), (7, 0xAB02_00F5_8B01_D137),
@@ -15,7 +17,8 @@ struct SipHashTests {
 
   @Test func `the hashes are those of the reference vectors`() {
     for (length, hash) in Self.vectors {
-      #expect(SipHash.hash(of: (0..<length).map { UInt8($0) }[...], key: Self.key) == hash, "of \(length) bytes")
+      let message = (0..<length).map { UInt8($0) }
+      #expect(SipHash.hash(of: message[...], key: Self.key) == hash, "of \(length) bytes")
     }
   }
 
@@ -26,36 +29,54 @@ struct SipHashTests {
   @Test func `keys for different purposes differ from each other and from their parent`() {
     let keys = [Self.key] + (0..<100).map { Self.key.derived(for: $0) }
     let halves = keys.flatMap { [$0.low, $0.high] }
+
     #expect(Set(halves).count == halves.count)
   }
 
-  /// SplitMix64's output can be turned back into its state, from which all later outputs follow.
-  private static func state(after output: UInt64) -> UInt64 {
-    func unshift(_ value: UInt64, _ bits: UInt64) -> UInt64 {
-      var result = value
-      for _ in 0..<(64 / bits + 1) { result = value ^ (result >> bits) }
-      return result
-    }
-    func inverse(_ odd: UInt64) -> UInt64 { (0..<6).reduce(odd) { x, _ in x &* (2 &- odd &* x) } }
-    var z = unshift(output, 31)
-    z = unshift(z &* inverse(0x94D0_49BB_1331_11EB), 27)
-    return unshift(z &* inverse(0xBF58_476D_1CE4_E5B9), 30)
+  /// Inverts `x ^ (x >> shift)`. Each iteration recovers `shift` more bits.
+  private static func undoXorShift(_ value: UInt64, by shift: UInt64) -> UInt64 {
+    var result = value
+    for _ in 0...(64 / shift) { result = value ^ (result >> shift) }
+    return result
   }
 
-  @Test func `one output reveals the generator's state, so nonces do not come from it`() {
-    var generator = Generator(seed: 77)
-    var predicted = Generator(seed: Self.state(after: generator.next()))
-    #expect(predicted.next() == generator.next())
+  /// The multiplicative inverse modulo 2^64, by Newton's method. Each iteration doubles the number of correct bits.
+  private static func inverse(of odd: UInt64) -> UInt64 {
+    var result = odd
+    for _ in 0..<6 { result &*= 2 &- odd &* result }
+    return result
+  }
 
+  /// Recovers SplitMix64's state from one output, by undoing its steps in reverse order.
+  private static func state(after output: UInt64) -> UInt64 {
+    var state = undoXorShift(output, by: 31)
+    state &*= inverse(of: 0x94D0_49BB_1331_11EB)
+    state = undoXorShift(state, by: 27)
+    state &*= inverse(of: 0xBF58_476D_1CE4_E5B9)
+    return undoXorShift(state, by: 30)
+  }
+
+  @Test func `one output of the seeded generator predicts the next`() {
+    var generator = Generator(seed: 77)
+    let output = generator.next()
+    var predictor = Generator(seed: Self.state(after: output))
+
+    #expect(predictor.next() == generator.next())
+  }
+
+  @Test func `a nonce predicts no later nonce, because nonces do not come from the seeded generator`() {
     var fixture = NodeFixture { $0.notifyInterval = .seconds(1000) }
+
     fixture.join([Peer(1), Peer(2), Peer(3)])
-    let nonces = fixture.timeline(.seconds(20)).map(\.effect).sent(.ping).map(\.message.nonce)
+    let nonces = fixture.advance(by: .seconds(20)).sent(.ping).map(\.message.nonce)
     #expect(nonces.count > 40)
+
     for (index, nonce) in nonces.enumerated() {
-      var predicted = Generator(seed: Self.state(after: nonce))
-      // The draws between two nonces: choices of peers, orders, delays.
-      let guesses = (0..<200).map { _ in predicted.next() }
-      #expect(!nonces[(index + 1)...].contains { guesses.contains($0) })
+      var predictor = Generator(seed: Self.state(after: nonce))
+      // An attacker needs many guesses, because the node also draws peers, orders and delays between two nonces.
+      let guesses = Set((0..<200).map { _ in predictor.next() })
+      let laterNonces = nonces.dropFirst(index + 1)
+      #expect(guesses.isDisjoint(with: laterNonces))
     }
   }
 }

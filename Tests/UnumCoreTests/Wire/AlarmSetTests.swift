@@ -7,8 +7,10 @@ import Testing
 struct AlarmSetTests {
   private static let alarms = AlarmSet(kinds: [.noQuorum])
 
+  /// Pings the node from `peer`, and returns the node's ack.
   private func ack(to peer: Peer, _ fixture: inout NodeFixture) throws -> Sent {
-    try #require(fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 1).sent(.ack).first)
+    let effects = fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 1)
+    return try #require(effects.sent(.ack).first)
   }
 
   @Test func `each bit keeps its meaning, and an unknown one has a number`() {
@@ -17,17 +19,23 @@ struct AlarmSetTests {
       "cannot_force", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished",
       "disk_degraded", "watch_missing", "duplicate_voter", "initial_values_differ", "gossip_blocked", "alarm_31",
     ]
-    #expect(AlarmSet(rawValue: 0x8001_FFFF).names == names)
+    let bits0To16And31 = AlarmSet(rawValue: 0x8001_FFFF)
+    #expect(bits0To16And31.names == names)
+
     for kind in Alarm.Kind.allCases { #expect(AlarmSet(kinds: [kind]).names == [kind.name]) }
   }
 
-  @Test func `only acks have alarms, in four bytes, and in none while there is no alarm`() throws {
+  @Test func `only acks carry alarms, which take four bytes if there are any`() throws {
     var fixture = NodeFixture.preloaded(peers: 2)
-    #expect(fixture.handle(.alarmsChanged(Self.alarms)).isEmpty)
+
+    let effects = fixture.handle(.alarmsChanged(Self.alarms))
+    #expect(effects.isEmpty)
+
     let raised = try ack(to: Peer(1), &fixture)
     let others = fixture.advance(by: .seconds(1)).sent
     #expect(!others.isEmpty)
     #expect(others.allSatisfy { $0.message.alarms?.isEmpty == true })
+
     _ = fixture.handle(.alarmsChanged([]))
     let ended = try ack(to: Peer(1), &fixture)
     #expect(raised.message.alarms == Self.alarms)
@@ -42,6 +50,7 @@ struct AlarmSetTests {
     let before = try ack(to: unverifiedPeer, &fixture)
     _ = fixture.handle(.alarmsChanged(Self.alarms))
     let after = try ack(to: unverifiedPeer, &fixture)
+
     #expect(before.message.alarms?.isEmpty == true)
     #expect(after.message.alarms == nil)
     #expect(after.size == before.size)

@@ -9,11 +9,13 @@ struct EncryptionMemoryTests {
     let id: KeyID
 
     func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
+      // Any tag will do that differs between keys and between processes.
       let number = Hash.mix(id.number ^ Hash.mix(boot.high))
-      return ToyCipher(tag: (0..<EncryptedDatagram.tagSize).map { UInt8(truncatingIfNeeded: number >> (4 * $0)) })
+      return ToyCipher(tag: number.bigEndianBytes + number.bigEndianBytes)
     }
   }
 
+  /// Leaves the body readable, and appends a fixed tag of 16 bytes.
   private struct ToyCipher: ProcessKey {
     let tag: [UInt8]
 
@@ -28,73 +30,101 @@ struct EncryptionMemoryTests {
     }
   }
 
-  /// With other bits in each byte, as real ones have.
+  /// An ID whose bytes all differ, like those of a real key.
   private static func id(_ number: UInt64) -> KeyID { KeyID(0x1234_5678_9ABC_DEF0 ^ number) }
 
-  private static func ring(_ numbers: UInt64...) throws -> KeyRing<ToyKey> {
-    try #require(KeyRing(numbers.map { ToyKey(id: id($0)) }))
+  /// The first key encrypts, and all keys decrypt.
+  private static func ring(keys: [UInt64]) throws -> KeyRing<ToyKey> {
+    try #require(KeyRing(keys.map { ToyKey(id: id($0)) }))
   }
 
-  private static func makeEncryption(_ boot: UInt64, _ ring: KeyRing<ToyKey>) -> Encryption<ToyKey> {
-    Encryption(ring, cluster: NodeFixture.cluster, boot: BootID(high: boot, low: 0), senders: 4)
+  private static let maximumSenders = 4
+
+  private static func makeEncryption(boot: UInt64, keys: [UInt64] = [1]) throws -> Encryption<ToyKey> {
+    Encryption(
+      try ring(keys: keys), cluster: NodeFixture.cluster, boot: BootID(high: boot, low: 0), senders: maximumSenders)
   }
 
   private static func datagram(of encryption: inout Encryption<ToyKey>) throws -> [UInt8] {
-    let encrypted = encryption.encrypt(Wire.encode(Peer(1).message(.gossip), cluster: NodeFixture.cluster), salt: 0)
+    let plain = Wire.encode(Peer(1).message(.gossip), cluster: NodeFixture.cluster)
+    let encrypted = encryption.encrypt(plain, salt: 0)
     return try #require(encrypted)
   }
 
+  /// Decrypts a datagram. Returns why it was refused, or nil if it was accepted.
   private static func refusal(
-    of bytes: [UInt8], by encryption: inout Encryption<ToyKey>, isFromHere: Bool = false, after seconds: Int64 = 0
+    of bytes: [UInt8], by encryption: inout Encryption<ToyKey>, isFromHere: Bool = false, at time: Instant = start
   ) -> DropReason? {
     do throws(DecodeError) {
-      _ = try encryption.decrypt(bytes, isFromHere: isFromHere, at: Instant(microseconds: seconds * 1_000_000))
+      _ = try encryption.decrypt(bytes, isFromHere: isFromHere, at: time)
       return nil
     } catch { return error.reason }
   }
 
   @Test func `a node reads its own datagrams only if they never left its machine`() throws {
-    var node = Self.makeEncryption(1, try Self.ring(1))
+    var node = try Self.makeEncryption(boot: 1)
     let own = try Self.datagram(of: &node)
-    let (away, here) = (Self.refusal(of: own, by: &node), Self.refusal(of: own, by: &node, isFromHere: true))
-    #expect(away == .replayed)
-    #expect(here == nil)
+
+    let remoteRefusal = Self.refusal(of: own, by: &node)
+    let localRefusal = Self.refusal(of: own, by: &node, isFromHere: true)
+
+    #expect(remoteRefusal == .replayed)
+    #expect(localRefusal == nil)
   }
 
   @Test func `a node encrypts with its new key from the change on`() throws {
-    var sender = Self.makeEncryption(1, try Self.ring(1, 2))
-    var receiver = Self.makeEncryption(2, try Self.ring(1, 2))
-    sender.use(try Self.ring(2, 1))
-    let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
+    var sender = try Self.makeEncryption(boot: 1, keys: [1, 2])
+    var receiver = try Self.makeEncryption(boot: 2, keys: [1, 2])
+
+    sender.use(try Self.ring(keys: [2, 1]))
+    let datagram = try Self.datagram(of: &sender)
+    let refusal = Self.refusal(of: datagram, by: &receiver)
+
     #expect(refusal == nil)
     #expect(receiver.keysInUse.others.map(\.id) == [Self.id(2)])
   }
 
-  @Test func `once a process has responded, what it sent before is refused`() throws {
-    for hasAcknowledged in [false, true] {
-      var (sender, receiver) = (Self.makeEncryption(1, try Self.ring(1)), Self.makeEncryption(2, try Self.ring(1)))
-      let (first, second) = (try Self.datagram(of: &sender), try Self.datagram(of: &sender))
-      #expect(Self.refusal(of: second, by: &receiver) == nil)
-      if hasAcknowledged { receiver.markFresh(second, at: Instant(microseconds: 0)) }
-      #expect(Self.refusal(of: first, by: &receiver, after: 1) == (hasAcknowledged ? .replayed : nil))
-    }
+  @Test(
+    arguments: [
+      (isResponse: false, expected: nil),
+      (isResponse: true, expected: .replayed),
+    ] as [(Bool, DropReason?)])
+  func `once a process has responded, its earlier datagrams are refused`(isResponse: Bool, expected: DropReason?) throws
+  {
+    var sender = try Self.makeEncryption(boot: 1)
+    var receiver = try Self.makeEncryption(boot: 2)
+    let earlier = try Self.datagram(of: &sender)
+    let later = try Self.datagram(of: &sender)
+
+    let refusalOfLater = Self.refusal(of: later, by: &receiver)
+    if isResponse { receiver.markFresh(later, at: start) }
+    let refusalOfEarlier = Self.refusal(of: earlier, by: &receiver, at: start + .seconds(1))
+
+    #expect(refusalOfLater == nil)
+    #expect(refusalOfEarlier == expected)
   }
 
-  @Test func `only a response to a request proves its sender`() throws {
+  @Test func `only a response to a request proves that a datagram is fresh`() throws {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.responding = []
-    let ping = try #require(fixture.advance(by: .seconds(1)).sent(.ping, to: Peer(1).address).last)
-    #expect(!fixture.receive(from: Peer(1)).contains(.confirmFresh))
-    #expect(fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))
+    let pings = fixture.advance(by: .seconds(1)).sent(.ping, to: Peer(1).address)
+    let ping = try #require(pings.last)
+
+    var effects = fixture.receive(from: Peer(1))
+    #expect(!effects.contains(.confirmFresh))
+
+    effects = fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
+    #expect(effects.contains(.confirmFresh))
   }
 
   @Test func `a node remembers no more senders than it has room for`() throws {
-    var receiver = Self.makeEncryption(100, try Self.ring(1))
-    for boot in 1...20 as ClosedRange<UInt64> {
-      var sender = Self.makeEncryption(boot, try Self.ring(1))
-      let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
+    var receiver = try Self.makeEncryption(boot: 100)
+    for boot: UInt64 in 1...20 {
+      var sender = try Self.makeEncryption(boot: boot)
+      let datagram = try Self.datagram(of: &sender)
+      let refusal = Self.refusal(of: datagram, by: &receiver)
       #expect(refusal == nil)
-      #expect((1...4).contains(receiver.keysInUse.others.count))
+      #expect((1...Self.maximumSenders).contains(receiver.keysInUse.others.count))
     }
   }
 }

@@ -33,12 +33,18 @@ struct GoldenDatagramsTests {
 
   /// One message of each kind, by its name in the files.
   static let messages: [(name: String, message: Message)] = [
-    ("ping", message(.ping(target: v6))), ("ack", message(.ack, records)), ("misdirected", message(.misdirected)),
-    ("join", message(.join, paddedSize: 100)), ("ping_req", message(.pingRequest(target: v4, deadline: 250))),
-    ("indirect_ack", message(.indirectAck(target: v4, incarnation: 7))), ("nack", message(.nack)),
+    ("ping", message(.ping(target: v6))),
+    ("ack", message(.ack, records)),
+    ("misdirected", message(.misdirected)),
+    ("join", message(.join, paddedSize: 100)),
+    ("ping_req", message(.pingRequest(target: v4, deadline: 250))),
+    ("indirect_ack", message(.indirectAck(target: v4, incarnation: 7))),
+    ("nack", message(.nack)),
     ("gossip", message(.gossip, [records[0]])),
-    ("pull", message(.pull(after: v4, buckets: (0..<16).map { $0 }))), ("page", message(.page(more: true), records)),
-    ("notice", message(.notice(.taken))), ("direct_mail", message(.directMail)),
+    ("pull", message(.pull(after: v4, buckets: Array(0..<16)))),
+    ("page", message(.page(more: true), records)),
+    ("notice", message(.notice(.taken))),
+    ("direct_mail", message(.directMail)),
     ("consensus", message(.consensus(.tokenWanted))),
   ]
 
@@ -52,29 +58,39 @@ struct GoldenDatagramsTests {
     var dead = Record(address: v6, incarnation: 7, state: .dead, name: "d", httpPort: 1, accuser: v4)
     dead.hasEvidence = true
     let storing = changed(.ping(target: v4)) {
-      ($0.sender.durability, $0.sender.stored) = (.storing, .init(generation: 0x71, hash: 0x7273))
+      $0.sender.durability = .storing
+      $0.sender.stored = .init(generation: 0x71, hash: 0x7273)
     }
     let starting = changed(.gossip) {
-      ($0.sender.address, $0.sender.isAuthoritative, $0.sender.isBlockedBySeed, $0.sender.isLossy) = (
-        v6, false, true, true
-      )
+      $0.sender.address = v6
+      $0.sender.isAuthoritative = false
+      $0.sender.isBlockedBySeed = true
+      $0.sender.isLossy = true
+    }
+    let withTimer = changed(.gossip) {
+      $0.stamp = timed
+      $0.timeLeft = .milliseconds(61_500)
     }
     return [
-      ("timed", changed(.gossip) { ($0.stamp, $0.timeLeft) = (timed, .milliseconds(61_500)) }),
-      ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }), ("storing", storing),
-      ("stored", changed(.gossip) { $0.sender.durability = .stored }), ("held_back", starting),
+      ("timed", withTimer),
+      ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }),
+      ("storing", storing),
+      ("stored", changed(.gossip) { $0.sender.durability = .stored }),
+      ("held_back", starting),
       ("alarms", changed(.ack) { $0.alarms = AlarmSet(kinds: [.diskFailed, .cutOff, .keyChangeUnfinished]) }),
       ("alarms_withheld", changed(.ack) { $0.alarms = nil }),
       ("evidence", message(.gossip, [dead])),
-      ("first_pull", message(.pull(after: nil, buckets: (0..<128).map { $0 }))),
+      ("first_pull", message(.pull(after: nil, buckets: Array(0..<128)))),
     ]
   }()
 
   private static let timed = Stamp(generation: 0x11, value: -2, timer: .init(duration: .seconds(1800), then: -7))
 
   /// The voters' other messages, with each operation, and with a timer wherever one can be.
-  private static let voting: [(name: String, message: Message)] = {
-    let (ballot, earlier) = (Ballot(counter: 9, proposer: 2 << 56 | 5), Ballot(counter: 8, proposer: 1 << 56 | 6))
+  private static let consensusMessages: [(name: String, message: Message)] = {
+    // The top byte of a proposer is its seat.
+    let ballot = Ballot(counter: 9, proposer: 0x0200_0000_0000_0005)
+    let earlier = Ballot(counter: 8, proposer: 0x0100_0000_0000_0006)
     let seats = [
       Seat(holder: 0x1111, round: 30, batch: 41, before: Stamp(generation: 16, value: 160)),
       Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: timed),
@@ -92,7 +108,9 @@ struct GoldenDatagramsTests {
     response.pollSentAt = Instant(microseconds: 13)
     response.quorumDistance = .milliseconds(80)
     let all: [(String, ConsensusMessage)] = [
-      ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
+      ("prepare", .prepare(ballot)),
+      ("accept", .accept(ballot, state)),
+      ("commit", .commit(state)),
       ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
       ("submit", .submit(identity: 0x1111, Batch(id: 41, after: 29, operations: operations))),
       ("token", .token(token, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0))),
@@ -104,10 +122,10 @@ struct GoldenDatagramsTests {
       ("poll", .poll(nonce: 12, sentAt: response.pollSentAt)),
       ("poll_answer", .pollResponse(response)),
     ]
-    return all.map { ($0, message(.consensus($1))) }
+    return all.map { name, body in (name, message(.consensus(body))) }
   }()
 
-  static let all = messages + variants + voting
+  static let all = messages + variants + consensusMessages
   private static let cluster = Hash.of("unum")
   private static let folder = repositoryRoot + "/Tests/Golden"
   /// The release whose bytes this version writes. To write others, add a folder, and name it here.
@@ -115,17 +133,24 @@ struct GoldenDatagramsTests {
 
   /// The datagrams of a release, by name.
   private static func golden(_ release: String) throws -> [String: [UInt8]] {
-    let lines = try String(contentsOfFile: "\(folder)/\(release)/datagrams.txt", encoding: .utf8).split(separator: "\n")
-    return try Dictionary(
-      uniqueKeysWithValues: lines.map { $0.split(separator: " ") }.map { words in
-        let digits = Array(words[1])
-        let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
-        return (String(words[0]), try pairs.map { try #require(UInt8($0, radix: 16)) })
-      })
+    let text = try String(contentsOfFile: "\(folder)/\(release)/datagrams.txt", encoding: .utf8)
+    let entries = try text.split(separator: "\n").map { line in
+      let words = line.split(separator: " ")
+      return (String(words[0]), try bytes(fromHex: words[1]))
+    }
+    return Dictionary(uniqueKeysWithValues: entries)
+  }
+
+  private static func bytes(fromHex hex: Substring) throws -> [UInt8] {
+    let digits = Array(hex)
+    return try stride(from: 0, to: digits.count, by: 2).map { index in
+      let pair = String(digits[index...index + 1])
+      return try #require(UInt8(pair, radix: 16))
+    }
   }
 
   private static func hex(_ bytes: [UInt8]) -> String {
-    bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    bytes.map { String(format: "%02x", $0) }.joined()
   }
 
   @Test func `the datagrams of every release keep their meaning`() throws {
@@ -146,49 +171,65 @@ struct GoldenDatagramsTests {
     }
   }
 
-  /// The voters' messages have no list, so we ask the decoder which first bytes it knows.
   @Test func `every kind of message has a golden datagram`() {
     #expect(Self.messages.map(\.message.body.kind) == Message.Kind.allCases)
     #expect(Self.messages.map(\.name) == Message.Kind.allCases.map(\.name))
-    let known = (UInt8.min...UInt8.max).filter { number in
-      var decoder = WireDecoder([number], from: 0, to: 1)
-      let read = Result { () throws(DecodeError) in try decoder.consensusMessage() }
-      return read != .failure(DecodeError(.unsupported))
+  }
+
+  /// `ConsensusMessage` has no `allCases`, so the test asks the decoder which tags it knows.
+  @Test func `every message of the voters has a golden datagram`() {
+    let knownTags = (UInt8.min...UInt8.max).filter { tag in
+      var decoder = WireDecoder([tag], from: 0, to: 1)
+      let result = Result { () throws(DecodeError) in try decoder.consensusMessage() }
+      return result != .failure(DecodeError(.unsupported))
     }
-    let covered = Self.all.compactMap { _, message -> UInt8? in
+    let goldenTags = Self.all.compactMap { _, message -> UInt8? in
       guard case .consensus(let body) = message.body else { return nil }
       var encoder = WireEncoder()
       encoder.put(body)
       return encoder.bytes.first
     }
-    #expect(covered.sorted() == known)
+
+    #expect(goldenTags.sorted() == knownTags)
   }
 
   @Test func `the response to another version encodes to its golden bytes`() {
-    let response = Header(cluster: Hash.of("unum")).response(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
+    let versionAndFlags: [UInt8] = [3, 0]
+    let request = versionAndFlags + Self.cluster.bigEndianBytes + [1, 2, 3]
+    let response = Header(cluster: Self.cluster).response(to: request)
+
     #expect(Self.hex(response) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
   }
 
-  @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {
+  @Test func `a preview agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
       for (isAuthoritative, sender) in [(true, Self.v4), (false, Self.v6)] {
         var message = message
         message.sender.address = sender
         message.sender.isAuthoritative = isAuthoritative
         let bytes = Wire.encode(message, cluster: 1)
-        let peek = DatagramPreview(bytes)
-        #expect(peek?.kind == message.body.kind && peek?.isAuthoritative == isAuthoritative, "\(name)")
-        #expect(peek?.incarnation == message.sender.incarnation && peek?.sender == sender)
+        let preview = DatagramPreview(bytes)
+        #expect(preview?.kind == message.body.kind, "\(name)")
+        #expect(preview?.isAuthoritative == isAuthoritative, "\(name)")
+        #expect(preview?.incarnation == message.sender.incarnation)
+        #expect(preview?.sender == sender)
         #expect(DatagramPreview(Array(bytes.prefix(20))) == nil)
       }
     }
-    var unknown = [UInt8](repeating: 0, count: 84)
-    unknown[Wire.kindOffset] = 200
-    #expect(DatagramPreview(unknown)?.kind == nil)
-    #expect(DatagramPreview(unknown) != nil)
-    // One that ends with its sender's address.
-    var shortest = [UInt8](repeating: 32, count: Wire.addressOffset + 19)
-    shortest[Wire.addressOffset] = 6
+  }
+
+  @Test func `a datagram of an unknown kind has a preview without a kind`() throws {
+    var bytes = [UInt8](repeating: 0, count: Wire.addressOffset + Wire.ipv4AddressSize)
+    bytes[Wire.kindOffset] = 200
+    let preview = try #require(DatagramPreview(bytes))
+
+    #expect(preview.kind == nil)
+  }
+
+  @Test func `a preview has a sender only if the datagram holds the whole address`() {
+    var shortest = [UInt8](repeating: 32, count: Wire.addressOffset + Wire.ipv6AddressSize)
+    shortest[Wire.addressOffset] = Wire.ipv6Family
+
     #expect(DatagramPreview(shortest)?.sender != nil)
     #expect(DatagramPreview(Array(shortest.dropLast()))?.sender == nil)
   }

@@ -6,12 +6,13 @@ import Testing
 
 struct MessageTextTests {
   @Test(arguments: [
-    (Message.Body.ping(target: Peer(2).address), "for 10.0.0.2:7946"),
-    (.pingRequest(target: Peer(2).address, deadline: 9), "asks to ping 10.0.0.2:7946"),
-    (.indirectAck(target: Peer(2).address, incarnation: 9), "10.0.0.2:7946 answered"),
-    (.notice(.unreachable), "nobody answers at your address"),
-    (.notice(.taken), "another process answers at your address"),
-    (.page(more: true), "more follows"), (.page(more: false), "that is all"),
+    (body: Message.Body.ping(target: Peer(2).address), words: "for 10.0.0.2:7946"),
+    (body: .pingRequest(target: Peer(2).address, deadline: 9), words: "asks to ping 10.0.0.2:7946"),
+    (body: .indirectAck(target: Peer(2).address, incarnation: 9), words: "10.0.0.2:7946 answered"),
+    (body: .notice(.unreachable), words: "nobody answers at your address"),
+    (body: .notice(.taken), words: "another process answers at your address"),
+    (body: .page(more: true), words: "more follows"),
+    (body: .page(more: false), words: "that is all"),
   ])
   func `a trace says what a datagram is about`(body: Message.Body, words: String) {
     #expect(Peer(1).message(body).description == "10.0.0.1:7946 holds 42 of generation 0; " + words)

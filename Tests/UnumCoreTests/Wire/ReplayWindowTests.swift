@@ -5,60 +5,99 @@ import Testing
 @testable import UnumCore
 
 struct ReplayWindowTests {
+  /// For this long after a datagram is proven fresh, slightly earlier datagrams are still accepted.
+  private static let gracePeriod = Duration.milliseconds(20)
+  /// In the grace period, a datagram must be less than this many numbers before the fresh one.
+  private static let maximumReordering: UInt64 = 128
+
   /// The naive model: a set of every number that arrived.
   private struct Model {
-    var floor: UInt64 = 0
-    var isSoon = false
-    var highest: UInt64
-    var seen: Set<UInt64>
+    private(set) var highest: UInt64
+    private var seen: Set<UInt64>
+    private var freshNumber: UInt64 = 0
+    private var graceEnd = start
 
-    init(at number: UInt64) { (highest, seen) = (number, [number]) }
+    init(at number: UInt64) {
+      highest = number
+      seen = [number]
+    }
 
-    mutating func take(_ number: UInt64) -> Bool {
-      let isLate = isSoon && number + 128 > floor
-      let isOld = number <= floor && !isLate || number + ReplayWindow.size <= highest
-      guard !isOld, seen.insert(number).inserted else { return false }
+    mutating func markFresh(_ number: UInt64, at now: Instant) {
+      freshNumber = number
+      graceEnd = now + gracePeriod
+    }
+
+    mutating func recordIfNew(_ number: UInt64, at now: Instant) -> Bool {
+      if number <= freshNumber {
+        guard now < graceEnd, freshNumber - number < maximumReordering else { return false }
+      }
+      let isInWindow = number + ReplayWindow.size > highest
+      guard isInWindow, !seen.contains(number) else { return false }
+      seen.insert(number)
       highest = max(highest, number)
       return true
     }
   }
 
-  /// Steps of all sizes, back and forth, from several places in a block and near the end of the range.
+  /// A number near `highest` or far from it. Two of three are below it.
+  private func randomNumber(around highest: UInt64, using generator: inout Generator) -> UInt64 {
+    let spans = [3, 70, 1100, 5000]
+    let span = spans[generator.below(spans.count)]
+    let offset = generator.below(span) - span * 2 / 3
+    return UInt64(clamping: Int64(highest) + Int64(offset))
+  }
+
+  /// The first numbers include both sides of a boundary between the window's 64-bit blocks.
   @Test(arguments: [1, 63, 64, 1000, 1 << 40] as [UInt64])
   func `the window agrees with a set of all numbers`(first: UInt64) {
     var generator = Generator(seed: first)
     for _ in 0..<50 {
-      var (window, model) = (ReplayWindow(at: first), Model(at: first))
-      for step in 0..<2000 {
-        model.isSoon = (1001..<1100).contains(step)
-        let reach = [3, 70, 1100, 5000][generator.below(4)]
-        let number = UInt64(clamping: Int64(model.highest) + Int64(generator.below(reach) - reach * 2 / 3))
-        let (isTaken, isNew) = (window.recordIfNew(number, at: Self.time(step)), model.take(number))
-        #expect(isTaken == isNew, "step \(step), number \(number)")
-        guard step == 1000 else { continue }
-        window.markFresh(number, at: Self.time(step))
-        model.floor = number
+      var window = ReplayWindow(at: first)
+      var model = Model(at: first)
+      for step: Int64 in 0..<2000 {
+        let now = Instant(microseconds: 200 * step)
+        let number = randomNumber(around: model.highest, using: &generator)
+        let windowAccepts = window.recordIfNew(number, at: now)
+        let modelAccepts = model.recordIfNew(number, at: now)
+        #expect(windowAccepts == modelAccepts, "step \(step), number \(number)")
+
+        if step == 1000 {
+          window.markFresh(number, at: now)
+          model.markFresh(number, at: now)
+        }
       }
     }
   }
 
-  /// Each step takes 0.2 ms.
-  private static func time(_ step: Int) -> Instant { Instant(microseconds: Int64(200 * step)) }
-
-  /// Networks deliver a few datagrams out of order. A recorded one comes later, or was sent much earlier.
-  @Test func `a datagram from before a proven one is refused, unless it is only slightly late`() {
+  /// Networks deliver a few datagrams out of order. A replayed one comes later, or was sent much earlier.
+  @Test func `a datagram from before a fresh one is refused, unless it is only slightly late`() {
     var window = ReplayWindow(at: 500)
-    let proof = Self.time(100)
-    #expect([499, 0].map { window.recordIfNew($0, at: proof) } == [true, false])
-    window.markFresh(500, at: proof)
-    #expect(
-      [498, 499, 373, 372, 500].map { window.recordIfNew($0, at: Self.time(199)) } == [true, false, true, false, false])
-    #expect([497, 501, 501].map { window.recordIfNew($0, at: Self.time(200)) } == [false, true, false])
+    let proofTime = start + .milliseconds(20)
+    #expect(window.recordIfNew(499, at: proofTime) == true)
+    #expect(window.recordIfNew(0, at: proofTime) == false)
+
+    window.markFresh(500, at: proofTime)
+    let graceEnd = proofTime + Self.gracePeriod
+    let inGrace = graceEnd - .microseconds(200)
+    let tooEarly = 500 - Self.maximumReordering
+    #expect(window.recordIfNew(498, at: inGrace) == true)
+    #expect(window.recordIfNew(499, at: inGrace) == false, "a duplicate")
+    #expect(window.recordIfNew(tooEarly + 1, at: inGrace) == true)
+    #expect(window.recordIfNew(tooEarly, at: inGrace) == false)
+    #expect(window.recordIfNew(500, at: inGrace) == false, "a duplicate")
+
+    #expect(window.recordIfNew(497, at: graceEnd) == false)
+    #expect(window.recordIfNew(501, at: graceEnd) == true)
+    #expect(window.recordIfNew(501, at: graceEnd) == false, "a duplicate")
   }
 
-  @Test func `a late datagram may be a thousand behind`() {
+  @Test func `a late datagram is accepted as long as it is within the window`() {
     var window = ReplayWindow(at: 1)
-    let oldest = 3001 - ReplayWindow.size
-    #expect([3000, oldest, oldest - 1].map { window.recordIfNew($0, at: Self.time(0)) } == [true, true, false])
+    let highest: UInt64 = 3000
+    let oldest = highest - ReplayWindow.size + 1
+
+    #expect(window.recordIfNew(highest, at: start) == true)
+    #expect(window.recordIfNew(oldest, at: start) == true)
+    #expect(window.recordIfNew(oldest - 1, at: start) == false)
   }
 }

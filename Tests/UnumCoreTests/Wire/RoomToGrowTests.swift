@@ -1,5 +1,5 @@
-// What a later version may add to a datagram, and what this version makes of it: it ignores what is not marked as
-// critical, and reads the rest as if the addition were not there.
+// Forward compatibility: what a later version may add to a datagram. This version ignores an addition unless it is
+// marked as critical. The header of `Wire.swift` describes the layout.
 
 import Testing
 
@@ -7,182 +7,245 @@ import Testing
 
 struct RoomToGrowTests {
   private static let cluster = Hash.of("unum")
-  private static let v4 = Address(ipv4: 0x0A00_0001, port: 7946)
+  private static let unsupported = Result<Message, DecodeError>.failure(DecodeError(.unsupported))
+  private static let malformed = Result<Message, DecodeError>.failure(DecodeError(.malformed))
+  /// The two highest bits of each byte of flags.
+  private static let criticalBits = 6...7
 
-  /// A datagram of each kind, with records, and the same from nodes whose stamp is on its way to their disk.
-  private static let messages = GoldenDatagramsTests.messages.flatMap { _, message in
-    var message = message
-    message.rumours = GoldenDatagramsTests.records
-    message.paddedSize = 0
-    var (storing, telling) = (message, message)
-    storing.sender.durability = .storing
-    telling.sender.durability = .storing
-    telling.sender.stored = .init(generation: 5, hash: 7)
-    return [message, storing, telling]
+  /// Positions in a datagram from an IPv4 sender, without a timer.
+  private enum Offset {
+    static let headerFlags = 1
+    /// Two bytes. The first one also holds flags.
+    static let bodySize = 84
+    static let body = 86
   }
 
-  // In datagrams of `v4`: where the number of bytes for the kind is, which stand behind it.
-  private static let bodySize = 84
-  private static let body = 86
+  /// A message of each kind with records, in three variants of its sender's durability.
+  private static let messages = GoldenDatagramsTests.messages.flatMap { _, message in
+    var inMemory = message
+    inMemory.rumours = GoldenDatagramsTests.records
+    inMemory.paddedSize = 0
+    var storing = inMemory
+    storing.sender.durability = .storing
+    var withStoredStamp = storing
+    withStoredStamp.sender.stored = .init(generation: 5, hash: 7)
+    return [inMemory, storing, withStoredStamp]
+  }
 
-  /// What is read from the datagram of a message after a change, with the checksum made good.
-  private static func read(
-    _ message: Message, _ change: (inout [UInt8]) -> Void
-  ) -> Result<Message, DecodeError> {
+  /// Encodes a message, changes its bytes, and corrects the checksum.
+  private static func encode(_ message: Message, changing change: (inout [UInt8]) -> Void) -> [UInt8] {
     var bytes = Array(Wire.encode(message, cluster: cluster).dropLast(Wire.checksumSize))
     change(&bytes)
-    bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
+    return bytes + Checksum.crc32c(bytes[...]).bigEndianBytes
+  }
+
+  /// Decodes a message after a change of its bytes.
+  private static func decode(_ message: Message, changing change: (inout [UInt8]) -> Void) -> Result<
+    Message, DecodeError
+  > {
+    let bytes = encode(message, changing: change)
     return Result { () throws(DecodeError) in try Wire.decode(bytes, cluster: cluster) }
   }
 
-  /// Where each record begins, with the byte that says its size.
-  private static func records(in message: Message) -> [Int] {
-    var position = Wire.size(of: message) - Wire.checksumSize
-    return message.rumours.map { record in
-      defer { position += Wire.size(of: record) }
-      return position
+  /// The offset of a record's first byte, which holds the length of the rest.
+  private static func offset(ofRecord index: Int, in message: Message) -> Int {
+    var offset = Wire.size(of: message) - Wire.checksumSize
+    for record in message.rumours.prefix(index) { offset += Wire.size(of: record) }
+    return offset
+  }
+
+  /// Sets single bits in the byte at `offset`. Expects that the unused ones are ignored, and the critical ones refused.
+  private static func expectFlagRules(at offset: Int, unusedBits: [Int], in message: Message) {
+    for bit in unusedBits {
+      let result = decode(message) { $0[offset] |= 1 << bit }
+      #expect(result == .success(message), "bit \(bit) at \(offset)")
+    }
+    for bit in criticalBits {
+      let result = decode(message) { $0[offset] |= 1 << bit }
+      #expect(result == unsupported, "bit \(bit) at \(offset)")
     }
   }
 
-  @Test(arguments: [Wire.flagsOffset, 1])
-  func `unknown flags are ignored, and critical ones refused`(offset: Int) {
-    let known: UInt8 = offset == 1 ? 1 : 63
-    for message in Self.messages {
-      for bit in (0..<8).map({ UInt8(1) << $0 }) where bit & known == 0 {
-        let read = Self.read(message) { $0[offset] |= bit }
-        #expect(read == (bit < 64 ? .success(message) : .failure(DecodeError(.unsupported))), "\(bit)")
-      }
+  @Test(arguments: [
+    (offset: Offset.headerFlags, unusedBits: [1, 2, 3, 4, 5]),
+    (offset: Wire.flagsOffset, unusedBits: []),
+    (offset: Offset.bodySize, unusedBits: [5]),
+  ])
+  func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
+    for message in Self.messages { Self.expectFlagRules(at: offset, unusedBits: unusedBits, in: message) }
+  }
+
+  @Test(arguments: [
+    (kind: Message.Kind.pull, unusedBits: [4, 5]),
+    (kind: .page, unusedBits: [1, 2, 3, 4, 5]),
+  ])
+  func `unknown flags in a body are ignored, and critical ones refused`(kind: Message.Kind, unusedBits: [Int]) {
+    for message in Self.messages where message.body.kind == kind {
+      Self.expectFlagRules(at: Offset.body, unusedBits: unusedBits, in: message)
     }
   }
 
   @Test func `an unknown kind is read as gossip, and a critical one is refused`() {
+    let firstCriticalKind: UInt8 = 128
+    let unknownKinds = (UInt8.min...UInt8.max).filter { Message.Kind(rawValue: $0) == nil }
     for message in Self.messages {
-      for kind in UInt8.min...UInt8.max where Message.Kind(rawValue: kind) == nil {
-        var news = message
-        news.body = .gossip
-        // Nobody knows where it stands there.
-        news.sender.stored = nil
-        let read = Self.read(message) { $0[Wire.kindOffset] = kind }
-        #expect(read == (kind < 128 ? .success(news) : .failure(DecodeError(.unsupported))), "\(kind)")
+      var gossip = message
+      gossip.body = .gossip
+      // The stored stamp follows the body, so it cannot be found if the body is unknown.
+      gossip.sender.stored = nil
+
+      for kind in unknownKinds {
+        let expected = kind < firstCriticalKind ? .success(gossip) : Self.unsupported
+        let result = Self.decode(message) { $0[Wire.kindOffset] = kind }
+        #expect(result == expected, "\(kind)")
       }
     }
   }
 
-  /// Every message that has a golden datagram, with each combination of the optional fields that follow a body.
-  private static let withOptionalFields = GoldenDatagramsTests.all.flatMap { _, message in
-    [nil, Message.StoredStamp(generation: 5, hash: 7)].flatMap { stored in
-      [nil, 0, 7].map { (challenge: UInt64?) in
-        var message = message
-        (message.sender.durability, message.sender.stored) = (.storing, stored)
-        (message.challenge, message.paddedSize) = (challenge, 0)
-        return message
+  /// The message with each combination of the optional fields that follow a body.
+  private static func withOptionalFields(_ message: Message) -> [Message] {
+    var variant = message
+    variant.sender.durability = .storing
+    variant.paddedSize = 0
+    var variants: [Message] = []
+    for stored in [nil, Message.StoredStamp(generation: 5, hash: 7)] {
+      for challenge: UInt64? in [nil, 0, 7] {
+        variant.sender.stored = stored
+        variant.challenge = challenge
+        variants.append(variant)
       }
     }
+    return variants
+  }
+
+  /// Appends `extra` to the body of an encoded message, and updates the body's size.
+  private static func extendBody(of message: Message, in bytes: inout [UInt8], by extra: [UInt8]) {
+    var sizeOffset = Wire.addressOffset + Wire.size(of: message.sender.address)
+    if message.stamp.timer != nil { sizeOffset += Wire.timerSize + Wire.durationSize }
+    let bodyStart = sizeOffset + Wire.bodyLengthSize
+    var sizeAndFlags = UInt16(bigEndianBytes: bytes[sizeOffset..<bodyStart])
+    let bodyEnd = bodyStart + Int(sizeAndFlags & Wire.bodySizeMask)
+
+    bytes.insert(contentsOf: extra, at: bodyEnd)
+    sizeAndFlags += UInt16(extra.count)
+    bytes.replaceSubrange(sizeOffset..<bodyStart, with: sizeAndFlags.bigEndianBytes)
   }
 
   @Test(arguments: [0, 0xAB] as [UInt8])
   func `any number of extra bytes in a body is ignored`(filler: UInt8) {
+    let messages = GoldenDatagramsTests.all.map(\.message).flatMap(Self.withOptionalFields)
     // No version adds bytes to the body of an ack that withholds its alarms.
-    for message in Self.withOptionalFields where message.alarms != nil {
-      let timer = message.stamp.timer == nil ? 0 : Wire.timerSize + 4
-      let start = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
+    for message in messages where message.alarms != nil {
       let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
-      let misread = (1...room).filter { more in
-        let read = Self.read(message) { bytes in
-          let word = UInt16(bytes[start]) << 8 | UInt16(bytes[start + 1])
-          bytes.insert(contentsOf: Array(repeating: filler, count: more), at: start + 2 + Int(word & Wire.bodySizeMask))
-          bytes.replaceSubrange(start..<start + 2, with: (word + UInt16(more)).bigEndianBytes)
-        }
-        return read != .success(message)
+      let misreadCounts = (1...room).filter { count in
+        let extra = Array(repeating: filler, count: count)
+        let result = Self.decode(message) { Self.extendBody(of: message, in: &$0, by: extra) }
+        return result != .success(message)
       }
-      #expect(misread == [], "\(message)")
-    }
-  }
-
-  @Test func `flags beside the size of a body are ignored, and critical ones refused`() {
-    for message in Self.messages {
-      for bit in [32, 64, 128] as [UInt8] {
-        let read = Self.read(message) { $0[Self.bodySize] |= bit }
-        #expect(read == (bit < 64 ? .success(message) : .failure(DecodeError(.unsupported))), "\(bit)")
-      }
+      #expect(misreadCounts == [], "\(message)")
     }
   }
 
   @Test func `a field that is announced and missing makes a datagram malformed`() throws {
     let ack = try #require(Self.messages.first { $0.body == .ack })
-    #expect(Self.read(ack) { $0[Self.bodySize] |= 8 } == .failure(DecodeError(.malformed)))
-    let halfOfAlarms = Self.read(ack) { $0.replaceSubrange(Self.bodySize..<Self.body, with: [16, 2, 0, 1]) }
-    #expect(halfOfAlarms == .failure(DecodeError(.malformed)))
-    #expect(Self.read(ack) { $0[Wire.flagsOffset] |= 24 } == .failure(DecodeError(.malformed)))
-  }
+    let challengeFlag: UInt8 = 0b0000_1000
+    let alarmsFlag: UInt8 = 0b0001_0000
+    let storedStampFlags: UInt8 = 0b0001_1000
 
-  @Test func `flags of a kind are ignored, and critical ones refused`() {
-    for (message, known) in zip(Self.messages, Self.messages.map { $0.body.kind == .pull ? UInt8(15) : 1 })
-    where [.pull, .page].contains(message.body.kind) {
-      for bit in (0..<8).map({ UInt8(1) << $0 }) where bit & known == 0 {
-        let read = Self.read(message) { $0[Self.body] |= bit }
-        #expect(read == (bit < 64 ? .success(message) : .failure(DecodeError(.unsupported))), "\(bit)")
-      }
+    let withoutChallenge = Self.decode(ack) { $0[Offset.bodySize] |= challengeFlag }
+    let withoutStoredStamp = Self.decode(ack) { $0[Wire.flagsOffset] |= storedStampFlags }
+    let withHalfOfAlarms = Self.decode(ack) { bytes in
+      let half: [UInt8] = [0, 1]
+      bytes[Offset.bodySize] = alarmsFlag
+      bytes[Offset.bodySize + 1] = UInt8(half.count)
+      bytes.insert(contentsOf: half, at: Offset.body)
     }
+
+    #expect(withoutChallenge == Self.malformed)
+    #expect(withoutStoredStamp == Self.malformed)
+    #expect(withHalfOfAlarms == Self.malformed)
   }
 
   @Test func `a notice with an unknown reason is read as gossip`() throws {
-    var message = try #require(Self.messages.first { $0.body.kind == .notice })
-    let read = Self.read(message) { $0[Self.body] = 3 }
-    message.body = .gossip
-    #expect(read == .success(message))
+    let notice = try #require(Self.messages.first { $0.body.kind == .notice })
+    var gossip = notice
+    gossip.body = .gossip
+    let unknownReason: UInt8 = 3
+
+    let result = Self.decode(notice) { $0[Offset.body] = unknownReason }
+
+    #expect(result == .success(gossip))
   }
 
   @Test func `any number of extra bytes in a record is ignored`() {
     for message in Self.messages {
-      for (index, start) in Self.records(in: message).enumerated() {
-        let size = Wire.size(of: message.rumours[index]) - 1
-        let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
-        let misread = (1...min(255 - size, room)).filter { more in
-          let read = Self.read(message) { bytes in
-            bytes.insert(contentsOf: Array(repeating: 0xAB, count: more), at: start + 1 + size)
-            bytes[start] = UInt8(size + more)
+      let roomInDatagram = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
+      for (index, record) in message.rumours.enumerated() {
+        let lengthOffset = Self.offset(ofRecord: index, in: message)
+        let recordEnd = lengthOffset + Wire.size(of: record)
+        let length = Wire.size(of: record) - Wire.recordLengthSize
+        let room = min(Int(UInt8.max) - length, roomInDatagram)
+
+        let misreadCounts = (1...room).filter { count in
+          let result = Self.decode(message) { bytes in
+            bytes.insert(contentsOf: Array(repeating: 0xAB, count: count), at: recordEnd)
+            bytes[lengthOffset] = UInt8(length + count)
           }
-          return read != .success(message)
+          return result != .success(message)
         }
-        #expect(misread == [], "record \(index)")
+        #expect(misreadCounts == [], "record \(index)")
       }
     }
   }
 
   @Test func `a record that we cannot understand is skipped, and the others are read`() throws {
     let message = try #require(Self.messages.first { $0.body.kind == .ack })
-    var without = message
-    without.rumours.removeFirst()
-    let start = Self.records(in: message)[0]
-    let changes: [(inout [UInt8]) -> Void] = [
-      { $0[start + 1] = 9 }, { $0[start + 16] |= 0x40 }, { $0[start + 16] |= 0x80 },
-      { bytes in
-        bytes.removeSubrange(start + 1...start + Int(bytes[start]))
-        bytes[start] = 0
-      },
-    ]
-    for change in changes { #expect(Self.read(message, change) == .success(without)) }
-    for bit in 4...5 { #expect(Self.read(message) { $0[start + 16] |= 1 << bit } == .success(message)) }
+    var withoutFirstRecord = message
+    withoutFirstRecord.rumours.removeFirst()
+    let lengthOffset = Self.offset(ofRecord: 0, in: message)
+    let addressOffset = lengthOffset + Wire.recordLengthSize
+    let stateOffset = addressOffset + Wire.ipv4AddressSize + Wire.incarnationSize
+
+    let withUnknownFamily = Self.decode(message) { $0[addressOffset] = 9 }
+    #expect(withUnknownFamily == .success(withoutFirstRecord))
+
+    let withEmptyRecord = Self.decode(message) { bytes in
+      bytes.removeSubrange(addressOffset..<Self.offset(ofRecord: 1, in: message))
+      bytes[lengthOffset] = 0
+    }
+    #expect(withEmptyRecord == .success(withoutFirstRecord))
+
+    for bit in Self.criticalBits {
+      let result = Self.decode(message) { $0[stateOffset] |= 1 << bit }
+      #expect(result == .success(withoutFirstRecord))
+    }
+    for unusedBit in 4...5 {
+      let result = Self.decode(message) { $0[stateOffset] |= 1 << unusedBit }
+      #expect(result == .success(message))
+    }
   }
 
-  @Test func `bytes after the records are ignored, whatever they are`() {
+  @Test func `bytes after the records are read as padding, whatever they are`() {
     for message in Self.messages {
-      for more in 1...64 {
-        let read = Self.read(message) { $0 += Array(repeating: 0xCD, count: more) }
-        var expected = message
-        expected.paddedSize = Wire.size(of: message) + message.rumours.reduce(0) { $0 + Wire.size(of: $1) } + more
-        #expect(read == .success(expected), "\(message.body.kind)")
+      let size = Wire.encode(message, cluster: Self.cluster).count
+      for count in 1...64 {
+        var padded = message
+        padded.paddedSize = size + count
+        let result = Self.decode(message) { $0 += Array(repeating: 0xCD, count: count) }
+        #expect(result == .success(padded), "\(message.body.kind)")
       }
     }
   }
 
   @Test func `a datagram states the highest version that its sender understands`() {
     for message in Self.messages {
-      #expect(Wire.encode(message, cluster: Self.cluster)[Wire.highestVersionOffset] == Wire.version)
+      let bytes = Wire.encode(message, cluster: Self.cluster)
+      #expect(bytes[Wire.highestVersionOffset] == Wire.version)
+
       var later = message
       later.sender.highestVersion = 9
-      #expect(Self.read(message) { $0[Wire.highestVersionOffset] = 9 } == .success(later))
+      let result = Self.decode(message) { $0[Wire.highestVersionOffset] = 9 }
+      #expect(result == .success(later))
     }
   }
 
@@ -193,17 +256,15 @@ struct RoomToGrowTests {
     var peer = Peer(1)
     peer.stamp = Stamp(generation: 9, value: 99)
     let message = peer.message(.ping(target: Peer(0).address), nonce: 77, rumours: [Peer(2).record()])
-    var bytes = Array(Wire.encode(message, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
-    bytes[Wire.kindOffset] = 100
-    bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
-    let effects = fixture.handle(.received(bytes, from: Peer(1).address))
+    let ofUnknownKind = Self.encode(message) { $0[Wire.kindOffset] = 100 }
+
+    let effects = fixture.handle(.received(ofUnknownKind, from: Peer(1).address))
     #expect(fixture.node.stamp == Stamp(generation: 9, value: 99))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 1)
     #expect(DropReason.allCases.allSatisfy { fixture.node.outbox.counters.dropCount($0) == 0 })
-    // Marked as critical it brings nothing.
-    bytes[Wire.kindOffset] = 200
-    bytes.replaceSubrange(bytes.count - 4..<bytes.count, with: Checksum.crc32c(bytes.dropLast(4)).bigEndianBytes)
-    _ = fixture.handle(.received(bytes, from: Peer(1).address))
+
+    let ofCriticalKind = Self.encode(message) { $0[Wire.kindOffset] = 200 }
+    _ = fixture.handle(.received(ofCriticalKind, from: Peer(1).address))
     #expect(fixture.node.outbox.counters.dropCount(.unsupported) == 1)
   }
 }

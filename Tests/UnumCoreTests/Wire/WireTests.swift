@@ -1,4 +1,4 @@
-// The format of datagrams: what goes out comes in the same, and the decoder refuses everything else by name.
+// The format of datagrams: every message round-trips, and the decoder refuses anything else with the right reason.
 //
 // The checksum catches damage to a real datagram, but an attacker computes the right one. So each refusal of a field is
 // tested on a datagram whose checksum was corrected.
@@ -13,18 +13,43 @@ struct WireTests {
   private static let v6 = Address(high: 0xFD00_0000_0000_0000, low: 0x1234, port: 65_535)
   private static let longName = String(repeating: "é", count: 32)
 
+  /// Positions in a datagram from an IPv4 sender, without a timer. The header of `Wire.swift` describes them.
+  private enum Offset {
+    static let version = 0
+    static let flags = 1
+    static let cluster = 2
+    static let incarnation = 13
+    static let generation = 21
+    static let addressFamily = 77
+    static let ipAddress = 78
+    static let port = 82
+    static let bodySizeHighByte = 84
+    static let bodySizeLowByte = 85
+    static let body = 86
+  }
+
+  /// Positions in an ack with one IPv4 record that has no accuser.
+  private enum RecordOffset {
+    static let count = 86
+    static let length = 87
+    static let incarnation = 95
+    static let state = 103
+    static let nameLength = 106
+    static let name = 107
+  }
+
+  /// Each combination of address, state and accuser, with the smallest and the largest values in the other fields.
   static let records: [Record] = {
     var records: [Record] = []
     for address in [v4, v6] {
       for state in Record.State.allCases {
         for accuser in [nil, v4, v6] {
-          for (name, incarnation) in [("", UInt64(1)), (longName, Wire.maximumIncarnation)] {
-            records.append(
-              Record(
-                address: address, incarnation: incarnation, state: state, name: name,
-                httpPort: incarnation == 1 ? 0 : 65_535,
-                version: incarnation == 1 ? .unknown : SoftwareVersion(255, 254, 253), accuser: accuser))
-          }
+          let smallest = Record(
+            address: address, incarnation: 1, state: state, name: "", httpPort: 0, version: .unknown, accuser: accuser)
+          let largest = Record(
+            address: address, incarnation: Wire.maximumIncarnation, state: state, name: longName, httpPort: 65_535,
+            version: SoftwareVersion(255, 254, 253), accuser: accuser)
+          records += [smallest, largest]
         }
       }
     }
@@ -44,30 +69,43 @@ struct WireTests {
     .notice(.unreachable), .notice(.taken), .consensus(.prepare(Ballot(counter: .max, proposer: .max))),
   ]
 
-  /// One message with each body, with the boundary values of the header in turn.
-  static let messages: [Message] = bodies.flatMap { body -> [Message] in
-    [(v4, UInt64(0), Int64.min, UInt64(1)), (v6, 1 << 53, .max, 1 << 62)].flatMap {
-      address, generation, value, number in
-      // A record of the greatest length does not fit beside the longest pull.
-      [[], Array(records.prefix(1)), body.kind == .pull ? [] : Array(records.suffix(1))].map { rumours in
-        var message = Message(
-          sender: .init(
-            address: address, incarnation: number, isAuthoritative: generation == 0, wantsIntroduction: number != 1,
-            isBlockedBySeed: number == 1),
-          stamp: Stamp(generation: generation, value: value), digest: number &- 1, nonce: .max &* generation,
-          body: body,
-          rumours: rumours)
-        message.sender.isLossy = number == 1
-        return message
-      }
-    }
+  private static func withLowestValues(_ body: Message.Body, rumours: [Record]) -> Message {
+    var sender = Message.Sender(
+      address: v4, incarnation: 1, isAuthoritative: true, wantsIntroduction: false, isBlockedBySeed: true)
+    sender.isLossy = true
+    let stamp = Stamp(generation: 0, value: .min)
+    return Message(sender: sender, stamp: stamp, digest: 0, nonce: 0, body: body, rumours: rumours)
   }
 
-  private static let small = Message(
-    sender: .init(address: v4, incarnation: 77), stamp: Stamp(generation: 3, value: -4), digest: 5, nonce: 6,
-    body: .ping(target: v6), rumours: [records[9]])
+  /// Each of its flags is the opposite of that in `withLowestValues`.
+  private static func withHighestValues(_ body: Message.Body, rumours: [Record]) -> Message {
+    let sender = Message.Sender(
+      address: v6, incarnation: 1 << 62, isAuthoritative: false, wantsIntroduction: true, isBlockedBySeed: false)
+    let stamp = Stamp(generation: 1 << 53, value: .max)
+    return Message(
+      sender: sender, stamp: stamp, digest: 0x3FFF_FFFF_FFFF_FFFF, nonce: 0xFFE0_0000_0000_0000, body: body,
+      rumours: rumours)
+  }
 
-  /// The reason of the refusal, or nil when it was accepted.
+  /// Each body with the boundary values of the other fields, and with no record, the shortest, and the longest.
+  static let messages: [Message] = bodies.flatMap { body -> [Message] in
+    let shortestRecord = records[0]
+    let longestRecord = records[records.count - 1]
+    var rumourLists = [[], [shortestRecord]]
+    // The longest record does not fit beside the longest pull.
+    if body.kind != .pull { rumourLists.append([longestRecord]) }
+    return rumourLists.flatMap { [withLowestValues(body, rumours: $0), withHighestValues(body, rumours: $0)] }
+  }
+
+  private static let accusation = Record(
+    address: v4, incarnation: Wire.maximumIncarnation, state: .suspect, name: longName, httpPort: 65_535,
+    version: SoftwareVersion(255, 254, 253), accuser: v4)
+
+  private static let sample = Message(
+    sender: .init(address: v4, incarnation: 77), stamp: Stamp(generation: 3, value: -4), digest: 5, nonce: 6,
+    body: .ping(target: v6), rumours: [accusation])
+
+  /// Why the decoder refuses these bytes, or nil if it accepts them.
   static func dropReason(_ bytes: [UInt8]) -> DropReason? {
     do {
       _ = try Wire.decode(bytes, cluster: cluster)
@@ -79,32 +117,26 @@ struct WireTests {
 
   /// The same bytes with the correct checksum.
   private static func withChecksum(_ bytes: [UInt8]) -> [UInt8] {
-    let body = bytes.dropLast(4)
-    let checksum = Checksum.crc32c(body)
-    return body + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
+    let contents = bytes.dropLast(Wire.checksumSize)
+    return contents + Checksum.crc32c(contents).bigEndianBytes
   }
 
-  /// The datagram of a message, changed, with the correct checksum.
-  private static func forged(_ message: Message = small, _ change: (inout [UInt8]) -> Void) -> [UInt8] {
+  /// The drop reason of a message after some of its bytes are overwritten, and its checksum is corrected.
+  private static func dropReason(of message: Message = sample, writing patch: [UInt8], at offset: Int) -> DropReason? {
     var bytes = Wire.encode(message, cluster: cluster)
-    change(&bytes)
-    return withChecksum(bytes)
-  }
-
-  /// Expects this refusal for a message with changed bytes.
-  private static func check(
-    _ expected: DropReason?, _ message: Message = small, at location: SourceLocation = #_sourceLocation,
-    _ change: (inout [UInt8]) -> Void
-  ) {
-    #expect(dropReason(forged(message, change)) == expected, sourceLocation: location)
+    bytes.replaceSubrange(offset..<offset + patch.count, with: patch)
+    return dropReason(withChecksum(bytes))
   }
 
   @Test func `every kind of message round-trips, with every boundary value`() throws {
-    #expect(Message.Kind.allCases.allSatisfy { kind in Self.bodies.contains { $0.kind == kind } })
+    #expect(Set(Self.bodies.map(\.kind)) == Set(Message.Kind.allCases))
+
     for message in Self.messages {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       #expect(try Wire.decode(bytes, cluster: Self.cluster) == message)
-      let size = message.rumours.reduce(Wire.size(of: message)) { $0 + Wire.size(of: $1) }
+
+      let recordSizes = message.rumours.map { Wire.size(of: $0) }
+      let size = Wire.size(of: message) + recordSizes.reduce(0, +)
       #expect(bytes.count == size)
       #expect(bytes.count <= Wire.maximumPlainSize)
     }
@@ -112,7 +144,7 @@ struct WireTests {
 
   @Test func `every record round-trips, in every state, with and without an accuser`() throws {
     for record in Self.records {
-      var message = Self.small
+      var message = Self.sample
       message.rumours = [record, record]
       let bytes = Wire.encode(message, cluster: Self.cluster)
       #expect(try Wire.decode(bytes, cluster: Self.cluster) == message)
@@ -121,12 +153,14 @@ struct WireTests {
   }
 
   @Test func `requests keep the size that they are padded to`() throws {
-    for body in Self.bodies {
-      for size in [Wire.introductionSize, Wire.maximumPlainSize] {
-        var message = Self.small
-        message.body = body
-        if body.kind == .pull { message.rumours = [] }
-        guard [.ping, .join, .pull].contains(body.kind), size > Wire.size(of: message) else { continue }
+    let requests = Self.bodies.filter { [.ping, .join, .pull].contains($0.kind) }
+    for body in requests {
+      var message = Self.sample
+      message.body = body
+      if body.kind == .pull { message.rumours = [] }
+      let unpaddedSize = Wire.size(of: message)
+
+      for size in [Wire.introductionSize, Wire.maximumPlainSize] where size > unpaddedSize {
         message.paddedSize = size
         let bytes = Wire.encode(message, cluster: Self.cluster)
         #expect(bytes.count == size)
@@ -136,7 +170,7 @@ struct WireTests {
   }
 
   @Test func `padding is exact to the byte`() {
-    var message = Self.small
+    var message = Self.sample
     let bare = Wire.encode(message, cluster: Self.cluster).count
     for size in 0...Wire.maximumPlainSize {
       message.paddedSize = size
@@ -144,33 +178,39 @@ struct WireTests {
     }
   }
 
-  @Test func `a pull says how often it is folded, and one folded too often is refused`() {
-    var message = Self.small
+  @Test(
+    arguments: [
+      (after: nil, addressFlag: 0),
+      (after: v4, addressFlag: 1),
+    ] as [(Address?, UInt8)])
+  func `a pull says how often its buckets were folded, and more than three times is refused`(
+    after: Address?, addressFlag: UInt8
+  ) {
+    func flags(foldings: UInt8) -> UInt8 { (foldings << 1) | addressFlag }
+    var message = Self.sample
     message.rumours = []
-    // Where the body begins. An ack has none, so there only the number of records follows.
-    message.body = .ack
-    let offset = Wire.size(of: message) - Wire.checksumSize - 1
-    for (after, flag) in [(nil, 0), (Self.v4, 1)] as [(Address?, UInt8)] {
-      message.body = .pull(after: after, buckets: .init(repeating: 7, count: 128))
-      #expect(Wire.encode(message, cluster: Self.cluster)[offset] == flag)
-      for (foldings, count) in [(1, 64), (2, 32), (3, 16)] as [(UInt8, Int)] {
-        message.body = .pull(after: after, buckets: .init(repeating: 7, count: count))
-        #expect(Wire.encode(message, cluster: Self.cluster)[offset] == flag | foldings << 1)
-      }
-      // Zeros, which are what a shorter list of buckets would be padded with.
-      message.body = .pull(after: after, buckets: .init(repeating: 0, count: 128))
-      for foldings in 4...7 as ClosedRange<UInt8> {
-        let bytes = Self.forged(message) { $0[offset] = flag | foldings << 1 }
-        #expect(Self.dropReason(bytes) == .malformed)
-      }
+
+    let validPulls: [(foldings: UInt8, buckets: Int)] = [(0, 128), (1, 64), (2, 32), (3, 16)]
+    for pull in validPulls {
+      message.body = .pull(after: after, buckets: .init(repeating: 7, count: pull.buckets))
+      let bytes = Wire.encode(message, cluster: Self.cluster)
+      #expect(bytes[Offset.body] == flags(foldings: pull.foldings))
+    }
+
+    // The buckets are zeros, so that the surplus ones could pass for padding.
+    message.body = .pull(after: after, buckets: .init(repeating: 0, count: 128))
+    for foldings: UInt8 in 4...7 {
+      #expect(Self.dropReason(of: message, writing: [flags(foldings: foldings)], at: Offset.body) == .malformed)
     }
   }
 
   @Test func `every truncation of every message is refused`() {
     for message in Self.messages {
       let bytes = Wire.encode(message, cluster: Self.cluster)
-      // The long messages differ from the short ones only in their buckets.
-      for length in 0..<bytes.count where bytes.count < 300 || length % 97 < 3 {
+      var lengths = Array(bytes.indices)
+      // A sample is enough for long messages, which differ from short ones only in their buckets.
+      if bytes.count >= 300 { lengths = lengths.filter { $0 % 97 < 3 } }
+      for length in lengths {
         #expect(Self.dropReason(Array(bytes[..<length])) != nil)
       }
     }
@@ -179,16 +219,17 @@ struct WireTests {
   @Test func `every truncation is refused even with a correct checksum`() {
     for message in Self.messages where message.body.kind != .pull {
       let bytes = Wire.encode(message, cluster: Self.cluster)
-      for length in 14..<bytes.count {
-        #expect(
-          Self.dropReason(Self.withChecksum(Array(bytes[..<length]))) != nil, "\(message.body.kind) cut to \(length)")
+      let shortest = Wire.headerSize + Wire.checksumSize
+      for length in shortest..<bytes.count {
+        let truncated = Self.withChecksum(Array(bytes[..<length]))
+        #expect(Self.dropReason(truncated) != nil, "\(message.body.kind) cut to \(length)")
       }
     }
   }
 
   @Test func `every single flipped bit is refused`() {
     for body in Self.bodies where body.kind != .pull {
-      var message = Self.small
+      var message = Self.sample
       message.body = body
       let bytes = Wire.encode(message, cluster: Self.cluster)
       for bit in 0..<bytes.count * 8 {
@@ -199,64 +240,88 @@ struct WireTests {
     }
   }
 
-  @Test func `each dropped datagram gets the right drop reason`() {
-    let bytes = Wire.encode(Self.small, cluster: Self.cluster)
+  @Test func `a datagram with the wrong size, cluster or checksum gets the right drop reason`() {
+    var corrupted = Wire.encode(Self.sample, cluster: Self.cluster)
+    corrupted[corrupted.count - 1] ^= 1
+
     #expect(Self.dropReason([]) == .malformed)
     #expect(Self.dropReason([UInt8]("hello".utf8)) == .malformed)
     #expect(Self.dropReason([UInt8](repeating: 1, count: Wire.maximumSize + 1)) == .oversized)
     #expect(Self.dropReason([UInt8](repeating: 0, count: 1 << 16)) == .oversized)
-    Self.check(.version) { $0[0] = 3 }
-    Self.check(.encrypted) { $0[1] = 1 }
-    Self.check(.cluster) { $0[2] ^= 1 }
-    #expect(Self.dropReason(Wire.encode(Self.small, cluster: Hash.of("other"))) == .cluster)
-    #expect(Self.dropReason(bytes.dropLast() + [bytes[bytes.count - 1] ^ 1]) == .corrupted)
-    Self.check(.incarnation) { $0.replaceSubrange(13..<21, with: [UInt8](repeating: 0, count: 8)) }
-    Self.check(.incarnation) { $0[13] = 0x40 }
-    Self.check(.stamp) { $0.replaceSubrange(21..<24, with: [0, 0x20, 1]) }
-    Self.check(.malformed) { $0[77] = 5 }
-    Self.check(.address) { $0.replaceSubrange(82..<84, with: [0, 0]) }
-    Self.check(.address) { $0.replaceSubrange(78..<82, with: [224, 0, 0, 1]) }
-    // A ping's 19 bytes of body: one too few for its address, and more than there are.
-    Self.check(.malformed) { $0[85] = 18 }
-    Self.check(.malformed) { $0[84] = 1 }
+    #expect(Self.dropReason(Wire.encode(Self.sample, cluster: Hash.of("other"))) == .cluster)
+    #expect(Self.dropReason(corrupted) == .corrupted)
+  }
+
+  @Test func `each impossible field gets the right drop reason`() {
+    let cases: [(flaw: String, offset: Int, bytes: [UInt8], reason: DropReason)] = [
+      ("a later version", Offset.version, [3], .version),
+      ("the flag for encryption", Offset.flags, [1], .encrypted),
+      ("one wrong bit in the cluster", Offset.cluster, [Self.cluster.bigEndianBytes[0] ^ 1], .cluster),
+      ("incarnation 0", Offset.incarnation, UInt64(0).bigEndianBytes, .incarnation),
+      ("an incarnation above 2^62", Offset.incarnation, [0x40], .incarnation),
+      ("a generation above 2^53", Offset.generation, [0, 0x20, 1], .stamp),
+      ("an unknown address family", Offset.addressFamily, [5], .malformed),
+      ("port 0", Offset.port, [0, 0], .address),
+      ("a multicast address", Offset.ipAddress, [224, 0, 0, 1], .address),
+      ("a body one byte too short for its IPv6 target", Offset.bodySizeLowByte, [18], .malformed),
+      ("a body longer than the datagram", Offset.bodySizeHighByte, [1], .malformed),
+    ]
+    for (flaw, offset, bytes, reason) in cases {
+      #expect(Self.dropReason(writing: bytes, at: offset) == reason, "\(flaw)")
+    }
   }
 
   @Test func `an IPv4-mapped IPv6 address is refused, or one member would have two spellings`() {
-    var message = Self.small
+    var message = Self.sample
     message.body = .ack
     message.sender.address = Self.v6
     message.rumours = []
-    let mapped = Self.forged(message) {
-      $0.replaceSubrange(78..<94, with: [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF, 10, 0, 0, 1])
-    }
-    #expect(Self.dropReason(mapped) == .address)
+    let mapped: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF, 10, 0, 0, 1]
+
+    #expect(Self.dropReason(of: message, writing: mapped, at: Offset.ipAddress) == .address)
+  }
+
+  private static func ack(withRecordNamed name: String) -> Message {
+    var message = sample
+    message.body = .ack
+    message.rumours = [Record(address: v4, incarnation: 9, state: .alive, name: name, httpPort: 1)]
+    return message
   }
 
   @Test func `a record's impossible fields are refused`() {
-    var message = Self.small
-    message.body = .ack
-    message.rumours = [Record(address: Self.v4, incarnation: 9, state: .alive, name: "ab", httpPort: 1)]
-    // 86 is the record count, 87 the record's size, 88 the address, 95 the incarnation, 103 the state, 104 the port,
-    // 106 the name, 109 the version.
-    Self.check(nil, message) { _ in }
-    Self.check(.malformed, message) { $0[86] = 2 }
-    Self.check(.malformed, message) { $0[86] = 255 }
-    Self.check(.malformed, message) { $0[87] = 20 }
-    Self.check(.malformed, message) { $0[87] = 21 }
-    Self.check(.malformed, message) { $0[87] = 23 }
-    Self.check(.malformed, message) { $0[87] = 25 }
-    Self.check(.incarnation, message) { $0[102] = 0 }
-    Self.check(.malformed, message) { $0[103] = 4 }
-    Self.check(.malformed, message) { $0[106] = 3 }
-    Self.check(.malformed, message) { $0[106] = 65 }
-    Self.check(.malformed, message) { $0[107] = 0xC3 }
-    // The bytes are there, but one too many all the same.
-    for (count, dropReason) in [(64, nil), (65, .malformed)] as [(UInt8, DropReason?)] {
-      Self.check(dropReason, message) {
-        $0.replaceSubrange(106..<109, with: [count] + Array(repeating: UInt8(ascii: "a"), count: Int(count)))
-        $0[87] = 22 + count
-      }
+    let ack = Self.ack(withRecordNamed: "ab")
+    let cases: [(flaw: String, offset: Int, bytes: [UInt8], reason: DropReason?)] = [
+      ("none: the true length", RecordOffset.length, [24], nil),
+      ("it ends within the name", RecordOffset.length, [20], .malformed),
+      ("it ends before the version", RecordOffset.length, [21], .malformed),
+      ("it ends within the version", RecordOffset.length, [23], .malformed),
+      ("it ends after the datagram", RecordOffset.length, [25], .malformed),
+      ("one missing record", RecordOffset.count, [2], .malformed),
+      ("many missing records", RecordOffset.count, [255], .malformed),
+      ("incarnation 0", RecordOffset.incarnation, UInt64(0).bigEndianBytes, .incarnation),
+      ("a missing accuser", RecordOffset.state, [Wire.accuserFlag], .malformed),
+      ("a name that runs into the version", RecordOffset.nameLength, [3], .malformed),
+      ("a name longer than the record", RecordOffset.nameLength, [65], .malformed),
+      ("invalid UTF-8", RecordOffset.name, [0xC3], .malformed),
+    ]
+    for (flaw, offset, bytes, reason) in cases {
+      #expect(Self.dropReason(of: ack, writing: bytes, at: offset) == reason, "\(flaw)")
     }
+  }
+
+  @Test(
+    arguments: [
+      (length: 64, reason: nil),
+      (length: 65, reason: .malformed),
+    ] as [(UInt8, DropReason?)])
+  func `a name of more than 64 bytes is refused`(length: UInt8, reason: DropReason?) {
+    var bytes = Wire.encode(Self.ack(withRecordNamed: ""), cluster: Self.cluster)
+    let name = Array(repeating: UInt8(ascii: "a"), count: Int(length))
+    bytes.insert(contentsOf: name, at: RecordOffset.name)
+    bytes[RecordOffset.nameLength] = length
+    bytes[RecordOffset.length] += length
+
+    #expect(Self.dropReason(Self.withChecksum(bytes)) == reason)
   }
 
   @Test func `random bytes are refused and never trap, even with a valid header and checksum`() throws {
@@ -264,12 +329,17 @@ struct WireTests {
     for _ in 0..<4_000 {
       let random = (0..<generator.below(200)).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
       #expect(Self.dropReason(random) != nil)
+
       // With a correct header and checksum, whatever decodes is a message like any other.
-      var bytes = Array(Wire.encode(Self.small, cluster: Self.cluster)[..<11])
-      bytes.append(UInt8(1 + generator.below(11)))
-      bytes += [UInt8(generator.below(4)), 0, 0] + random + [0, 0, 0, 0]
-      if let message = try? Wire.decode(Self.withChecksum(bytes), cluster: Self.cluster) {
-        #expect(try Wire.decode(Wire.encode(message, cluster: Self.cluster), cluster: Self.cluster) == message)
+      let kind = UInt8(1 + generator.below(11))
+      let senderFlags = UInt8(generator.below(4))
+      let incarnationHighBytes: [UInt8] = [0, 0]
+      var bytes = Array(Wire.encode(Self.sample, cluster: Self.cluster)[..<Wire.kindOffset])
+      bytes += [kind, senderFlags] + incarnationHighBytes + random
+      bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
+      if let message = try? Wire.decode(bytes, cluster: Self.cluster) {
+        let encodedAgain = Wire.encode(message, cluster: Self.cluster)
+        #expect(try Wire.decode(encodedAgain, cluster: Self.cluster) == message)
       }
     }
   }
@@ -278,6 +348,8 @@ struct WireTests {
     #expect(Wire.truncated("short") == "short")
     #expect(Wire.truncated(String(repeating: "a", count: 65)).utf8.count == 64)
     #expect(Wire.truncated("a" + String(repeating: "é", count: 40)).utf8.count == 63)
-    #expect(Wire.truncated(String(repeating: "👩‍👩‍👧‍👦", count: 4)).utf8.count == 50)
+
+    let characterOf25Bytes = "👩‍👩‍👧‍👦"
+    #expect(Wire.truncated(String(repeating: characterOf25Bytes, count: 4)).utf8.count == 50)
   }
 }
