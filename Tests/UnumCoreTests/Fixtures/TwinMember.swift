@@ -1,14 +1,18 @@
-// The dumb twin of the rules for claims about members, written in the same way as `TwinValue`. `TwinMemberTests`
-// compares the real node with it.
+// A reference model (the *twin*) of the rules for claims about members. Like `TwinValue`, it shares no code with the
+// core. `TwinMemberTests` compares the real node with it.
+
+/// A member's state. Within one incarnation, a later case outranks an earlier one.
+enum TwinState: Comparable, CaseIterable {
+  case alive, suspect, dead, left
+}
 
 /// A claim about a member.
 struct TwinClaim: Equatable {
-  /// 0 alive, 1 suspect, 2 dead, 3 left: "the order is (incarnation, state)".
   var incarnation: Int
-  var state: Int
+  var state: TwinState
 
-  var accuses: Bool { state == 1 || state == 2 }
-  var isActive: Bool { state == 0 || state == 1 }
+  var isAccusation: Bool { state == .suspect || state == .dead }
+  var isActive: Bool { state == .alive || state == .suspect }
 
   func outranks(_ other: TwinClaim) -> Bool {
     if incarnation > other.incarnation { return true }
@@ -32,71 +36,80 @@ struct TwinMember: Equatable {
   /// Nil while the member is unknown.
   var held: TwinClaim?
 
-  /// What a claim causes besides the new record.
-  struct Reply: Equatable {
-    /// The sayer must hear what we hold: an accusation older than what we hold gets what we hold in response. The
-    /// words do not say whether a suspicion is older than the death of the same incarnation. It needs no response:
-    /// news of the death is on its way to everybody as it is, and each suspicion of a real death would cost a packet
-    /// more.
-    var tellsWhatIsHeld = false
-    /// The member itself must be asked: "not believed but asked", and "a verifying ping".
-    var asks = false
+  /// What the node must send because of a claim.
+  enum Reaction {
+    case nothing
+    /// The record that we hold, to the sender of an outdated accusation.
+    case correctSender
+    /// A ping, because we believe this claim only from the member itself.
+    case pingMember
   }
 
-  /// - Parameter limit: our effective clock plus a day. Above it, only a first-hand record is accepted.
-  mutating func merge(_ claim: TwinClaim, from sayer: TwinSender, limit: Int) -> Reply {
-    switch sayer {
+  /// - Parameter ceiling: our effective clock plus a day. Above it, only a first-hand record is accepted.
+  mutating func merge(_ claim: TwinClaim, from sender: TwinSender, ceiling: Int) -> Reaction {
+    switch sender {
     case .unverifiedPeer:
-      // "Nothing else is merged."
-      return Reply()
+      return .nothing
     case .itself:
-      // With the right cookie a datagram is first-hand wherever it comes from: a sender that never responded has
-      // none, and draws nothing with a short datagram.
-      guard held != nil else { return Reply() }
-      take(claim)
-      return Reply()
+      // We do not know the cookie of an unknown member, so it counts as an unverified peer.
+      if held != nil { accept(claim) }
+      return .nothing
     case .member:
-      // Not in the words: others may repeat what the member said itself, or a node whose clock is behind would accept
-      // nothing.
-      if claim.incarnation > limit, claim.incarnation > held?.incarnation ?? 0 { return Reply(asks: true) }
-      // "What a member tells of an unknown address is a hint." A member that is gone here counts as unknown.
-      guard let held else { return Reply(asks: claim.isActive) }
-      let isAliveElsewhere = claim.state == 0 && claim.incarnation == held.incarnation
-      if !held.isActive, claim.isActive, claim.outranks(held) || isAliveElsewhere { return Reply(asks: true) }
-      let isOlder = held.incarnation > claim.incarnation || held.state == 3 && held.outranks(claim)
-      take(claim)
-      return Reply(tellsWhatIsHeld: isOlder && claim.accuses)
+      return mergeSecondHand(claim, ceiling: ceiling)
     }
   }
 
-  /// It responded to our nonce at its address, so the node accepts its record, whatever it was before.
-  mutating func acks(_ incarnation: Int) { take(TwinClaim(incarnation: incarnation, state: 0)) }
+  /// The member has responded to our nonce at its address, so we accept its record even if it was unknown.
+  mutating func ackReceived(incarnation: Int) { accept(TwinClaim(incarnation: incarnation, state: .alive)) }
 
-  private mutating func take(_ claim: TwinClaim) {
+  private mutating func mergeSecondHand(_ claim: TwinClaim, ceiling: Int) -> Reaction {
+    let isAboveCeiling = claim.incarnation > ceiling
+    guard let held else {
+      if isAboveCeiling || claim.isActive { return .pingMember }
+      return .nothing
+    }
+
+    // Others may repeat the incarnation that we hold. Otherwise a node whose clock is behind would accept nothing.
+    if isAboveCeiling, claim.incarnation > held.incarnation { return .pingMember }
+
+    // A rumour alone never brings a member back.
+    if !held.isActive, claim.isActive {
+      let isAliveElsewhere = claim.state == .alive && claim.incarnation == held.incarnation
+      if claim.outranks(held) || isAliveElsewhere { return .pingMember }
+    }
+
+    accept(claim)
+
+    // A suspicion of an incarnation that we hold as dead is not corrected, because news of the death spreads anyway.
+    let missedGoodbye = held.state == .left && held.outranks(claim)
+    let isOutdated = claim.incarnation < held.incarnation || missedGoodbye
+    if isOutdated, claim.isAccusation { return .correctSender }
+    return .nothing
+  }
+
+  private mutating func accept(_ claim: TwinClaim) {
     guard let before = held else {
       held = claim
       return
     }
     guard claim.outranks(before) else { return }
     held = claim
-    // "A rumour of death about a member that we hold alive makes it suspect here", and a suspect stays one: "only our
-    // own timer declares death".
-    if claim.state == 2, before.isActive { held?.state = 1 }
+    // A rumour of death only makes an active member suspect. Only our own timer declares a death.
+    if claim.state == .dead, before.isActive { held?.state = .suspect }
   }
 }
 
-/// What a node says of itself while it is not leaving (a leaving node says left instead of alive).
+/// A node's own incarnation.
 struct TwinSelf: Equatable {
   var incarnation: Int
 
-  /// The words say "always", but a claim of 2^61 or more is not outbid: it would spend what later refutations need.
+  /// A higher claim is not outbid, because that would use up the incarnations that later refutations need.
   static let highestOutbid = (1 << 61) - 1
 
-  /// "A member always outbids every record of itself that it did not make", "a leaving member with left": whatever
-  /// outranks what it says itself. A goodbye outranks the accusations of its own incarnation as it is.
-  mutating func merge(_ claim: TwinClaim, from sayer: TwinSender, isLeaving: Bool = false) {
-    guard sayer == .member, claim.incarnation <= TwinSelf.highestOutbid else { return }
-    let own = TwinClaim(incarnation: incarnation, state: isLeaving ? 3 : 0)
+  /// The node outbids every claim of a member that outranks the node's own record.
+  mutating func merge(_ claim: TwinClaim, from sender: TwinSender, isLeaving: Bool = false) {
+    guard sender == .member, claim.incarnation <= TwinSelf.highestOutbid else { return }
+    let own = TwinClaim(incarnation: incarnation, state: isLeaving ? .left : .alive)
     if claim.outranks(own) { incarnation = claim.incarnation + 1 }
   }
 }

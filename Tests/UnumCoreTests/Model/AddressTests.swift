@@ -1,3 +1,5 @@
+// How addresses are parsed, written, classified and ascending.
+
 import Testing
 
 @testable import UnumCore
@@ -13,8 +15,11 @@ struct AddressTests {
   }
 
   @Test func `two addresses differ if either half of the host or the port does`() {
-    let all = ["[fd00::1]:1", "[fd01::1]:1", "[fd00::2]:1", "[fd00::1]:2"].compactMap(Address.init(text:))
-    #expect(all.map { address in all.count { $0 == address } } == [1, 1, 1, 1])
+    let addresses = ["[fd00::1]:1", "[fd01::1]:1", "[fd00::2]:1", "[fd00::1]:2"].map { Address(text: $0)! }
+    for address in addresses {
+      let equalAddresses = addresses.filter { $0 == address }
+      #expect(equalAddresses.count == 1)
+    }
   }
 
   /// RFC 5952's rules, with a case or two for each.
@@ -48,39 +53,35 @@ struct AddressTests {
     #expect(!Address(high: 1, low: 0xFFFF_0A00_0001, port: 1).isIPv4)
   }
 
-  @Test(arguments: [
-    (Address(ipv4: 0x0A00_0001, port: 7946), true), (Address(ipv4: 0x0A00_0001, port: 0), false),
-    (Address(ipv4: 0, port: 1), false), (Address(ipv4: 0x0000_0001, port: 1), false),
-    (Address(ipv4: 0x7F00_0001, port: 1), true), (Address(ipv4: 0xDFFF_FFFF, port: 1), true),
-    (Address(ipv4: 0xE000_0001, port: 1), false), (Address(ipv4: 0xEFFF_FFFF, port: 1), false),
-    (Address(ipv4: 0xF000_0001, port: 1), false), (Address(ipv4: 0xFFFF_FFFF, port: 1), false),
-    (Address(high: 0, low: 0, port: 1), false), (Address(high: 0, low: 1, port: 1), true),
-    (Address(high: 0xFF02_0000_0000_0000, low: 1, port: 1), false),
-    (Address(high: 0xFE80_0000_0000_0000, low: 1, port: 1), true),
-    (Address(high: 0x2001_0DB8_0000_0000, low: 1, port: 0), false),
-  ])
-  func `nothing is sent to port 0, nor to unspecified, multicast or broadcast addresses`(
-    address: Address, isReachable: Bool
-  ) {
-    #expect(address.isValidDestination == isReachable)
+  @Test func `nothing is sent to port 0, nor to unspecified, multicast or broadcast addresses`() {
+    let portZero = ["10.0.0.1:0", "[2001:db8::1]:0"]
+    let unspecified = ["0.0.0.0:1", "0.0.0.1:1", "[::]:1"]
+    let multicast = ["224.0.0.1:1", "239.255.255.255:1", "[ff02::1]:1"]
+    let reservedOrBroadcast = ["240.0.0.1:1", "255.255.255.255:1"]
+    for text in portZero + unspecified + multicast + reservedOrBroadcast {
+      #expect(Address(text: text)?.isValidDestination == false, "\(text)")
+    }
+    for text in ["10.0.0.1:7946", "127.0.0.1:1", "223.255.255.255:1", "[::1]:1", "[fe80::1]:1"] {
+      #expect(Address(text: text)?.isValidDestination == true, "\(text)")
+    }
   }
 
   @Test func `only 127.x.x.x and ::1 are loopback`() {
-    #expect(Address(ipv4: 0x7F00_0001, port: 1).isLoopback)
-    #expect(Address(ipv4: 0x7FFF_FFFF, port: 1).isLoopback)
-    #expect(Address(high: 0, low: 1, port: 1).isLoopback)
-    #expect(!Address(ipv4: 0x8000_0001, port: 1).isLoopback)
-    #expect(!Address(high: 1, low: 1, port: 1).isLoopback)
-    #expect(!Address(high: 0, low: 2, port: 1).isLoopback)
+    for text in ["127.0.0.1:1", "127.255.255.255:1", "[::1]:1"] {
+      #expect(Address(text: text)?.isLoopback == true, "\(text)")
+    }
+    for text in ["128.0.0.1:1", "[0:0:0:1::1]:1", "[::2]:1"] {
+      #expect(Address(text: text)?.isLoopback == false, "\(text)")
+    }
   }
 
   @Test func `addresses are ordered by their bytes and then by port`() {
-    let ordered = [
+    let ascending = [
       Address(high: 0, low: 1, port: 9), Address(ipv4: 1, port: 1), Address(ipv4: 1, port: 2),
       Address(ipv4: 2, port: 1), Address(high: 1, low: 0, port: 1),
     ]
-    for (left, a) in ordered.enumerated() {
-      for (right, b) in ordered.enumerated() { #expect((a < b) == (left < right)) }
+    for (indexOfA, a) in ascending.enumerated() {
+      for (indexOfB, b) in ascending.enumerated() { #expect((a < b) == (indexOfA < indexOfB)) }
     }
   }
 }

@@ -1,5 +1,5 @@
-// Which members are drawn for pushes, as helpers, and wherever "some active members" are needed: always as many as
-// there are, whatever else the list holds, and each with the same chance.
+// How members are drawn at random, for pushes and as helpers. A draw finds as many active members as it needs,
+// however many tombstones the list holds, and each member has the same chance.
 
 import Testing
 
@@ -8,7 +8,6 @@ import Testing
 struct FanoutTests {
   /// A list with ourselves and members in these states.
   private static func list(_ states: [Record.State]) -> Membership {
-    let start = Instant(microseconds: 0)
     var list = Membership(localMember: MemberEntry(record: Peer(0).record(), since: start))
     for (number, state) in states.enumerated() {
       _ = list.insert(MemberEntry(record: Peer(number + 1).record(state), since: start))
@@ -16,43 +15,58 @@ struct FanoutTests {
     return list
   }
 
-  /// What a rollout leaves behind: 20 active members, spread among 200 that left.
-  private static let rollout = (0..<220).map { $0.isMultiple(of: 11) ? Record.State.alive : .left }
+  /// The states of so many members, of which every `spacing`th is alive and the others have left.
+  private static func states(count: Int, aliveEvery spacing: Int) -> [Record.State] {
+    (0..<count).map { $0.isMultiple(of: spacing) ? .alive : .left }
+  }
 
-  @Test func `after a rollout a write goes to four members, and a probe has three helpers`() throws {
-    var fixture = NodeFixture.preloaded(peers: 220) { $0.smallCluster = 0 }
-    let peers = fixture.responding
-    for start in stride(from: 1, to: 220, by: 20) {
-      let some = peers[start..<min(start + 20, 220)]
-      fixture.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
+  /// What a rollout leaves behind: 20 active members, spread among 200 that left.
+  private static let rollout = states(count: 220, aliveEvery: 11)
+
+  /// A node that has seen the rollout, and has passed on all news of it.
+  private static func fixtureAfterRollout() -> NodeFixture {
+    var fixture = NodeFixture.preloaded(peers: rollout.count) { $0.smallCluster = 0 }
+    let records = zip(fixture.responding, rollout).map { peer, state in peer.record(state) }
+    for first in stride(from: 1, to: records.count, by: 20) {
+      let batch = records[first...].prefix(20)
+      fixture.receive(from: Peer(1), rumours: batch.filter { $0.state == .left })
     }
-    fixture.responding = peers.filter(\.lives)
-    #expect(fixture.advance(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
+    fixture.responding = records.filter { $0.state == .alive }.map { Peer(at: $0.address) }
+    let isQuiet = fixture.advance(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 }
+    #expect(isQuiet)
+    return fixture
+  }
+
+  /// Silences all peers until the node has asked helpers, and returns the helpers.
+  private static func helpersOfNextProbe(_ fixture: inout NodeFixture) -> Set<Address> {
+    let responding = fixture.responding
+    fixture.responding = []
+    var helpers: [Address] = []
+    for _ in 0..<700 where helpers.count < 3 {
+      helpers += fixture.advance(by: .milliseconds(1)).sent(.pingRequest).map(\.to)
+    }
+    fixture.responding = responding
+    fixture.advance(by: .milliseconds(400))
+    fixture.node.detector.suspicions.removeAll()
+    return Set(helpers)
+  }
+
+  @Test func `after a rollout a write goes to four members, and a probe has three helpers`() {
+    var fixture = Self.fixtureAfterRollout()
     #expect(fixture.node.context.members.activeCount == 21)
     #expect(fixture.node.context.members.count == 221)
-    var pushed = [Int]()
-    var helpers = [Int]()
+
     for value in 0..<40 {
-      let effects = fixture.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
-      pushed.append(Set(effects.sent.map(\.to)).count)
+      let receivers = fixture.requestSet(Int64(value), id: UInt64(value)).sent.map(\.to)
+      #expect(Set(receivers).count == 4)
       fixture.advance(by: .milliseconds(500))
     }
-    #expect(pushed == Array(repeating: 4, count: 40))
-    // For a while nobody responds but the helpers, and the members that they ping are alive.
+
     for _ in 0..<20 {
       fixture.advance(by: .seconds(1))
-      let responding = fixture.responding
-      fixture.responding = []
-      var asked: [Address] = []
-      for _ in 0..<700 where asked.count < 3 {
-        asked += fixture.advance(by: .milliseconds(1)).sent(.pingRequest).map(\.to)
-      }
-      helpers.append(Set(asked).count)
-      fixture.responding = responding
-      fixture.advance(by: .milliseconds(400))
-      fixture.node.detector.suspicions.removeAll()
+      let helpers = Self.helpersOfNextProbe(&fixture)
+      #expect(helpers.count == 3)
     }
-    #expect(helpers == Array(repeating: 3, count: 20))
   }
 
   @Test(arguments: [1, 3, 4, 20, 21])
@@ -70,6 +84,7 @@ struct FanoutTests {
     let list = Self.list(Array(repeating: .alive, count: 2000))
     var generator = Generator(seed: 2)
     let few = Set([3, 4, 5, 1000, 1999].map { Peer($0).address })
+
     for _ in 0..<50 {
       let chosen = list.random(4, using: &generator) { few.contains($0.address) }
       #expect(chosen.count == 4)
@@ -77,85 +92,98 @@ struct FanoutTests {
     }
   }
 
-  /// Chi-square of how often each eligible member is chosen, alone and together with each other one. 99.9 % of honest
-  /// runs stay below the limit, and the seeds are fixed.
-  @Test(arguments: [(220, 11), (220, 2), (1000, 90), (40, 1)])
-  func `every eligible member, and every pair of them, is chosen equally often`(members: Int, every: Int) {
-    let qualified = (0..<members).filter { $0.isMultiple(of: every) }
-    // In the first half of the cases the others are tombstones; in the second they are alive and the filter excludes
-    // them.
-    for isFiltered in [false, true] {
-      let list = Self.list((0..<members).map { $0.isMultiple(of: every) || isFiltered ? .alive : .left })
+  /// A chi-square test, which a fair choice passes with 99.9 % of all seeds.
+  @Test(arguments: [
+    (members: 220, spacing: 11),
+    (members: 220, spacing: 2),
+    (members: 1000, spacing: 90),
+    (members: 40, spacing: 1),
+  ])
+  func `every eligible member, and every pair of them, is chosen equally often`(members: Int, spacing: Int) {
+    let eligible = Set(stride(from: 1, through: members, by: spacing))
+    let pairCount = eligible.count * (eligible.count - 1) / 2
+
+    // The other members are either tombstones, or alive and excluded only by the filter.
+    let withTombstones = Self.list(Self.states(count: members, aliveEvery: spacing))
+    let allAlive = Self.list(Array(repeating: .alive, count: members))
+
+    for list in [withTombstones, allAlive] {
       var generator = Generator(seed: 3)
-      var alone = [Int](repeating: 0, count: qualified.count)
-      var together = [Int](repeating: 0, count: qualified.count * qualified.count)
-      let rounds = 200 * qualified.count
-      for _ in 0..<rounds {
-        let chosen = list.random(3, using: &generator) { member in
-          let number = Int(member.address.low & 0xFFFF)
-          return number > 0 && (number - 1).isMultiple(of: every)
-        }
-        let places = chosen.map { (Int($0.low & 0xFFFF) - 1) / every }
-        for one in places {
-          alone[one] += 1
-          for other in places where one < other { together[one * qualified.count + other] += 1 }
+      var drawsByMember: [Int: Int] = [:]
+      var drawsByPair: [[Int]: Int] = [:]
+      for _ in 0..<200 * eligible.count {
+        let addresses = list.random(3, using: &generator) { eligible.contains($0.address.peerNumber) }
+        let chosen = addresses.map(\.peerNumber)
+        for one in chosen {
+          drawsByMember[one, default: 0] += 1
+          for other in chosen where one < other { drawsByPair[[one, other], default: 0] += 1 }
         }
       }
-      let pairs = qualified.count * (qualified.count - 1) / 2
-      #expect(Self.chiSquare(alone, cells: qualified.count) < Self.maximumChiSquare(qualified.count - 1))
-      #expect(Self.chiSquare(together, cells: pairs) < Self.maximumChiSquare(pairs - 1))
+
+      #expect(
+        Self.chiSquare(drawsByMember.values, cells: eligible.count) < Self.maximumChiSquare(degrees: eligible.count - 1)
+      )
+      #expect(Self.chiSquare(drawsByPair.values, cells: pairCount) < Self.maximumChiSquare(degrees: pairCount - 1))
     }
   }
 
-  private static func chiSquare(_ counts: [Int], cells: Int) -> Double {
+  /// The chi-square statistic against a uniform distribution over so many cells.
+  private static func chiSquare(_ nonzeroCounts: some Collection<Int>, cells: Int) -> Double {
+    let counts = Array(nonzeroCounts) + Array(repeating: 0, count: cells - nonzeroCounts.count)
     let expected = Double(counts.reduce(0, +)) / Double(cells)
-    let squares = counts.filter { $0 > 0 }.reduce(0.0) { $0 + (Double($1) - expected) * (Double($1) - expected) }
-    return (squares + Double(cells - counts.count { $0 > 0 }) * expected * expected) / expected
+    let deviations = counts.map { Double($0) - expected }
+    return deviations.map { $0 * $0 / expected }.reduce(0, +)
   }
 
   /// The 99.9 % point of chi-square, by the approximation of Wilson and Hilferty.
-  private static func maximumChiSquare(_ degrees: Int) -> Double {
-    let share = 2 / (9 * Double(degrees))
-    let root = 1 - share + 3.09 * share.squareRoot()
+  private static func maximumChiSquare(degrees: Int) -> Double {
+    let normalQuantile = 3.09
+    let variance = 2 / (9 * Double(degrees))
+    let root = 1 - variance + normalQuantile * variance.squareRoot()
     return Double(degrees) * root * root * root
   }
 
-  @Test func `the index of active members agrees with a scan after any changes to the list`() {
+  @Test func `the index of active members agrees with a scan after any changes to the list`() throws {
     var generator = Generator(seed: 4)
     var list = Self.list([])
     for step in 0..<2000 {
-      // It grows and shrinks by turns, through sizes at which nobody or everybody is gone.
-      let grows = generator.below(10) < (step / 200 % 2 == 0 ? 7 : 3)
-      let peer = Peer(1 + generator.below(90))
-      let state = Record.State.allCases[generator.below(4)]
-      switch list.index(of: peer.address) {
-      case nil where grows: _ = list.insert(MemberEntry(record: peer.record(state), since: Instant(microseconds: 0)))
-      case nil: break
-      case let index? where grows || generator.below(3) > 0:
-        list.update(at: index, to: peer.record(state), since: Instant(microseconds: 0))
-      case let index?: list.remove(at: index)
-      }
-      let live = (0..<list.count).map { list[$0] }.filter(\.isActive).map(\.address)
-      guard list.activeCount == live.count, list.tombstoneCount == list.count - live.count,
-        live.indices.allSatisfy({ list.active($0) == live[$0] }),
-        Self.walks(list, from: generator.below(list.count), places: UInt64(step), live)
-      else {
-        Issue.record("step \(step): \(list.activeCount) active for \(live.count)")
-        return
-      }
+      // The list grows and shrinks by turns, for 200 steps each.
+      let isGrowthPhase = (step / 200).isMultiple(of: 2)
+      Self.changeAtRandom(&list, growthChanceInTen: isGrowthPhase ? 7 : 3, using: &generator)
+
+      let entries = (0..<list.count).map { list[$0] }
+      let active = entries.filter(\.isActive).map(\.address)
+      try #require(list.activeCount == active.count, "step \(step)")
+      try #require(list.tombstoneCount == list.count - active.count, "step \(step)")
+      try #require(active.indices.map { list.active($0) } == active, "step \(step)")
+
+      let origin = list[generator.below(list.count)].address
+      let expected = Self.member(atOffset: step, after: origin, among: active)
+      try #require(list.activeMember(atOffset: UInt64(step), after: origin) == expected, "step \(step)")
     }
   }
 
-  /// Whether the walk to this position agrees with counting the active members one by one.
-  private static func walks(_ list: Membership, from index: Int, places: UInt64, _ live: [Address]) -> Bool {
-    let start = list[index].address
-    let others = live.filter { $0 > start } + live.filter { $0 < start }
-    guard live.count > 1 else { return list.activeMember(atOffset: places, after: start) == nil }
-    return list.activeMember(atOffset: places, after: start) == others[Int(places % UInt64(live.count - 1))]
+  /// Inserts, updates or removes one of 90 peers.
+  private static func changeAtRandom(_ list: inout Membership, growthChanceInTen: Int, using generator: inout Generator)
+  {
+    let grows = generator.below(10) < growthChanceInTen
+    let peer = Peer(1 + generator.below(90))
+    let record = peer.record(Record.State.allCases[generator.below(4)])
+    guard let index = list.index(of: peer.address) else {
+      if grows { _ = list.insert(MemberEntry(record: record, since: start)) }
+      return
+    }
+    if !grows, generator.below(3) == 0 {
+      list.remove(at: index)
+    } else {
+      list.update(at: index, to: record, since: start)
+    }
   }
-}
 
-extension Peer {
-  /// In the rollout of 220 every eleventh is alive.
-  fileprivate var lives: Bool { (Int(address.low & 0xFFFF) - 1).isMultiple(of: 11) }
+  /// What `Membership.activeMember(atOffset:after:)` should return, found without an index.
+  private static func member(atOffset offset: Int, after origin: Address, among active: [Address]) -> Address? {
+    guard active.count > 1 else { return nil }
+    let ring = active.filter { $0 > origin } + active.filter { $0 < origin }
+    return ring[offset % (active.count - 1)]
+  }
 }

@@ -1,11 +1,14 @@
+// The member list: its digest, its memory use, and the ways to find members in it.
+
 import Testing
 
 @testable import UnumCore
 
 struct MembershipTests {
+  /// A list of this node, which is `Peer(0)`, and of `records`.
   private static func list(_ records: [Record]) -> Membership {
-    var list = Membership(localMember: MemberEntry(record: Peer(0).record(), since: Instant(microseconds: 0)))
-    for record in records { _ = list.insert(MemberEntry(record: record, since: Instant(microseconds: 0))) }
+    var list = Membership(localMember: MemberEntry(record: Peer(0).record(), since: start))
+    for record in records { _ = list.insert(MemberEntry(record: record, since: start)) }
     return list
   }
 
@@ -13,6 +16,7 @@ struct MembershipTests {
     var records = (1...50).map { Peer($0).record() }
     let expected = Self.list(records)
     var generator = Generator(seed: 1)
+
     for _ in 0..<20 {
       generator.shuffle(&records)
       let list = Self.list(records)
@@ -26,6 +30,7 @@ struct MembershipTests {
     var list = Self.list(records)
     let before = list.digest
     #expect(list.buckets.reduce(0, &+) == before)
+
     // Suspicions, names, ports and measurements differ between healthy nodes all the time.
     var suspect = records[3]
     suspect.state = .suspect
@@ -34,22 +39,26 @@ struct MembershipTests {
     list.update(at: position, to: suspect, since: Instant(microseconds: 1))
     list.updateObservations(at: position) { $0.recordContact(at: Instant(microseconds: 9), durability: .stored) }
     #expect(list.digest == before)
+
     var dead = suspect
     dead.state = .dead
+    let digestOfSurvivors = Self.list(records.filter { $0.address != dead.address }).digest
     list.update(at: position, to: dead, since: Instant(microseconds: 2))
     #expect(list.digest != before)
-    #expect(list.digest == Self.list(records.filter { $0.address != dead.address }).digest)
+    #expect(list.digest == digestOfSurvivors)
+
     list.remove(at: position)
-    #expect(list.digest == Self.list(records.filter { $0.address != dead.address }).digest)
-    var raised = records[5]
-    raised.incarnation += 1
-    list.update(at: list.index(of: raised.address)!, to: raised, since: Instant(microseconds: 3))
-    #expect(list.digest != Self.list(records.filter { $0.address != dead.address }).digest)
+    #expect(list.digest == digestOfSurvivors)
+
+    var restarted = records[5]
+    restarted.incarnation += 1
+    list.update(at: list.index(of: restarted.address)!, to: restarted, since: Instant(microseconds: 3))
+    #expect(list.digest != digestOfSurvivors)
     #expect(list.buckets.reduce(0, &+) == list.digest)
   }
 
   @Test func `a member takes 152 bytes`() {
-    // Ten thousand nodes of ten thousand members are a hundred million of these: eight bytes more are a gigabyte.
+    // A cluster of 10,000 nodes holds 100 million entries, so eight more bytes cost nearly a gigabyte.
     #expect(MemoryLayout<MemberEntry>.stride == 152)
     #expect(MemoryLayout<RoundTrip>.size == 16)
   }
@@ -57,6 +66,7 @@ struct MembershipTests {
   @Test func `a member's record and observations are read back as they were stored`() {
     let record = Peer(3).record()
     var member = MemberEntry(record: record, since: Instant(microseconds: 5))
+
     #expect(member.record == record)
     #expect(member.address == record.address)
     #expect(member.state == .alive)
@@ -64,24 +74,29 @@ struct MembershipTests {
     #expect(member.stamp == nil)
     #expect(member.roundTrip.estimate == nil)
     #expect(!member.hasAcknowledged)
+
     let highest = Stamp(generation: 1 << 53, value: .min)
-    for (heard, stamp) in [(Int64.min + 1, Stamp.initial), (0, highest), (.max, .initial)] {
+    let observations: [(time: Int64, stamp: Stamp)] = [(.min + 1, .initial), (0, highest), (.max, .initial)]
+    for (time, stamp) in observations {
       member.forgetStamp()
-      member.recordContact(at: Instant(microseconds: heard), durability: .inMemory)
+      member.recordContact(at: Instant(microseconds: time), durability: .inMemory)
       member.recordStamp(stamp)
-      #expect(member.lastContact == Instant(microseconds: heard))
+      #expect(member.lastContact == Instant(microseconds: time))
       #expect(member.stamp == stamp)
     }
+
     member.recordStamp(highest)
     member.recordStamp(.initial)
     #expect(member.stamp == highest, "an older datagram came late")
+
     member.forgetStamp()
     #expect(member.stamp == nil)
+
     var other = Record(
       address: record.address, incarnation: .max, state: .suspect, name: String(repeating: "n", count: 64),
       httpPort: .max, accuser: Peer(1).address)
     member.apply(other, at: Instant(microseconds: 6))
-    other.accuser = nil
+    other.accuser = nil  // An entry does not store the accuser.
     #expect(member.record == other)
     #expect(member.isActive)
     #expect(member.since == Instant(microseconds: 6))
@@ -91,10 +106,11 @@ struct MembershipTests {
     var list = Self.list([])
     var maximumRatio = 0.0
     for number in 1...2000 {
-      _ = list.insert(MemberEntry(record: Peer(number).record(), since: Instant(microseconds: 0)))
+      _ = list.insert(MemberEntry(record: Peer(number).record(), since: start))
       if number > 100 { maximumRatio = max(maximumRatio, Double(list.capacity) / Double(list.count)) }
     }
-    // Plus the rounding of the allocator.
+
+    // The limit is above 1.125, because the allocator rounds up.
     #expect(maximumRatio < 1.2)
   }
 
@@ -102,27 +118,39 @@ struct MembershipTests {
     var generator = Generator(seed: 2)
     var numbers = Array(1...200)
     generator.shuffle(&numbers)
-    var list = Self.list(numbers.filter { $0.isMultiple(of: 2) }.map { Peer($0).record() })
-    for number in 1...200 { #expect((list.index(of: Peer(number).address) != nil) == number.isMultiple(of: 2)) }
+    let evenNumbers = numbers.filter { $0.isMultiple(of: 2) }
+    var list = Self.list(evenNumbers.map { Peer($0).record() })
+    func listedNumbers() -> [Int] { (1...200).filter { list.index(of: Peer($0).address) != nil } }
+
+    #expect(listedNumbers() == evenNumbers.sorted())
     for index in 1..<list.count { #expect(list[index - 1].address < list[index].address) }
-    for number in numbers where number.isMultiple(of: 4) { list.remove(at: list.index(of: Peer(number).address)!) }
-    for number in 1...200 { #expect((list.index(of: Peer(number).address) != nil) == (number % 4 == 2)) }
+
+    for number in numbers where number.isMultiple(of: 4) {
+      list.remove(at: list.index(of: Peer(number).address)!)
+    }
+    #expect(listedNumbers() == Array(stride(from: 2, through: 200, by: 4)))
+
     #expect(list.activeCount == 51)
   }
 
   @Test func `the count of active members follows every change of state`() {
     var list = Self.list((1...3).map { Peer($0).record() })
     #expect(list.activeCount == 4)
-    for (state, live) in [(Record.State.suspect, 4), (.dead, 3), (.left, 3), (.alive, 4), (.left, 3), (.suspect, 4)] {
-      list.update(at: 1, to: Peer(1).record(state), since: Instant(microseconds: 1))
-      #expect(list.activeCount == live)
-      #expect(list.tombstoneCount == 4 - live)
+
+    let steps: [(state: Record.State, activeCount: Int)] = [
+      (.suspect, 4), (.dead, 3), (.left, 3), (.alive, 4), (.left, 3), (.suspect, 4),
+    ]
+    for step in steps {
+      list.update(at: 1, to: Peer(1).record(step.state), since: Instant(microseconds: 1))
+      #expect(list.activeCount == step.activeCount)
+      #expect(list.tombstoneCount == 4 - step.activeCount)
     }
   }
 
   @Test func `the walk goes round in address order, and skips dead members and this node`() {
     let dead = Peer(3).record(.dead)
     let list = Self.list([1, 2, 4, 5].map { Peer($0).record() } + [dead])
+
     let walked = (0..<6).map { list.activeMember(atOffset: $0, after: Peer(0).address) }
     #expect(walked == [1, 2, 4, 5, 1, 2].map { Peer($0).address })
     #expect(list.activeMember(atOffset: 1, after: Peer(4).address) == Peer(0).address)
@@ -132,30 +160,35 @@ struct MembershipTests {
   }
 
   @Test func `at any step of the walk all nodes reach different members, with or without tombstones`() {
-    let all = [1, 2, 4, 5].map { Peer($0).record() }
-    for others in [all, [Peer(1).record(), Peer(3).record(.dead), Peer(5).record()]] {
+    let allAlive = [1, 2, 4, 5].map { Peer($0).record() }
+    let withTombstone = [Peer(1).record(), Peer(3).record(.dead), Peer(5).record()]
+    for others in [allAlive, withTombstone] {
       let list = Self.list(others)
-      let live = [Peer(0).address] + others.filter { $0.state < .dead }.map(\.address)
-      for places in UInt64(0)..<12 {
-        let targets = live.compactMap { list.activeMember(atOffset: places, after: $0) }
-        #expect(Set(targets) == Set(live))
-        #expect(zip(live, targets).allSatisfy { $0 != $1 })
+      let active = [Peer(0).address] + others.filter { $0.state == .alive }.map(\.address)
+      for offset in UInt64(0)..<12 {
+        let targets = active.compactMap { list.activeMember(atOffset: offset, after: $0) }
+        #expect(Set(targets) == Set(active))
+        #expect(zip(active, targets).allSatisfy { origin, target in origin != target })
       }
     }
   }
 
   @Test func `random members are distinct and eligible, and a short list yields all of them`() {
     var generator = Generator(seed: 3)
-    let list = Self.list((1...60).map { Peer($0).record($0 % 20 == 0 ? .suspect : .alive) })
+    let suspects = [20, 40, 60]
+    let records = (1...60).map { Peer($0).record(suspects.contains($0) ? .suspect : .alive) }
+    let list = Self.list(records)
     var counts: [Address: Int] = [:]
+
     for _ in 0..<500 {
       let chosen = list.random(3, using: &generator) { $0.state == .suspect }
-      #expect(chosen.sorted() == [20, 40, 60].map { Peer($0).address })
+      #expect(chosen.sorted() == suspects.map { Peer($0).address })
       for address in list.random(3, using: &generator, where: { $0.state == .alive }) {
         counts[address, default: 0] += 1
       }
     }
-    #expect(counts.count == 58)
+
+    #expect(counts.count == 58, "57 alive peers and this node")
     #expect(counts.values.reduce(0, +) == 1_500)
     // About 26 each; the seed is fixed.
     #expect(counts.values.allSatisfy { (8...50).contains($0) })
@@ -163,52 +196,66 @@ struct MembershipTests {
   }
 
   @Test func `buckets are chosen by address alone and fill evenly`() {
-    let used = (1...1280).map { Membership.bucket(of: Peer($0).address) }
-    let counts = (0..<Wire.bucketCount).map { bucket in used.count { $0 == bucket } }
+    var counts = [Int](repeating: 0, count: Wire.bucketCount)
+    for number in 1...1280 { counts[Membership.bucket(of: Peer(number).address)] += 1 }
+
     #expect(counts.allSatisfy { (1...25).contains($0) })
   }
 
-  @Test(arguments: [(1, 0, true), (4, 1, false), (7, 1, false), (8, 1, true), (8, 2, false), (12, 2, true)])
+  @Test(arguments: [
+    (others: 1, indirectOnly: 0, mayListAnother: true),
+    (others: 4, indirectOnly: 1, mayListAnother: false),
+    (others: 7, indirectOnly: 1, mayListAnother: false),
+    (others: 8, indirectOnly: 1, mayListAnother: true),
+    (others: 8, indirectOnly: 2, mayListAnother: false),
+    (others: 12, indirectOnly: 2, mayListAnother: true),
+  ])
   func `a quarter of the others may be listed without having responded to us, and one in a small cluster`(
-    others: Int, indirectOnly: Int, mayList: Bool
+    others: Int, indirectOnly: Int, mayListAnother: Bool
   ) {
     var list = Self.list((1...others).map { Peer($0).record() })
     for number in 1...others where number > indirectOnly {
       list.updateObservations(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
     }
-    #expect(list.mayListIndirectOnly == mayList)
+
+    #expect(list.mayListIndirectOnly == mayListAnother)
   }
 
-  @Test func `a member's copy stays current, and is behind only if we heard it since our stamp changed`() {
+  @Test func `a member with an older stamp is behind only if it had contact since our stamp changed`() {
+    let changeTime: Int64 = 5
     let ours = Stamp(generation: 3, value: 1)
     let older = Stamp(generation: 2, value: 1)
-    func convergence(_ held: Stamp?, heardAt time: Int64, _ state: Record.State = .alive) -> Convergence? {
-      var member = MemberEntry(record: Peer(1).record(state), since: Instant(microseconds: 0))
+    func convergence(_ held: Stamp?, lastContact time: Int64, _ state: Record.State = .alive) -> Convergence? {
+      var member = MemberEntry(record: Peer(1).record(state), since: start)
       member.recordContact(at: Instant(microseconds: time), durability: .inMemory)
       if let held { member.recordStamp(held) }
-      return Convergence(of: member, against: ours, since: Instant(microseconds: 5))
+      return Convergence(of: member, against: ours, since: Instant(microseconds: changeTime))
     }
-    #expect(convergence(ours, heardAt: 4) == .current)
-    #expect(convergence(older, heardAt: 6) == .behind)
-    #expect(convergence(older, heardAt: 5) == .unheard)
-    #expect(convergence(nil, heardAt: 6) == .unheard)
-    #expect(convergence(ours, heardAt: 6, .dead) == nil)
+
+    #expect(convergence(ours, lastContact: changeTime - 1) == .current)
+    #expect(convergence(older, lastContact: changeTime + 1) == .behind)
+    #expect(convergence(older, lastContact: changeTime) == .unheard)
+    #expect(convergence(nil, lastContact: changeTime + 1) == .unheard)
+    #expect(convergence(ours, lastContact: changeTime + 1, .dead) == nil)
   }
 
   @Test func `removing a member moves the list's change counter`() throws {
     var members = try #require(Membership(of: (0...3).map { Peer($0).record() }))
     let before = members.changeCount
     members.remove(at: 2)
+
     #expect(members.changeCount != before)
   }
 
   @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
     var members = Context.withPeers(4).members
-    for (index, generation) in [(1, UInt64(7)), (2, 101), (3, 9), (4, 5)] {
+    for (index, generation) in zip(1...4, [7, 101, 9, 5] as [UInt64]) {
       members.updateObservations(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)
+
     #expect(members.greatestStamp(upTo: 100) == Stamp(generation: 7, value: 1))
+
     members.forgetStamps(above: 100)
     #expect((0...4).map { members[$0].stamp?.generation } == [nil, 7, nil, 9, 5])
     #expect(members.greatestStamp(upTo: 4) == nil)

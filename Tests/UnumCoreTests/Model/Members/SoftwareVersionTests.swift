@@ -1,4 +1,4 @@
-// Where a node gets a member's version from, and that it decides nothing.
+// How a node learns a member's software version, which is only for display.
 
 import Testing
 
@@ -8,7 +8,7 @@ struct SoftwareVersionTests {
   private var fixture = NodeFixture.settled(peers: 3)
   private var peer = Peer(1)
 
-  private var shown: String? { fixture.member(peer)?.version }
+  private var listedVersion: String? { fixture.member(peer)?.version }
 
   @Test func `only three numbers that fit a byte are a version`() {
     #expect(SoftwareVersion(text: "1.20.255").text == "1.20.255")
@@ -17,12 +17,13 @@ struct SoftwareVersionTests {
     }
   }
 
-  @Test mutating func `a higher incarnation brings its version, even second-hand, and nobody has to ask`() {
-    #expect(shown == "0.1.0")
+  @Test mutating func `a higher incarnation brings its version, even second-hand, without a ping`() {
+    #expect(listedVersion == "0.1.0")
+
     peer.incarnation += 1
     peer.version = SoftwareVersion(0, 2, 0)
     let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])
-    #expect(shown == "0.2.0")
+    #expect(listedVersion == "0.2.0")
     #expect(effects.sent(.ping, to: peer.address).isEmpty)
   }
 
@@ -30,18 +31,20 @@ struct SoftwareVersionTests {
   mutating func `others cannot change the version within an incarnation`(state: Record.State) {
     peer.version = SoftwareVersion(6, 6, 6)
     fixture.receive(from: Peer(2), rumours: [peer.record(state)])
-    #expect(shown == "0.1.0")
+    #expect(listedVersion == "0.1.0")
   }
 
   @Test mutating func `a new incarnation without a version is unknown, until the member has responded`() throws {
     peer.incarnation += 1
     peer.version = .unknown
+
     let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])
-    #expect(shown == nil)
+    #expect(listedVersion == nil)
+
     let ping = try #require(effects.sent(.ping, to: peer.address).first { $0.message.sender.wantsIntroduction })
     peer.version = SoftwareVersion(0, 2, 0)
-    fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
-    #expect(shown == "0.2.0")
+    fixture.receiveAck(for: ping, from: peer)
+    #expect(listedVersion == "0.2.0")
   }
 
   @Test mutating func `a late datagram of the previous process does not bring its version back`() {
@@ -49,15 +52,19 @@ struct SoftwareVersionTests {
     peer.incarnation += 1
     peer.version = SoftwareVersion(0, 2, 0)
     fixture.receive(from: peer, rumours: [peer.record()])
+
     fixture.receive(from: previous, rumours: [previous.record()])
-    #expect(shown == "0.2.0")
+
+    #expect(listedVersion == "0.2.0")
   }
 
   @Test mutating func `another version in a suspect's own record refutes nothing`() {
     fixture.accuse(peer, by: Peer(2))
     peer.version = SoftwareVersion(0, 2, 0)
+
     fixture.receive(from: peer, rumours: [peer.record()])
-    #expect(shown == "0.2.0")
+
+    #expect(listedVersion == "0.2.0")
     #expect(fixture.member(peer)?.status == .suspect)
   }
 }

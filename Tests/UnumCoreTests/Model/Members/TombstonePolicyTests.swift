@@ -16,7 +16,7 @@ struct TombstonePolicyTests {
     return members
   }
 
-  private static func retention(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> TombstonePolicy {
+  private static func policy(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> TombstonePolicy {
     var settings = Settings()
     settings.maximumMembers = capacity
     settings.tombstoneLifetime = lifetime
@@ -27,32 +27,43 @@ struct TombstonePolicyTests {
 
   @Test func `a full list evicts its oldest tombstone, but never an active member or this node`() {
     var members = Self.members()
-    #expect(Self.retention(capacity: 5).makeRoom(in: &members))
-    #expect(members.count == 4)
-    #expect(Self.retention(capacity: 4).makeRoom(in: &members))
-    #expect(Self.names(members) == ["p0", "p1", "p2"])
-    #expect(Self.retention(capacity: 3).makeRoom(in: &members))
-    #expect(Self.names(members) == ["p0", "p1"])
-    #expect(!Self.retention(capacity: 2).makeRoom(in: &members))
-    #expect(members.count == 2)
+    let steps = [
+      (capacity: 5, hasRoom: true, remaining: ["p0", "p1", "p2", "p3"]),
+      (capacity: 4, hasRoom: true, remaining: ["p0", "p1", "p2"]),
+      (capacity: 3, hasRoom: true, remaining: ["p0", "p1"]),
+      (capacity: 2, hasRoom: false, remaining: ["p0", "p1"]),
+    ]
+    for step in steps {
+      let hasRoom = Self.policy(capacity: step.capacity).makeRoom(in: &members)
+      #expect(hasRoom == step.hasRoom)
+      #expect(Self.names(members) == step.remaining)
+    }
   }
 
   @Test func `each tombstone expires after its own lifetime, and our own record never does`() {
     var members = Self.members()
-    func forgotten(after seconds: Int) -> [String] {
-      Self.retention().forgetExpired(in: &members, at: start + .seconds(seconds)).map(\.name)
+    let steps: [(second: Int, forgotten: [String])] = [
+      (3610, []), (3611, ["p3"]), (3620, []), (3621, ["p2"]), (99_999, []),
+    ]
+
+    for step in steps {
+      let forgotten = Self.policy().forgetExpired(in: &members, at: start + .seconds(step.second))
+      #expect(forgotten.map(\.name) == step.forgotten)
     }
-    #expect([3610, 3611, 3620, 3621, 99_999].map(forgotten) == [[], ["p3"], [], ["p2"], []])
+
     #expect(Self.names(members) == ["p0", "p1"])
   }
 
-  @Test(arguments: [(3600, 60), (30, 30)])
-  func `a tombstone above the ceiling stays for a minute at most`(lifetime: Int, expected: Int) {
+  @Test(arguments: [(lifetime: 3600, secondsListed: 60), (lifetime: 30, secondsListed: 30)])
+  func `a tombstone above the ceiling stays for a minute at most`(lifetime: Int, secondsListed: Int) {
     var members = Self.members(incarnationOfDead: Self.ceiling + 1)
-    let retention = Self.retention(lifetime: .seconds(lifetime))
-    _ = retention.forgetExpired(in: &members, at: start + .seconds(20 + expected))
+    let policy = Self.policy(lifetime: .seconds(lifetime))
+    let diedAt = start + .seconds(20)
+
+    _ = policy.forgetExpired(in: &members, at: diedAt + .seconds(secondsListed))
     #expect(Self.names(members).contains("p2"))
-    _ = retention.forgetExpired(in: &members, at: start + .seconds(21 + expected))
+
+    _ = policy.forgetExpired(in: &members, at: diedAt + .seconds(secondsListed + 1))
     #expect(!Self.names(members).contains("p2"))
   }
 }

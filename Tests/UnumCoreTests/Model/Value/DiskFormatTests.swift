@@ -1,5 +1,5 @@
-// A store after every accident: torn writes, lost bits, lost ends. Whatever a crash leaves, the node finds the last
-// stamp that was synced or the one that was on its way; or it refuses, and never guesses.
+// Reading a store after torn writes, flipped bits and truncation. Whatever a crash leaves, the node finds the last
+// stamp that was synced or the one that was being written. Otherwise it refuses the file, and never guesses.
 //
 // `UNUM_IMAGES=2000000 swift test --filter DiskFormatTests` looks at that many images drawn at random.
 
@@ -11,54 +11,68 @@ import Testing
 @testable import UnumCore
 
 struct DiskFormatTests {
-  private static let cluster = Hash.of("unum")
+  private typealias BlockWrite = (offset: Int, block: [UInt8])
 
-  /// A store with so many records, its last stamp, and its content.
-  private func store(_ records: Int) -> (store: DiskFormat, file: [UInt8]) {
-    var store = DiskFormat(cluster: DiskFormatTests.cluster, identityLow: 0xFEED, identityHigh: 0xBEEF)
+  private static let cluster = Hash.of("unum")
+  private let wordSize = 8
+
+  /// A store to which so many records have been written, and the bytes of its file.
+  private func makeStore(records: Int) -> (store: DiskFormat, file: [UInt8]) {
+    var store = DiskFormat(cluster: Self.cluster, identityLow: 0xFEED, identityHigh: 0xBEEF)
     var file = store.image
     for number in 0..<records { write(stamp(number), to: &file, &store) }
     return (store, file)
   }
 
   private func stamp(_ number: Int) -> Stamp {
-    Stamp(generation: UInt64(number) + 1, value: number.isMultiple(of: 2) ? Int64.min + Int64(number) : Int64(number))
+    let value = number.isMultiple(of: 2) ? Int64.min + Int64(number) : Int64(number)
+    return Stamp(generation: UInt64(number) + 1, value: value)
   }
 
   private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout DiskFormat) {
-    write(store.next(stamp, Lineage(recent: stamp.generation, older: 7)), to: &file)
+    let lineage = Lineage(recent: stamp.generation, older: 7)
+    write(store.next(stamp, lineage), to: &file)
   }
 
-  private func write(_ record: (offset: Int, block: [UInt8]), to file: inout [UInt8]) {
-    for start in places(of: record.offset) { file.replaceSubrange(start..<start + 4096, with: record.block) }
+  private func write(_ record: BlockWrite, to file: inout [UInt8]) {
+    for start in copyOffsets(of: record) {
+      file.replaceSubrange(start..<start + DiskFormat.blockSize, with: record.block)
+    }
   }
 
-  /// Where the two copies of a slot are in the file.
-  private func places(of offset: Int) -> [Int] { DiskFormat.copyOffsets.map { $0 + offset } }
+  /// Where the two copies of a record are in the file.
+  private func copyOffsets(of record: BlockWrite) -> [Int] { DiskFormat.copyOffsets.map { $0 + record.offset } }
 
-  /// Writes some of a record's words, in both copies.
-  private func tear(_ record: (offset: Int, block: [UInt8]), in file: inout [UInt8], _ generator: inout Generator) {
+  /// The bytes of a word in the block that starts at `offset`.
+  private func range(ofWord word: Int, from offset: Int = 0) -> Range<Int> {
+    let start = offset + word * wordSize
+    return start..<start + wordSize
+  }
+
+  /// Writes a random share of a record's words, in both copies.
+  private func tear(_ record: BlockWrite, in file: inout [UInt8], _ generator: inout Generator) {
     let share = Double(generator.below(9)) / 8
-    for place in places(of: record.offset) {
-      for start in stride(from: 0, to: record.block.count, by: 8) where generator.chance(share) {
-        file.replaceSubrange(place + start..<place + start + 8, with: record.block[start..<start + 8])
+    let wordCount = record.block.count / wordSize
+    for offset in copyOffsets(of: record) {
+      for word in 0..<wordCount where generator.chance(share) {
+        file.replaceSubrange(range(ofWord: word, from: offset), with: record.block[range(ofWord: word)])
       }
     }
   }
 
   private func read(_ file: [UInt8]) -> Result<DiskFormat.Entry, DiskFormat.ReadError> {
     do throws(DiskFormat.ReadError) {
-      return .success(try DiskFormat.reading(file, cluster: DiskFormatTests.cluster).store.last)
+      return .success(try DiskFormat.reading(file, cluster: Self.cluster).store.last)
     } catch {
       return .failure(error)
     }
   }
 
-  /// Runs what computes for seconds beside all other tests, which share as many threads as the machine has cores.
-  /// - Returns: the first image that was read wrongly.
-  private func beside(_ work: @escaping @Sendable () -> String?) async -> String? {
+  /// Runs a search that takes seconds on its own queue, so that it does not block a thread that other tests share.
+  /// - Returns: a description of the first image that was misread.
+  private func inBackground(_ work: @escaping @Sendable () -> String?) async -> String? {
     await withCheckedContinuation { continuation in
-      DiskFormatTests.queue.async { continuation.resume(returning: work()) }
+      Self.queue.async { continuation.resume(returning: work()) }
     }
   }
 
@@ -66,13 +80,18 @@ struct DiskFormatTests {
 
   @Test func `the last record written is read back, with its lineage`() throws {
     for records in 0..<5 {
-      let (store, file) = store(records)
+      let (store, file) = makeStore(records: records)
       #expect(file.count == DiskFormat.size)
-      let (read, isDamaged) = try DiskFormat.reading(file, cluster: DiskFormatTests.cluster)
+      let (read, isDamaged) = try DiskFormat.reading(file, cluster: Self.cluster)
       #expect(read.last == store.last)
       #expect(!isDamaged)
-      #expect(read.last.stamp == (records == 0 ? .initial : stamp(records - 1)))
-      #expect(read.last.lineage == (records == 0 ? .unknown : Lineage(recent: UInt64(records), older: 7)))
+      if records == 0 {
+        #expect(read.last.stamp == .initial)
+        #expect(read.last.lineage == .unknown)
+      } else {
+        #expect(read.last.stamp == stamp(records - 1))
+        #expect(read.last.lineage == Lineage(recent: UInt64(records), older: 7))
+      }
     }
   }
 
@@ -80,33 +99,50 @@ struct DiskFormatTests {
   private enum Filling: CaseIterable {
     case old, zeros, ones, noise
 
-    func byte(_ noise: Int) -> UInt8 { self == .zeros ? 0 : self == .ones ? 0xFF : UInt8(truncatingIfNeeded: noise) }
+    func byte(old: UInt8, noise: Int) -> UInt8 {
+      switch self {
+      case .old: old
+      case .zeros: 0
+      case .ones: 0xFF
+      case .noise: UInt8(truncatingIfNeeded: noise)
+      }
+    }
   }
 
-  /// Every subset of the words that a record has, in one copy, with every other half of the other copy.
+  /// The words that differ between records: sequence, stamp, lineage and checksum.
+  private let varyingWords = [4, 5, 6, 7, 8, 63]
+
+  /// Writes part of a record. `subset` has a bit for each varying word of each copy, which is set if it is written.
+  private func tear(_ record: BlockWrite, in file: inout [UInt8], subset: Int, filling: Filling) {
+    var bit = 1
+    for offset in copyOffsets(of: record) {
+      for word in varyingWords {
+        let bytes = range(ofWord: word, from: offset)
+        if subset & bit != 0 {
+          file.replaceSubrange(bytes, with: record.block[range(ofWord: word)])
+        } else {
+          for index in bytes { file[index] = filling.byte(old: file[index], noise: (index &* 193) ^ subset) }
+        }
+        bit <<= 1
+      }
+    }
+  }
+
   @Test func `a write that is cut off leaves the stamp before it, or its own`() async {
-    #expect(await beside { cutOff() } == nil)
+    #expect(await inBackground { firstMisreadTornWrite() } == nil)
   }
 
-  private func cutOff() -> String? {
+  private func firstMisreadTornWrite() -> String? {
+    let subsetCount = 1 << (DiskFormat.copyOffsets.count * varyingWords.count)
     var images = 0
     for records in 0..<3 {
-      let (before, file) = store(records)
+      let (before, file) = makeStore(records: records)
       var after = before
-      let (offset, block) = after.next(stamp(records), .unknown)
-      // The words of a copy that are not the same in all records: sequence, stamp, lineage, checksum.
-      let words = [4, 5, 6, 7, 8, 63]
+      let record = after.next(stamp(records), .unknown)
       for filling in Filling.allCases {
-        for subset in 0..<(1 << (2 * words.count)) {
+        for subset in 0..<subsetCount {
           var torn = file
-          for (index, word) in (words + words).enumerated() {
-            let place = DiskFormat.copyOffsets[index / words.count] + offset + word * 8
-            if subset >> index & 1 == 1 {
-              torn.replaceSubrange(place..<place + 8, with: block[word * 8..<word * 8 + 8])
-            } else if filling != .old {
-              for byte in place..<place + 8 { torn[byte] = filling.byte(byte &* 193 ^ subset) }
-            }
-          }
+          tear(record, in: &torn, subset: subset, filling: filling)
           images += 1
           guard case .success(let found) = read(torn), found == before.last || found == after.last else {
             return "\(records) records, \(filling), subset \(subset): \(read(torn))"
@@ -117,23 +153,26 @@ struct DiskFormatTests {
     return images >= 49_000 ? nil : "only \(images) images"
   }
 
-  /// A process was killed before the disk had its last record, and the power fails while the next one writes that
+  /// A process is killed before its last record is synced. The power then fails while the next process writes that
   /// record again.
-  @Test func `a power cut during a start takes no stamp that was synced`() async {
-    #expect(await beside { cutAgain() } == nil)
+  @Test func `a power cut during a start loses no stamp that was synced`() async {
+    #expect(await inBackground { firstMisreadTornRestart() } == nil)
   }
 
-  private func cutAgain() -> String? {
+  private func firstMisreadTornRestart() -> String? {
     var generator = Generator(seed: 16)
     for image in 0..<5000 {
-      let (synced, file) = store(image % 5)
+      let records = image % 5
+      let (synced, file) = makeStore(records: records)
       var killed = synced
-      let unsynced = killed.next(stamp(image % 5), .unknown)
-      var starting = killed
+      let unsynced = killed.next(stamp(records), .unknown)
+      var restarted = killed
+      let repeated = restarted.repeatLast(identityLow: 1, identityHigh: 2)
+
       var torn = file
-      for record in [unsynced, starting.repeatLast(identityLow: 1, identityHigh: 2)] {
-        tear(record, in: &torn, &generator)
-      }
+      tear(unsynced, in: &torn, &generator)
+      tear(repeated, in: &torn, &generator)
+
       guard case .success(let found) = read(torn), [synced.last.stamp, killed.last.stamp].contains(found.stamp) else {
         return "image \(image): \(read(torn))"
       }
@@ -142,13 +181,17 @@ struct DiskFormatTests {
   }
 
   @Test func `no flipped bit brings back an older stamp`() async {
-    #expect(await beside { loseBits() } == nil)
+    #expect(await inBackground { firstMisreadBitFlip() } == nil)
   }
 
-  private func loseBits() -> String? {
-    let (store, file) = store(5)
-    // Nobody reads the rest of a block, or what is between the copies.
-    for byte in file.indices where byte % DiskFormat.blockSize < 1024 && byte % 65_536 < DiskFormat.copySize {
+  private func firstMisreadBitFlip() -> String? {
+    let (store, file) = makeStore(records: 5)
+    let copyDistance = 65_536
+    let usedBlockSize = 1024
+    for byte in file.indices {
+      // The rest of a block and the gap between the copies are never read.
+      guard byte % DiskFormat.blockSize < usedBlockSize else { continue }
+      guard byte % copyDistance < DiskFormat.copySize else { continue }
       for bit in 0..<8 {
         var damaged = file
         damaged[byte] ^= 1 << UInt8(bit)
@@ -163,7 +206,7 @@ struct DiskFormatTests {
   @Test(arguments: [4096, 16_384, 65_536], [0, 0xFF] as [UInt8])
   func `the loss of any one aligned block loses nothing`(size: Int, filling: UInt8) {
     for records in 0..<4 {
-      let (store, file) = store(records)
+      let (store, file) = makeStore(records: records)
       for start in stride(from: 0, to: file.count, by: size) {
         let block = start..<min(start + size, file.count)
         var damaged = file
@@ -175,29 +218,33 @@ struct DiskFormatTests {
 
   @Test(arguments: 0..<4)
   func `a store that has not voted takes a new identity at each start, and keeps its value`(records: Int) throws {
-    var (store, file) = store(records)
+    var (store, file) = makeStore(records: records)
     let before = store.last
+
     for identity in [10, 20] as [UInt64] {
       write(store.repeatLast(identityLow: identity, identityHigh: 7), to: &file)
       let found = try read(file).get()
       #expect(found == store.last)
-      #expect(found.votes == VoterRecord(identity: identity + 1))
+      #expect(found.votes == VoterRecord(identity: identity | 1), "the lowest bit is always set")
       #expect(found.stamp == before.stamp)
     }
   }
 
   @Test func `a store keeps its identity from its first promise on`() throws {
-    var (store, file) = store(0)
+    var (store, file) = makeStore(records: 0)
     var votes = store.last.votes
     votes.promised = Ballot(counter: 1, proposer: 0)
     write(store.next(.initial, .unknown, votes: votes), to: &file)
+
     write(store.repeatLast(identityLow: 10, identityHigh: 7), to: &file)
+
     #expect(try read(file).get().votes == votes)
   }
 
   @Test func `a file of another length is refused`() {
-    let file = store(2).file
-    for length in Array(stride(from: 0, to: file.count, by: 512)) + [file.count - 1] {
+    let file = makeStore(records: 2).file
+    let wholeSectors = Array(stride(from: 0, to: file.count, by: 512))
+    for length in wholeSectors + [file.count - 1] {
       #expect(read(Array(file[..<length])) == .failure(.length(length)))
     }
     #expect(read(file + [0]) == .failure(.length(file.count + 1)))
@@ -210,24 +257,29 @@ struct DiskFormatTests {
     #expect(read(otherCluster) == .failure(.otherCluster))
   }
 
-  /// Any words of the whole slot are new, old or anything else.
+  /// Each word of the slot may be new, old or garbage.
   @Test func `images drawn at random are read or refused, and never guessed`() async {
-    #expect(await beside { draw() } == nil)
+    #expect(await inBackground { firstMisreadRandomImage() } == nil)
   }
 
-  private func draw() -> String? {
+  private func firstMisreadRandomImage() -> String? {
     let count = TestVariable.text("UNUM_IMAGES").flatMap(Int.init) ?? 5000
     var generator = Generator(seed: 15)
     for image in 0..<count {
-      let (before, file) = store(image % 4)
+      let records = image % 4
+      let (before, file) = makeStore(records: records)
       var after = before
-      let record = after.next(stamp(image % 4), .unknown)
+      let record = after.next(stamp(records), .unknown)
+
       var torn = file
       tear(record, in: &torn, &generator)
-      for _ in 0..<generator.below(3) {
-        let start = generator.pick(places(of: record.offset)) + generator.below(record.block.count / 8) * 8
-        for byte in start..<start + 8 { torn[byte] = UInt8(truncatingIfNeeded: generator.next()) }
+      let garbageWords = generator.below(3)
+      for _ in 0..<garbageWords {
+        let offset = generator.pick(copyOffsets(of: record))
+        let word = generator.below(record.block.count / wordSize)
+        for byte in range(ofWord: word, from: offset) { torn[byte] = UInt8(truncatingIfNeeded: generator.next()) }
       }
+
       guard case .success(let found) = read(torn), found == before.last || found == after.last else {
         return "image \(image): \(read(torn))"
       }
@@ -236,6 +288,7 @@ struct DiskFormatTests {
   }
 
   @Test func `a record is zero where later versions will write more`() {
-    #expect(store(3).file[72..<504].allSatisfy { $0 == 0 })
+    let reservedBytes = makeStore(records: 3).file[72..<504]
+    #expect(reservedBytes.allSatisfy { $0 == 0 })
   }
 }

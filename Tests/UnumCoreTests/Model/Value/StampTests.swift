@@ -8,33 +8,34 @@ import Testing
 struct StampTests {
   private static let generations: [UInt64] = [0, 1, 2, 1 << 52, (1 << 53) - 1, 1 << 53]
   private static let values: [Int64] = [.min, -1, 0, 1, 42, .max]
+  /// In ascending order.
   private static let stamps = generations.flatMap { generation in
     values.map { Stamp(generation: generation, value: $0) }
   }
 
-  /// What a register with `first` holds after it has merged the others in turn.
-  private static func merged(_ first: Stamp, _ others: Stamp...) -> Stamp {
-    var register = Register(at: Instant(microseconds: 0))
-    for stamp in [first] + others { register.hear(stamp) }
+  /// What a new register holds after it has merged `stamps` in turn.
+  private static func merged(_ stamps: Stamp...) -> Stamp {
+    var register = Register(at: start)
+    for stamp in stamps { register.hear(stamp) }
     return register.stamp
   }
 
   @Test func `stamps are totally ordered, by generation and then by value`() {
-    for (left, a) in Self.stamps.enumerated() {
-      for (right, b) in Self.stamps.enumerated() {
-        // They are in order, so their positions are the dumb twin of the order.
-        #expect((a < b) == (left < right))
-        #expect((a == b) == (left == right))
+    for (indexOfA, a) in Self.stamps.enumerated() {
+      for (indexOfB, b) in Self.stamps.enumerated() {
+        #expect((a < b) == (indexOfA < indexOfB))
+        #expect((a == b) == (indexOfA == indexOfB))
       }
     }
   }
 
   @Test func `merging is commutative, associative and idempotent`() {
+    let sample = [0, 7, 20, 35].map { Self.stamps[$0] }
     for a in Self.stamps {
       #expect(Self.merged(a, a) == Self.merged(a))
       for b in Self.stamps {
         #expect(Self.merged(a, b) == Self.merged(b, a))
-        for c in [Self.stamps[0], Self.stamps[7], Self.stamps[20], Self.stamps[35]] {
+        for c in sample {
           let written = [a, b, c].filter { $0.generation > 0 }
           let greatest = written.max() ?? .initial
           #expect(Self.merged(a, b, c) == greatest)
@@ -44,7 +45,9 @@ struct StampTests {
     }
   }
 
-  @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `a stamp in words has exactly two numbers`(text: String) {
+  @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `the text of a stamp without a timer has exactly two numbers`(
+    text: String
+  ) {
     #expect(Stamp(text: text) == nil)
     #expect(Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
   }

@@ -7,27 +7,33 @@ import Testing
 struct TimerFormatTests {
   private let stamp = Stamp.timed(7, -1, seconds: 1800, then: .min)
 
-  @Test func `stamps that differ only in their timers have an order and other hashes`() {
-    let rising = [
+  @Test func `stamps that differ only in their timers have an order and different hashes`() {
+    let ascending = [
       Stamp(generation: 7, value: 1), .timed(7, 1, seconds: 1, then: 4), .timed(7, 1, seconds: 1, then: 5),
       .timed(7, 1, seconds: 2, then: 0), Stamp(generation: 7, value: 2),
     ]
-    #expect(zip(rising, rising.dropFirst()).allSatisfy { $0 < $1 && !($1 < $0) })
-    #expect(Set(rising.map(Lineage.hash)).count == rising.count)
+    for (lower, higher) in zip(ascending, ascending.dropFirst()) {
+      #expect(lower < higher)
+      #expect(!(higher < lower))
+    }
+    #expect(Set(ascending.map(Lineage.hash)).count == ascending.count)
   }
 
-  @Test func `text names the timer`() {
+  @Test func `the text of a stamp includes its timer`() {
     #expect(stamp.text == "7.-1.1800000.-9223372036854775808")
-    #expect(Stamp(text: "W/\"\(stamp.text)-gzip\"") == stamp)
-    for wrong in ["7.1.1000", "7.1.999.0", "7.1.2592000001.0", "7.1.1000.0.0", "7.1.1000."] {
-      #expect(Stamp(text: wrong) == nil, "\(wrong)")
+    let weakETag = "W/\"\(stamp.text)-gzip\""
+    #expect(Stamp(text: weakETag) == stamp)
+    for invalid in ["7.1.1000", "7.1.999.0", "7.1.2592000001.0", "7.1.1000.0.0", "7.1.1000."] {
+      #expect(Stamp(text: invalid) == nil, "\(invalid)")
     }
   }
 
-  @Test func `values are decimal or patterns of bits`() {
+  @Test func `values are decimal, hexadecimal or binary`() {
     let valid: [(String, Int64)] = [("-12", -12), ("010", 10), ("0x1F", 31), ("0B101", 5), ("0xffffffffffffffff", -1)]
     for (text, value) in valid { #expect(Int64(valueText: text) == value) }
-    for wrong in ["", "0x", "0x+1", "-0x1", "0b2", "0x10000000000000000"] { #expect(Int64(valueText: wrong) == nil) }
+    for invalid in ["", "0x", "0x+1", "-0x1", "0b2", "0x10000000000000000"] {
+      #expect(Int64(valueText: invalid) == nil)
+    }
   }
 
   @Test func `durations and bits have limits`() throws {
@@ -37,6 +43,7 @@ struct TimerFormatTests {
       .setBit(63, to: true),
     ]
     for change in valid { try Write(change).validate() }
+
     let invalid: [Write.Change] = [
       .setTimed(1, for: .milliseconds(999), then: nil), .setTimed(1, for: month + .nanoseconds(1), then: 0),
       .setBit(-1, to: true), .setBit(64, to: true),
@@ -49,7 +56,9 @@ struct TimerFormatTests {
     let untimed = Wire.encode(peer.message(.gossip), cluster: 1)
     peer.stamp = stamp
     peer.timeLeft = .seconds(3)
+
     let timed = Wire.encode(peer.message(.gossip), cluster: 1)
+
     #expect(timed.count == untimed.count + 16)
     #expect(timed.count == Wire.size(of: peer.message(.gossip)))
     #expect(try Wire.decode(timed, cluster: 1) == peer.message(.gossip))
@@ -67,8 +76,10 @@ struct TimerFormatTests {
     var store = DiskFormat(cluster: 1, identityLow: 3, identityHigh: 4)
     var votes = store.last.votes
     votes.state = largestState
+
     _ = store.next(stamp, .unknown, timeLeft: .seconds(5), votes: votes)
     _ = store.repeatLast(identityLow: 5, identityHigh: 6)
+
     let read = try DiskFormat.reading(store.image, cluster: 1).store.last
     #expect(read.stamp == stamp)
     #expect(read.timeLeft == .seconds(5))
