@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 struct AddressClaimsTests {
-  /// Addresses on the node's own machine.
+  /// An address on the node's own machine.
   private static let loopback = Address(ipv4: 0x7F00_0001, port: 7999)
 
   private static func claiming(_ address: Address) -> Peer {
@@ -14,30 +14,21 @@ struct AddressClaimsTests {
     return peer
   }
 
-  /// A join of full length that names this address but comes from that one.
-  private static func sendJoin(_ fixture: inout NodeFixture, claiming address: Address, from source: Address)
-    -> [Effect]
-  {
-    let peer = claiming(address)
-    return fixture.receive(
-      .join, from: peer, source: source, nonce: 5, rumours: [peer.record()], wantsIntroduction: true,
-      padded: Wire.introductionSize)
-  }
-
-  @Test(arguments: [
-    loopback, Address(high: 0, low: 1, port: 7999), Address(high: 0xFD00 << 48, low: 9, port: 7946),
-  ])
+  @Test(arguments: [loopback, Address(text: "[::1]:7999")!, Address(text: "[fd00::9]:7946")!])
   func `a remote claim to a loopback address or an unsupported family gets nothing sent there`(
     claimed: Address
   ) {
     var fixture = NodeFixture { $0.reach = .ipv4 }
     fixture.join([Peer(1)])
     let source = Peer(9).address
-    let effects = Self.sendJoin(&fixture, claiming: claimed, from: source) + fixture.advance(by: .seconds(2))
-    #expect(effects.sent.allSatisfy { $0.to != claimed })
-    #expect(fixture.status.counters.dropCount(.address) == 1)
+
+    var effects = fixture.receiveJoin(from: Self.claiming(claimed), source: source, nonce: 5)
+    effects += fixture.advance(by: .seconds(2))
+
+    #expect(effects.sent(to: claimed).isEmpty)
+    #expect(fixture.dropCount(.address) == 1)
     #expect(fixture.status.members.count == 2)
-    // The node responds at once, with the nonce of its join.
+    // The sender gets a notice, which repeats the nonce of its join.
     let notices = effects.sent(.notice)
     #expect(notices.map(\.to) == [source])
     #expect(notices.first?.message.nonce == 5)
@@ -46,44 +37,49 @@ struct AddressClaimsTests {
 
   @Test func `a node on our machine that is met over loopback may advertise a loopback address`() throws {
     var fixture = NodeFixture()
-    let effects = Self.sendJoin(&fixture, claiming: Self.loopback, from: Self.loopback)
+    let effects = fixture.receiveJoin(from: Self.claiming(Self.loopback), source: Self.loopback)
     let ping = try #require(effects.sent(.ping, to: Self.loopback).first)
     let peer = Self.claiming(Self.loopback)
-    fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+
+    fixture.receiveAck(for: ping, from: peer)
+
     #expect(fixture.member(peer)?.status == .alive)
   }
 
   @Test func `a remote node that responds to our join cannot claim a loopback address either`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
+    let join = fixture.resolveSeed(to: [Peer(2).address]).sent(.join)[0]
     let peer = Self.claiming(Self.loopback)
-    var effects = fixture.receive(
-      .ack, from: peer, source: Peer(2).address, nonce: contact.message.nonce, rumours: [peer.record()])
+
+    var effects = fixture.receiveAck(for: join, from: peer, source: Peer(2).address)
     effects += fixture.advance(by: .milliseconds(50))
-    #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
+
+    #expect(effects.sent(to: Self.loopback).isEmpty)
     #expect(fixture.member(peer) == nil)
   }
 
   @Test func `in a flood no challenge goes to our own machine`() {
     var fixture = NodeFixture { $0.unverifiedPeerRate = 1 }
+
     var effects: [Effect] = []
-    for _ in 1...20 { effects += Self.sendJoin(&fixture, claiming: Self.loopback, from: Peer(9).address) }
-    #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
+    for _ in 1...20 { effects += fixture.receiveJoin(from: Self.claiming(Self.loopback), source: Peer(9).address) }
+
+    #expect(effects.sent(to: Self.loopback).isEmpty)
   }
 
-  /// A member makes an implausible claim about another, so we ping that one, and an unverified peer claims to be it.
+  /// Peer 1 makes an implausible claim about peer 2, so we ping peer 2. Meanwhile an impostor may claim to be peer 2.
   @Test(arguments: [false, true])
-  func `an unverified peer's short claim does not cut short a request of our own`(isDisturbed: Bool) {
+  func `an unverified peer's short claim does not cut short a request of our own`(hasImpostor: Bool) {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)], responding: false)
-    let asked = fixture.receive(
-      from: Peer(1), rumours: [Peer(2).record(incarnation: NodeFixture.wall + 172_800_000_000)])
-    var unverifiedPeer = Peer(2)
-    unverifiedPeer.cookie = 1
-    if isDisturbed { fixture.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }
-    let pings = (asked + fixture.advance(by: .milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
-      $0.message.sender.wantsIntroduction
-    }
+    let twoDays = UInt64(Duration.seconds(2 * 86_400).microseconds)
+    let implausible = Peer(2).record(incarnation: NodeFixture.wall + twoDays)
+
+    var effects = fixture.receive(from: Peer(1), rumours: [implausible])
+    if hasImpostor { fixture.receive(.gossip, from: Peer(2).withUnknownCookie, source: Peer(9).address) }
+    effects += fixture.advance(by: .milliseconds(700))
+
+    let pings = effects.verifyingPings(to: Peer(2).address)
     #expect(pings.map(\.size) == [Wire.introductionSize, Wire.introductionSize, Wire.introductionSize])
   }
 }

@@ -5,56 +5,75 @@ import Testing
 @testable import UnumCore
 
 struct HandshakeTests {
+  /// Stands in for the challenge if a ping did not come from its sender's advertised address.
+  private let challengeUnavailable: UInt64 = 0
   private static let newcomer = Peer(900)
   private static let ping = Message.Body.ping(target: Peer(0).address)
 
-  /// The node's response when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
-  private static func response(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
-    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.ownRecord) + spare
-    let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
-      .sent
-    try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [fixture.ownRecord])
-    return sent[0]
+  /// The newcomer pings the node to verify it. The ping pays for the node's record, and for `spareBytes` more.
+  private static func responseToPing(_ fixture: inout NodeFixture, source: Address? = nil, spareBytes: Int = 8) throws
+    -> Message
+  {
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.ownRecord) + spareBytes
+    let effects = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
+    try #require(effects.sent.count == 1)
+    let response = effects.sent[0]
+    #expect(response.size <= size)
+    #expect(response.message.rumours == [fixture.ownRecord])
+    return response.message
   }
 
   @Test func `an unverified peer that verifies us is listed once it responds to the challenge in our ack`() throws {
     var fixture = NodeFixture.settled(peers: 2)
-    let challenge = try #require(try Self.response(&fixture).message.challenge)
-    fixture.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
+    let response = try Self.responseToPing(&fixture)
+    let challenge = try #require(response.challenge)
+
+    let wrongNonce = challenge ^ 1
+    fixture.receive(.ack, from: Self.newcomer, nonce: wrongNonce, rumours: [Self.newcomer.record()])
     #expect(fixture.member(Self.newcomer) == nil)
+
     let effects = fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
     #expect(effects.changes(of: Self.newcomer) == [.alive])
     #expect(effects.sent(.ping).isEmpty)
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
-    // The second copy of that response is a race, and no mistake.
+
+    // A duplicate of the ack does not count as unsolicited. Only the wrong nonce does.
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(fixture.status.counters.dropCount(.unsolicited) == 1)
+    #expect(fixture.dropCount(.unsolicited) == 1)
   }
 
   @Test func `an unverified peer that asks nothing, and a member that we have reached, get no challenge`() {
     var fixture = NodeFixture.settled(peers: 2)
     var restarted = Peer(1)
     restarted.cookie += 1
-    let sent =
-      fixture.receive(Self.ping, from: Self.newcomer, nonce: 5, padded: 200)
-      + fixture.receive(Self.ping, from: restarted, nonce: 5, wantsIntroduction: true, padded: 200)
-    #expect(sent.sent(.ack).map(\.message.challenge) == [nil, nil])
+
+    var effects = fixture.receive(Self.ping, from: Self.newcomer, nonce: 5, padded: 200)
+    effects += fixture.receive(Self.ping, from: restarted, nonce: 5, wantsIntroduction: true, padded: 200)
+
+    #expect(effects.sent(.ack).map(\.message.challenge) == [nil, nil])
   }
 
   @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
     var fixture = NodeFixture.settled(peers: 2)
-    #expect(try Self.response(&fixture, source: Peer(901).address).message.challenge == 0)
-    #expect(try Self.response(&fixture, spare: 7).message.challenge == nil)
+
+    let toOtherAddress = try Self.responseToPing(&fixture, source: Peer(901).address)
+    #expect(toOtherAddress.challenge == challengeUnavailable)
+
+    let toShortPing = try Self.responseToPing(&fixture, spareBytes: Wire.challengeSize - 1)
+    #expect(toShortPing.challenge == nil)
   }
 
   @Test func `we pay for a member's challenge, and respond to it once, with our record`() throws {
     var fixture = NodeFixture.settled(peers: 2)
-    let asked = try #require(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
-    var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
+    let afterHint = fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
+    let verifyingPing = try #require(afterHint.sent(.ping).first)
+    var ack = Self.newcomer.message(.ack, nonce: verifyingPing.message.nonce, rumours: [Self.newcomer.record()])
     ack.challenge = 77
     let bytes = Wire.encode(ack, cluster: NodeFixture.cluster)
-    #expect(bytes.count == asked.size)
-    let responses = (0..<2).flatMap { _ in fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
+    #expect(bytes.count == verifyingPing.size)
+
+    var responses: [Sent] = []
+    for _ in 0..<2 { responses += fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
     #expect(responses.map(\.message.nonce) == [77])
     #expect(responses.map(\.message.rumours) == [[fixture.ownRecord]])
     #expect(responses.map(\.to) == [Self.newcomer.address])
@@ -62,102 +81,137 @@ struct HandshakeTests {
 
   @Test func `behind a port mapping we get no challenge, and introduce ourselves with a long ping`() throws {
     var fixture = NodeFixture.settled(peers: 2)
-    let asked = try #require(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
-    var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
-    ack.challenge = 0
-    let effects = fixture.handle(.received(Wire.encode(ack, cluster: NodeFixture.cluster), from: Self.newcomer.address))
+    let afterHint = fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
+    let verifyingPing = try #require(afterHint.sent(.ping).first)
+    var ack = Self.newcomer.message(.ack, nonce: verifyingPing.message.nonce, rumours: [Self.newcomer.record()])
+    ack.challenge = challengeUnavailable
+
+    let effects = fixture.receive(message: ack, source: Self.newcomer.address)
+
     #expect(effects.sent(.ack).isEmpty)
     #expect(effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
-  /// The pages that so many newcomers get, which pull at the same moment.
-  private static func pages(_ count: Int, from fixture: inout NodeFixture, nonce: UInt64 = 1) -> [Message] {
-    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.bucketCount))
-    let effects = (900..<900 + count).flatMap { fixture.receive(empty, from: Peer($0), nonce: nonce, padded: 1184) }
+  private static let emptyBuckets = [UInt64](repeating: 0, count: Wire.bucketCount)
+
+  /// So many newcomers pull at the same moment. Returns the page that each gets.
+  private static func pages(forNewcomers count: Int, from fixture: inout NodeFixture, nonce: UInt64 = 1) -> [Message] {
+    let pull = Message.Body.pull(after: nil, buckets: emptyBuckets)
+    var effects: [Effect] = []
+    for peer in Peer.numbered(900..<900 + count) {
+      effects += fixture.receive(pull, from: peer, nonce: nonce, padded: Wire.maximumPlainSize)
+    }
     return effects.sent(.page).map(\.message)
   }
 
-  @Test func `two pulls a second get the whole of a long list, and the others one page from a place of their own`() {
+  @Test func `two pulls a second get the whole of a long list, and the others one page each, from different offsets`() {
     var fixture = NodeFixture.preloaded(peers: 200)
-    let pages = Self.pages(22, from: &fixture)
-    #expect(pages.map(\.body) == (0..<22).map { .page(more: $0 < 2) })
+
+    let pages = Self.pages(forNewcomers: 22, from: &fixture)
+    #expect(pages.count == 22)
+    #expect(pages.prefix(2).allSatisfy { $0.body == .page(more: true) })
+    #expect(pages.dropFirst(2).allSatisfy { $0.body == .page(more: false) })
     #expect(pages.allSatisfy { $0.rumours.count > 30 })
     #expect(Set(pages.flatMap(\.rumours).map(\.address)).count > 170)
-    let again = Self.pages(1, from: &fixture, nonce: 77)
-    #expect(again.first?.rumours != Self.pages(1, from: &fixture).first?.rumours)
+
+    let withOtherNonce = Self.pages(forNewcomers: 1, from: &fixture, nonce: 77)
+    let withSameNonce = Self.pages(forNewcomers: 1, from: &fixture)
+    #expect(withOtherNonce.first?.rumours != withSameNonce.first?.rumours)
+
     fixture.advance(by: .milliseconds(500))
-    #expect(Self.pages(2, from: &fixture).map(\.body) == [.page(more: true), .page(more: false)])
+    let laterPages = Self.pages(forNewcomers: 2, from: &fixture)
+    #expect(laterPages.map(\.body) == [.page(more: true), .page(more: false)])
   }
 
-  @Test func `a list of thousands goes whole to fewer`() {
+  @Test func `only one of two simultaneous pulls gets the whole of a list of thousands`() {
     var fixture = NodeFixture.preloaded(peers: 4000)
-    #expect(Self.pages(2, from: &fixture).map(\.body) == [.page(more: true), .page(more: false)])
+    let pages = Self.pages(forNewcomers: 2, from: &fixture)
+    #expect(pages.map(\.body) == [.page(more: true), .page(more: false)])
   }
 
-  @Test func `that limit spares short lists, the later pages of a pull, and differences that fit into one page`() throws
-  {
-    var small = NodeFixture.preloaded(peers: 60)
-    #expect(Self.pages(5, from: &small).allSatisfy { $0.body == .page(more: true) })
+  @Test func `every pull gets the whole of a short list`() {
+    var fixture = NodeFixture.preloaded(peers: 60)
+    let pages = Self.pages(forNewcomers: 5, from: &fixture)
+    #expect(pages.allSatisfy { $0.body == .page(more: true) })
+  }
+
+  @Test func `the limit on whole lists spares the later pages of a pull, and differences that fit into one page`() {
     var fixture = NodeFixture.preloaded(peers: 200)
-    _ = Self.pages(5, from: &fixture)
-    let later = Message.Body.pull(after: Peer(5).address, buckets: Array(repeating: 0, count: Wire.bucketCount))
-    #expect(
-      fixture.receive(later, from: Peer(1), nonce: 1, padded: 1184).sent(.page).first?.message.body == .page(more: true)
-    )
+    _ = Self.pages(forNewcomers: 5, from: &fixture)  // This uses up the limit.
+
+    let continuation = Message.Body.pull(after: Peer(5).address, buckets: Self.emptyBuckets)
+    let laterPages = fixture.receive(continuation, from: Peer(1), nonce: 1, padded: Wire.maximumPlainSize).sent(.page)
+    #expect(laterPages.first?.message.body == .page(more: true))
+
     var buckets = fixture.node.context.members.buckets
-    buckets[Membership.bucket(of: Peer(2).address)] = 1
-    let effects = fixture.receive(.pull(after: nil, buckets: buckets), from: Peer(1), nonce: 1, padded: 1184)
+    buckets[Membership.bucket(of: Peer(2).address)] = NodeFixture.otherDigest
+    let effects = fixture.receive(
+      .pull(after: nil, buckets: buckets), from: Peer(1), nonce: 1, padded: Wire.maximumPlainSize)
     #expect(effects.rumours(about: Peer(2).address).count == 1)
   }
 
   @Test func `a single page has no tombstones, however many the list has`() {
     var fixture = NodeFixture.preloaded(peers: 400)
-    for number in 101...400 { fixture.receive(from: Peer(1), rumours: [Peer(number - 99).record(.left)]) }
-    let pages = Self.pages(12, from: &fixture).dropFirst(2)
-    #expect(pages.map { $0.rumours.count { $0.state == .alive } > 30 } == Array(repeating: true, count: 10))
+    for peer in Peer.numbered(2...301) { fixture.receive(from: Peer(1), rumours: [peer.record(.left)]) }
+
+    // The first two newcomers get the whole list.
+    let singlePages = Self.pages(forNewcomers: 12, from: &fixture).dropFirst(2)
+
+    #expect(singlePages.count == 10)
+    for page in singlePages { #expect(page.rumours.count { $0.state == .alive } > 30) }
   }
 
-  @Test(arguments: [(60, 1), (200, 3)])
-  func `the seed of a large cluster names two more members to each newcomer`(members: Int, records: Int) {
+  /// Each ack has the seed's own record too.
+  @Test(arguments: [
+    (members: 60, recordsPerAck: 1, distinctRecords: 1),
+    (members: 200, recordsPerAck: 3, distinctRecords: 9),
+  ])
+  func `the seed of a large cluster names two more members to each newcomer`(
+    members: Int, recordsPerAck: Int, distinctRecords: Int
+  ) {
     var fixture = NodeFixture.preloaded(peers: members)
-    let acks = fixture.join((900..<904).map { Peer($0) }).sent(.ack).map(\.message.rumours)
-    #expect(acks.map(\.count) == Array(repeating: records, count: 4))
-    #expect(Set(acks.joined().map(\.address)).count == 4 * records - 3)
+
+    let acks = fixture.join(Peer.numbered(900..<904)).sent(.ack)
+
+    #expect(acks.map(\.message.rumours.count) == Array(repeating: recordsPerAck, count: 4))
+    let mentioned = acks.flatMap(\.message.rumours).map(\.address)
+    #expect(Set(mentioned).count == distinctRecords)
   }
 
   @Test func `a page that we did not ask for cannot make us skip our turn`() {
     var fixture = NodeFixture.preloaded(peers: 200)
-    #expect(
-      fixture.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping)
-        .isEmpty)
+    let effects = fixture.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()])
+    #expect(effects.sent(.ping).isEmpty)
   }
 
   /// When the newcomer gets its first ping, in milliseconds.
-  private static func firstPing(_ fixture: inout NodeFixture) -> Int? {
-    fixture.timeline(.milliseconds(410)).first {
-      [$0.effect].sent(.ping, to: newcomer.address).contains(where: \.message.sender.wantsIntroduction)
-    }?.at
+  private static func firstPingTime(_ fixture: inout NodeFixture) -> Int? {
+    let timeline = fixture.timeline(.milliseconds(410))
+    return timeline.times { !$0.verifyingPings(to: newcomer.address).isEmpty }.first
   }
 
   @Test func `members of a large cluster take turns to verify what a rumour says`() {
     let turns = (1...20).compactMap { seed in
       var fixture = NodeFixture.preloaded(peers: 200, seed: UInt64(seed))
-      #expect(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
-      return Self.firstPing(&fixture)
+      let effects = fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
+      #expect(effects.sent(.ping).isEmpty)
+      return Self.firstPingTime(&fixture)
     }
-    #expect(turns.count == 20 && turns.min()! < 100 && turns.max()! > 300, "\(turns)")
+    #expect(turns.count == 20)
+    #expect(turns.min()! < 100)
+    #expect(turns.max()! > 300)
   }
 
   @Test func `what we have pulled is verified at once, at any size`() throws {
     var fixture = NodeFixture.preloaded(peers: 200)
     fixture.advance(by: .seconds(6))
-    fixture.digests[Peer(1).address] = 1
+    fixture.digests[Peer(1).address] = NodeFixture.otherDigest
     fixture.receive(from: Peer(1))
-    var pulls: [Sent] = []
-    for _ in 0..<3000 where pulls.isEmpty { pulls = fixture.advance(by: .milliseconds(1)).sent(.pull) }
-    let pull = try #require(pulls.first)
+    let pull = try fixture.advance(untilSent: .pull, within: .seconds(3))
+
     let effects = fixture.receive(
       .page(more: false), from: Peer(1), nonce: pull.message.nonce, rumours: [Self.newcomer.record()])
+
     #expect(effects.sent(.ping, to: Self.newcomer.address).count == 1)
   }
 
@@ -165,8 +219,12 @@ struct HandshakeTests {
     var fixture = NodeFixture.preloaded(peers: 200)
     fixture.node.detector.probe.stop()
     fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
-    let challenge = try #require(try Self.response(&fixture).message.challenge)
+    let response = try Self.responseToPing(&fixture)
+    let challenge = try #require(response.challenge)
+
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(Self.firstPing(&fixture) == nil)
+
+    let pingTime = Self.firstPingTime(&fixture)
+    #expect(pingTime == nil)
   }
 }
