@@ -11,67 +11,80 @@ struct ConnectionKeepAliveTests {
     $0.notifyFanout = 0
   }
 
-  /// The seconds until the node's next post to the member, rounded up; nil if there is none in 100 s.
+  /// Advances to the node's next post to the member. Returns the seconds that took, rounded up, or nil after 100 s.
   private mutating func secondsUntilPost() -> Int? {
-    (1...100).first { _ in fixture.advance(by: .seconds(1)).notifiedMembers.contains(member) }
+    for second in 1...100 {
+      let effects = fixture.advance(by: .seconds(1))
+      if effects.notifiedMembers.contains(member) { return second }
+    }
+    return nil
   }
 
-  private mutating func deliver() { _ = fixture.handle(.notifyDelivered(member)) }
+  private mutating func deliverPost() { _ = fixture.handle(.notifyDelivered(member)) }
 
   private mutating func endConnection() { _ = fixture.handle(.connectionEnded(member)) }
 
   @Test mutating func `a connection gets a post when it has been idle for 20 s`() {
-    deliver()
+    deliverPost()
     #expect(secondsUntilPost() == 20)
-    deliver()
+
+    deliverPost()
     fixture.advance(by: .seconds(15))
+
     // As if the ticker had chosen the member.
-    deliver()
+    deliverPost()
     #expect(secondsUntilPost() == 20)
   }
 
   @Test mutating func `a post that was not delivered is repeated`() {
-    deliver()
+    deliverPost()
     let waits = (0..<3).map { _ in secondsUntilPost() }
     #expect(waits == [20, 6, 6])
   }
 
   /// As if the member were behind a proxy that closes each connection after a response.
-  @Test(arguments: [(4, 64), (5, 1)])
-  mutating func `reconnecting backs off until a connection has lasted 5 s`(lifetime: Int, lastWait: Int) {
+  @Test(arguments: [(lifetimeSeconds: 4, lastWait: 64), (lifetimeSeconds: 5, lastWait: 1)])
+  mutating func `reconnecting backs off until a connection has lasted 5 s`(lifetimeSeconds: Int, lastWait: Int) {
     for wait in [1, 2, 4, 8, 16, 32, 64, 64] {
-      deliver()
+      deliverPost()
       endConnection()
       #expect(secondsUntilPost() == wait)
     }
-    deliver()
-    fixture.advance(by: .seconds(lifetime))
-    deliver()
+
+    deliverPost()
+    fixture.advance(by: .seconds(lifetimeSeconds))
+    deliverPost()
     endConnection()
     #expect(secondsUntilPost() == lastWait)
   }
 
   @Test mutating func `a connection that the ticker has restored needs no post`() {
     endConnection()
-    deliver()
+    deliverPost()
+
     fixture.join([Peer(2)])
+
     #expect(secondsUntilPost() == 20)
   }
 
   @Test mutating func `a member that has restarted gets a connection without the wait`() {
     endConnection()
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
-    var restarted = Peer(1)
-    restarted.incarnation += 1
+    let restarted = Peer(1).inNextIncarnation
     fixture.responding = [restarted]
+
     fixture.receive(from: restarted, rumours: [restarted.record()])
-    #expect(fixture.advance(by: .milliseconds(200)).notifiedMembers == [member])
+    let effects = fixture.advance(by: .milliseconds(200))
+
+    #expect(effects.notifiedMembers == [member])
   }
 
   @Test mutating func `a member that has just left gets no post`() {
-    deliver()
+    deliverPost()
     fixture.advance(by: .milliseconds(19_950))
+
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+
     #expect(secondsUntilPost() == nil)
   }
 

@@ -1,100 +1,110 @@
+// Probes: their schedule, the order of their targets, and their effect on local health.
+
 import Testing
 
 @testable import UnumCore
 
 struct ProbeTests {
-  /// Lets one peer fall silent, and lets time pass until it is probed.
-  private static func untilProbed(_ fixture: inout NodeFixture, _ peer: Peer) {
-    fixture.responding.removeAll { $0.address == peer.address }
-    #expect(fixture.advance(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
-    // The first ping went out in this millisecond.
-    fixture.time = (fixture.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
+  /// Silences a peer, and advances to the microsecond after the first ping of its next probe.
+  private static func startFailingProbe(of peer: Peer, on fixture: inout NodeFixture) {
+    fixture.silence(peer)
+    let isProbed = fixture.advance(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address }
+    #expect(isProbed)
+    if let attempt = fixture.node.detector.probe.attempt { fixture.time = attempt.started.microseconds + 1 }
   }
 
   @Test func `a probe pings at 0, 70, 140 and 210 ms, asks three helpers at 100 and 200 ms, and fails at 350 ms`() {
     var fixture = NodeFixture.settled(peers: 6)
-    Self.untilProbed(&fixture, Peer(1))
-    let line = fixture.timeline(.milliseconds(350))
-    #expect(line.filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }.map(\.at) == [70, 140, 210])
-    let requests = line.filter { ![$0.effect].sent(.pingRequest).isEmpty }
-    #expect(requests.map(\.at) == [100, 100, 100, 200, 200, 200])
-    #expect(Set(requests.map { [$0.effect].sent[0].to }).count == 3)
-    #expect(line.filter { [$0.effect].changes(of: Peer(1)) == [.suspect] }.map(\.at) == [350])
-    #expect(fixture.node.outbox.counters.failedProbes == 1)
+
+    Self.startFailingProbe(of: Peer(1), on: &fixture)
+    let timeline = fixture.timeline(.milliseconds(350))
+
+    #expect(timeline.sendTimes(of: .ping, to: Peer(1).address) == [70, 140, 210])
+    #expect(timeline.sendTimes(of: .pingRequest) == [100, 100, 100, 200, 200, 200])
+    #expect(Set(timeline.effects.sent(.pingRequest).map(\.to)).count == 3)
+    #expect(timeline.times(when: Peer(1), becomes: .suspect) == [350])
+    #expect(fixture.node.counters.failedProbes == 1)
   }
 
   @Test func `an ack for any of the pings ends the probe`() throws {
-    for acknowledged in 0..<4 {
-      var fixture = NodeFixture.settled(peers: 6)
-      fixture.responding.removeAll { $0 == Peer(1) }
-      let line = fixture.timeline(.seconds(8))
-      let pings = line.filter { !([$0.effect].sent(.ping, to: Peer(1).address).isEmpty) }
-      try #require(pings.count > 4)
-      // Once more, up to just after that ping.
-      fixture = NodeFixture.settled(peers: 6)
-      fixture.responding.removeAll { $0 == Peer(1) }
-      fixture.advance(by: .milliseconds(pings[acknowledged].at))
-      fixture.receive(.ack, from: Peer(1), nonce: [pings[acknowledged].effect].sent[0].message.nonce)
+    var unacknowledged = NodeFixture.settled(peers: 6)
+    unacknowledged.silence(Peer(1))
+    for _ in 1...4 {
+      let ping = try unacknowledged.advance(untilSent: .ping, to: Peer(1).address, within: .seconds(8))
+      var fixture = unacknowledged
+
+      fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
+
       #expect(fixture.node.detector.probe.attempt?.target != Peer(1).address)
-      #expect(fixture.node.outbox.counters.failedProbes == 0)
+      #expect(fixture.node.counters.failedProbes == 0)
     }
   }
 
   @Test func `a helper's indirect ack ends the probe`() throws {
     var fixture = NodeFixture.settled(peers: 6)
-    Self.untilProbed(&fixture, Peer(1))
+    Self.startFailingProbe(of: Peer(1), on: &fixture)
     fixture.advance(by: .milliseconds(99))
-    let request = try #require(fixture.advance(by: .milliseconds(1)).sent(.pingRequest).first)
+    let request = try fixture.advance(untilSent: .pingRequest, within: .milliseconds(1))
     let helper = try #require(fixture.responding.first { $0.address == request.to })
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
-    // An ack about another member, or from a member that we did not ask, does not count.
+
+    // An ack about another member does not count.
     fixture.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
     #expect(fixture.node.detector.probe.attempt?.target == Peer(1).address)
+
     fixture.receive(ack, from: helper, nonce: request.message.nonce)
     #expect(fixture.node.detector.probe.attempt == nil)
-    #expect(fixture.advance(by: .milliseconds(300)).changes(of: Peer(1)) == [])
+
+    let later = fixture.advance(by: .milliseconds(300))
+    #expect(later.changes(of: Peer(1)) == [])
+  }
+
+  /// The peer numbers of a node's next probe targets.
+  private static func nextTargets(_ count: Int, of fixture: inout NodeFixture) -> [Int] {
+    var targets: [Int] = []
+    var lastStart: Instant?
+    for _ in 0..<40_000 where targets.count < count {
+      fixture.advance(by: .milliseconds(1))
+      guard let attempt = fixture.node.detector.probe.attempt, attempt.started != lastStart else { continue }
+      lastStart = attempt.started
+      targets.append(attempt.target.peerNumber)
+    }
+    return targets
   }
 
   @Test func `every second probe walks in address order, the others through a shuffled round of all`() throws {
-    var fixture = NodeFixture.settled(peers: 6)
-    var targets: [Address] = []
-    var last: Instant?
-    for _ in 0..<40_000 where targets.count < 48 {
-      fixture.advance(by: .milliseconds(1))
-      guard let attempt = fixture.node.detector.probe.attempt, attempt.started != last else { continue }
-      last = attempt.started
-      targets.append(attempt.target)
+    let peers = 6
+    var fixture = NodeFixture.settled(peers: peers)
+    func isInAddressOrder(_ targets: [Int]) -> Bool {
+      zip(targets, targets.dropFirst()).allSatisfy { previous, next in next == previous % peers + 1 }
     }
+
+    let targets = Self.nextTargets(48, of: &fixture)
+
     try #require(targets.count == 48)
-    let first = targets.enumerated().filter { $0.offset.isMultiple(of: 2) }.map(\.element)
-    let second = targets.enumerated().filter { !$0.offset.isMultiple(of: 2) }.map(\.element)
-    let walks = [first, second]
-    let isWalk = walks.map { walk in
-      zip(walk, walk.dropFirst()).allSatisfy { before, after in
-        let number = (1...6).first { Peer($0).address == before } ?? 0
-        return after == Peer(number % 6 + 1).address
-      }
-    }
-    #expect(isWalk.count { $0 } == 1)
-    let shuffled = walks[isWalk[0] ? 1 : 0]
-    // Whatever the phase, some six in a row begin a round, and from there each round probes everybody.
-    let phase = (0..<6).first { phase in
-      stride(from: phase, to: 18 - 5 + phase, by: 6).allSatisfy { Set(shuffled[$0..<$0 + 6]).count == 6 }
-    }
-    #expect(phase != nil)
+    let even = stride(from: 0, to: 48, by: 2).map { targets[$0] }
+    let odd = stride(from: 1, to: 48, by: 2).map { targets[$0] }
+    #expect([even, odd].count(where: isInAddressOrder) == 1)
+
+    // A round starts at one of the first six shuffled probes. It reaches every peer, and so do the next two rounds.
+    let shuffled = isInAddressOrder(even) ? odd : even
+    func isFullRound(from index: Int) -> Bool { Set(shuffled[index...].prefix(peers)).count == peers }
+    let roundStart = (0..<peers).first { index in [index, index + peers, index + 2 * peers].allSatisfy(isFullRound) }
+    #expect(roundStart != nil)
   }
 
-  /// The members probed one after the other at this local health, and where the walk was each time.
+  /// The members probed at this local health, each with the member that the walk in address order had reached.
   private static func probes(_ count: Int, at health: Int) -> [(target: Address, walk: Address?)] {
     var fixture = NodeFixture.settled(peers: 8)
     var probes: [(target: Address, walk: Address?)] = []
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
-      // Each ack would restore a point.
-      fixture.node.detector.probe.worsenHealth(
-        by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
-      // Up to the next deadline, so that a ping goes out at the end.
-      let effects = fixture.advance(by: .microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
+      // Keep the local health constant, although each ack improves it.
+      let improvement = health - fixture.node.detector.probe.localHealth
+      fixture.node.detector.probe.worsenHealth(by: improvement, fixture.node.settings)
+      // Advance only to the next deadline, so that the clock shows the time of the ping.
+      let untilDeadline = fixture.node.nextDeadline - fixture.now.monotonic
+      let effects = fixture.advance(by: max(untilDeadline, .microseconds(1)))
       let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
       let walk = fixture.node.context.members.activeMember(atOffset: period / 2, after: Peer(0).address)
       probes += effects.sent(.ping).map { ($0.to, walk) }
@@ -109,43 +119,52 @@ struct ProbeTests {
     // Half of them follow the walk, and an eighth of the others hit it by chance.
     let walked = isWalk.count { $0 }
     #expect((14...24).contains(walked), "\(walked) of 32")
-    let even = stride(from: 0, to: 32, by: 2).allSatisfy { isWalk[$0] }
-    let odd = stride(from: 1, to: 32, by: 2).allSatisfy { isWalk[$0] }
-    #expect(even || odd)
+    let walksAtEvenProbes = stride(from: 0, to: 32, by: 2).allSatisfy { isWalk[$0] }
+    let walksAtOddProbes = stride(from: 1, to: 32, by: 2).allSatisfy { isWalk[$0] }
+    #expect(walksAtEvenProbes || walksAtOddProbes)
   }
 
   @Test func `a failed probe leaves local health alone if the helpers responded`() {
     var fixture = NodeFixture.settled(peers: 6)
-    Self.untilProbed(&fixture, Peer(1))
+
+    Self.startFailingProbe(of: Peer(1), on: &fixture)
     fixture.advance(by: .milliseconds(351))
+
     #expect(fixture.member(Peer(1))?.status == .suspect)
     #expect(fixture.status.localHealth == 0)
   }
 
   @Test func `silence from helpers that we just heard worsens local health, and slows probes down`() throws {
     var fixture = NodeFixture.settled(peers: 3)
-    Self.untilProbed(&fixture, Peer(1))
+    Self.startFailingProbe(of: Peer(1), on: &fixture)
     let helpers = fixture.responding
     fixture.responding = []
+
     for helper in helpers { fixture.receive(from: helper) }
     fixture.advance(by: .milliseconds(351))
     #expect(fixture.status.localHealth == 2)
+
     // The next probe takes three times as long.
     fixture.node.detector.suspicions.removeAll()
-    let begun = fixture.advance(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
-    #expect(begun)
+    let isProbing = fixture.advance(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
+    #expect(isProbing)
     #expect(fixture.node.detector.probe.attempt?.stretch == 3)
+
     fixture.advance(by: .milliseconds(3 * 350 - 5))
-    #expect(fixture.node.outbox.counters.failedProbes == 1)
+    #expect(fixture.node.counters.failedProbes == 1)
+
     fixture.advance(by: .milliseconds(10))
-    #expect(fixture.node.outbox.counters.failedProbes == 2)
+    #expect(fixture.node.counters.failedProbes == 2)
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
     var fixture = NodeFixture.settled(peers: 3) { $0.indirectPingOffsets = [.milliseconds(300)] }
     fixture.responding = []
+
     // At the third failure no helper would be left, which rightly worsens local health.
-    #expect(fixture.advance(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
+    let hasFailedTwice = fixture.advance(atMost: .seconds(3)) { $0.node.counters.failedProbes == 2 }
+
+    #expect(hasFailedTwice)
     #expect(fixture.status.localHealth == 0)
   }
 
@@ -153,8 +172,12 @@ struct ProbeTests {
     var fixture = NodeFixture.settled(peers: 3)
     fixture.node.detector.probe.worsenHealth(by: 3, fixture.node.settings)
     #expect(fixture.status.localHealth == 3)
-    #expect(fixture.advance(atMost: .seconds(20)) { $0.status.localHealth == 2 })
-    #expect(fixture.advance(atMost: .seconds(20)) { $0.status.localHealth == 0 })
+
+    for health in [2, 0] {
+      let isReached = fixture.advance(atMost: .seconds(20)) { $0.status.localHealth == health }
+      #expect(isReached, "local health \(health)")
+    }
+
     fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
     #expect(fixture.status.localHealth == fixture.node.settings.maximumLocalHealth)
   }
@@ -166,15 +189,16 @@ struct ProbeTests {
       for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) }
     }
     let stretch = fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index])
-    #expect((3.3...3.4).contains(stretch), "\(stretch)")
-    // Its first acks alone say little if all others are quick.
-    for number in 1...4 {
+    #expect((3.3...3.4).contains(stretch))
+    // If all other members are quick, a newcomer's slow acks count only from the fourth on.
+    for (acks, shouldStretch) in [(1, false), (2, false), (3, false), (4, true)] {
       var newcomer = MemberEntry(record: Peer(2).record(), since: fixture.node.context.time)
-      for _ in 0..<number { newcomer.ackReceived(after: .milliseconds(140)) }
-      let multiplier = fixture.node.context.timeoutMultiplier(for: newcomer)
-      #expect((multiplier > 1.5) == (number == 4), "\(multiplier) after \(number) acks")
+      for _ in 0..<acks { newcomer.ackReceived(after: .milliseconds(140)) }
+      let isStretched = fixture.node.context.timeoutMultiplier(for: newcomer) > 1.5
+      #expect(isStretched == shouldStretch, "after \(acks) acks")
     }
-    // The node waits for a member on another continent, but not for ever.
+
+    // The multiplier has an upper limit.
     fixture.node.context.members.updateObservations(at: index) {
       for _ in 0..<50 { $0.ackReceived(after: .seconds(20)) }
     }
@@ -183,23 +207,28 @@ struct ProbeTests {
 
   @Test func `a member that returns cancels a probe that began during the partition`() {
     var fixture = NodeFixture.settled(peers: 6)
-    Self.untilProbed(&fixture, Peer(1))
+    Self.startFailingProbe(of: Peer(1), on: &fixture)
     fixture.advance(by: .milliseconds(300))
-    var peer = Peer(1)
-    peer.incarnation += 1
+    let peer = Peer(1).inNextIncarnation
+
     fixture.receive(from: peer, rumours: [peer.record()])
     #expect(fixture.node.detector.probe.attempt == nil)
-    #expect(fixture.advance(by: .milliseconds(60)).changes(of: peer) == [])
-    #expect(fixture.node.outbox.counters.failedProbes == 0)
+
+    let later = fixture.advance(by: .milliseconds(60))
+    #expect(later.changes(of: peer) == [])
+    #expect(fixture.node.counters.failedProbes == 0)
   }
 
   @Test func `one ack that waited in a stopped process's socket stretches no probe for long`() {
     var roundTrip = RoundTrip()
     for _ in 0..<20 { roundTrip.addSample(.milliseconds(1)) }
+
     roundTrip.addSample(.seconds(30))
     #expect(roundTrip.bound < 200_000)
+
     for _ in 0..<20 { roundTrip.addSample(.milliseconds(1)) }
     #expect(roundTrip.bound < 70_000)
+
     // After a few acks the node accepts that a network is slow.
     for _ in 0..<20 { roundTrip.addSample(.milliseconds(400)) }
     #expect(roundTrip.bound > 400_000)
@@ -213,33 +242,36 @@ struct ProbeTests {
         for _ in 0..<50 { $0.ackReceived(after: .milliseconds(700)) }
       }
     }
+
     let probes = fixture.advance(by: .seconds(4)).sent(.ping).count
-    // One in each period, although each had ten times as long.
+
+    // One probe in each period, although their timeouts were ten times as long as usual.
     #expect((9...12).contains(probes), "\(probes) in 4 s")
   }
 
   @Test func `a dozen acks that waited in the socket of a stopped process count as one`() {
     var roundTrip = RoundTrip()
     for second in 0..<20 {
-      roundTrip.addMeasurement(.milliseconds(1), at: Instant(microseconds: Int64(second) * 1_000_000))
+      roundTrip.addMeasurement(.milliseconds(1), at: start + .seconds(second))
     }
-    let resumed = Instant(microseconds: 30_000_000)
-    for late in 0..<12 { roundTrip.addMeasurement(.milliseconds(1300 - 100 * late), at: resumed) }
+    let resumed = start + .seconds(30)
+
+    for age in stride(from: 1300, through: 200, by: -100) { roundTrip.addMeasurement(.milliseconds(age), at: resumed) }
+
     #expect(roundTrip.bound < 200_000)
   }
 
   @Test func `a helper that could not reach the target at first may still send an indirect ack`() throws {
-    var fixture = NodeFixture()
-    fixture.join([Peer(1), Peer(2)])
-    fixture.advance(by: .seconds(2))
-    fixture.responding.removeAll { $0 == Peer(1) }
-    var request: Sent?
-    for _ in 0..<8_000 where request == nil { request = fixture.advance(by: .milliseconds(1)).sent(.pingRequest).first }
-    let nonce = try #require(request).message.nonce
+    var fixture = NodeFixture.settled(peers: 2)
+    fixture.silence(Peer(1))
+    let request = try fixture.advance(untilSent: .pingRequest, within: .seconds(8))
+    let nonce = request.message.nonce
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     fixture.receive(.nack, from: Peer(2), nonce: nonce)
+
     fixture.receive(ack, from: Peer(2), nonce: nonce)
     fixture.advance(by: .milliseconds(300))
+
     #expect(fixture.status.counters.failedProbes == 0)
     #expect(fixture.member(Peer(1))?.status == .alive)
   }
@@ -247,49 +279,65 @@ struct ProbeTests {
   @Test func `the next round of probes starts as soon as the last one ends`() {
     var fixture = NodeFixture { $0.probesInOrder = false }
     fixture.join([Peer(1)])
+
     fixture.advance(by: .seconds(1))
-    let pings = fixture.timeline(.seconds(8)).filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
-    #expect(pings.count == 20, "\(pings.map(\.at))")
+    let pingTimes = fixture.timeline(.seconds(8)).sendTimes(of: .ping, to: Peer(1).address)
+
+    #expect(pingTimes.count == 20, "\(pingTimes)")
   }
 
-  @Test func `cancelling ends a probe if it names the target or nobody, but not another member`() {
-    for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
-      var fixture = NodeFixture.settled(peers: 1)
-      fixture.responding = []
-      #expect(fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
-      fixture.node.detector.probe.cancel(address)
-      #expect((fixture.node.detector.probe.attempt == nil) == isVoided)
-    }
+  @Test(arguments: [
+    (address: Peer(1).address, shouldEnd: true),
+    (address: Peer(2).address, shouldEnd: false),
+    (address: nil, shouldEnd: true),
+  ])
+  func `cancelling ends a probe if it names the target or nobody, but not another member`(
+    address: Address?, shouldEnd: Bool
+  ) {
+    var fixture = NodeFixture.settled(peers: 1)
+
+    fixture.responding = []
+    let isProbing = fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil }
+    #expect(isProbing)
+
+    fixture.node.detector.probe.cancel(address)
+
+    let didEnd = fixture.node.detector.probe.attempt == nil
+    #expect(didEnd == shouldEnd)
   }
 
-  @Test(arguments: [true, false])
-  func `a failed probe of an alive member worsens local health, but one of a suspect does not`(isSuspect: Bool) {
+  @Test(arguments: [(status: MemberStatus.suspect, localHealth: 0), (status: .alive, localHealth: 1)])
+  func `a failed probe of an alive member worsens local health, but one of a suspect does not`(
+    status: MemberStatus, localHealth: Int
+  ) {
     var fixture = NodeFixture.settled(peers: 2) {
       $0.helpers = 0
       $0.suspicionMaximum = .seconds(60)
       $0.confirmations = 0
       $0.suspicionMinimum = .seconds(60)
     }
-    fixture.responding.removeAll { $0 == Peer(1) }
-    if isSuspect { fixture.accuse(Peer(1), by: Peer(2)) }
-    #expect(fixture.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
-    #expect(fixture.advance(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
+    fixture.silence(Peer(1))
+
+    if status == .suspect { fixture.accuse(Peer(1), by: Peer(2)) }
+    #expect(fixture.member(Peer(1))?.status == status)
+
+    let didFail = fixture.advance(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 }
+    #expect(didFail)
     #expect(fixture.member(Peer(1))?.status == .suspect)
-    #expect(fixture.status.localHealth == (isSuspect ? 0 : 1))
+    #expect(fixture.status.localHealth == localHealth)
   }
 
   @Test func `a probe fails at once on a misdirected response, but only from the target's address`() throws {
     var fixture = NodeFixture.settled(peers: 5)
-    fixture.responding.removeAll { $0 == Peer(1) }
-    var probing: Sent?
-    for _ in 0..<8_000 where probing == nil {
-      probing = fixture.advance(by: .milliseconds(1)).sent(.ping, to: Peer(1).address).first
-    }
-    let nonce = try #require(probing).message.nonce
+    fixture.silence(Peer(1))
+    let ping = try fixture.advance(untilSent: .ping, to: Peer(1).address, within: .seconds(8))
+    let nonce = ping.message.nonce
+
     for source in [Peer(9).address, Peer(2).address] {
       fixture.receive(.misdirected, from: Peer(9), source: source, nonce: nonce)
       #expect(fixture.member(Peer(1))?.status == .alive)
     }
+
     fixture.receive(.misdirected, from: Peer(9), source: Peer(1).address, nonce: nonce)
     #expect(fixture.member(Peer(1))?.status == .suspect)
   }
@@ -302,30 +350,29 @@ struct ProbeTests {
 
   // MARK: Without a node
 
-  /// Runs a probe through so many milliseconds, one by one.
-  private static func course(
-    of probe: inout Probe, _ milliseconds: Range<Int>, peers: Int = 5,
-    _ each: (inout Probe, Int, [(to: Address, purpose: PendingRequests.Purpose?)]) -> Void = { _, _, _ in }
-  ) -> Probe.Failure? {
+  private static func advance(_ probe: inout Probe, through milliseconds: Range<Int>) {
     var generator = Generator(seed: 1)
+    var outbox = Outbox()
     for millisecond in milliseconds {
-      var outbox = Outbox()
-      let context = Context.withPeers(peers, at: .milliseconds(millisecond)) { $0.probesInOrder = false }
-      if let failure = probe.advance(context, using: &generator, into: &outbox) { return failure }
-      each(&probe, millisecond, outbox.sent)
+      let context = Context.withPeers(5, at: .milliseconds(millisecond)) { $0.probesInOrder = false }
+      _ = probe.advance(context, using: &generator, into: &outbox)
     }
-    return nil
   }
 
   @Test func `a misdirected response fails the probe of that member at once, or has it probed next`() throws {
     let context = Context.withPeers(5) { $0.probesInOrder = false }
-    var probe = Probe(at: Instant(microseconds: 0))
-    _ = Self.course(of: &probe, 0..<1)
+    var probe = Probe(at: start)
+
+    Self.advance(&probe, through: 0..<1)
     let target = try #require(probe.attempt?.target)
-    let other = try #require((1...5).map { Peer($0).address }.first { $0 != target })
-    #expect(probe.pingMisdirected(to: other, context) == nil)
-    #expect(probe.pingMisdirected(to: target, context) == Probe.Failure(target: target, pings: 1))
-    _ = Self.course(of: &probe, 400..<402)
-    #expect(probe.attempt?.target == other)
+    let other = try #require(Peer.numbered(1...5).first { $0.address != target })
+
+    let failureOfOther = probe.pingMisdirected(to: other.address, context)
+    let failureOfTarget = probe.pingMisdirected(to: target, context)
+    #expect(failureOfOther == nil)
+    #expect(failureOfTarget == Probe.Failure(target: target, pings: 1))
+
+    Self.advance(&probe, through: 400..<402)
+    #expect(probe.attempt?.target == other.address)
   }
 }

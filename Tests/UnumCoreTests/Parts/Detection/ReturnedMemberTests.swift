@@ -10,37 +10,52 @@ struct ReturnedMemberTests {
     var fixture = NodeFixture.preloaded(peers: members)
     var peer = fixture.responding.removeFirst()
     fixture.receive(from: Peer(2), rumours: [peer.record(.dead, accuser: Peer(2).address)])
-    #expect(fixture.advance(atMost: .seconds(10)) { $0.node.claim(about: peer.address)?.state == .dead })
+    let isDead = fixture.advance(atMost: .seconds(10)) { $0.node.claim(about: peer.address)?.state == .dead }
+    #expect(isDead)
     peer.incarnation += 1
     fixture.responding.append(peer)
-    #expect(fixture.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
+    let effects = fixture.receive(from: peer, rumours: [peer.record()])
+    #expect(effects.changes(of: peer) == [.alive])
     return (fixture, peer)
   }
 
-  @Test(
-    arguments: [Record.State.suspect, .dead], [(80, 0, false), (80, 2400, false), (80, 3000, true), (40, 0, true)])
-  func `its accusations count only after a few windows, or in a small cluster`(
+  private static let situations = [
+    (members: 80, milliseconds: 0, isBelieved: false),
+    (members: 80, milliseconds: 2400, isBelieved: false),
+    (members: 80, milliseconds: 3000, isBelieved: true),
+    (members: 40, milliseconds: 0, isBelieved: true),
+  ]
+
+  @Test(arguments: [Record.State.suspect, .dead], situations)
+  func `a returned member's accusations count only after a few windows, or in a small cluster`(
     state: Record.State, situation: (members: Int, milliseconds: Int, isBelieved: Bool)
   ) {
     var (fixture, peer) = Self.afterReturn(members: situation.members)
     fixture.advance(by: .milliseconds(situation.milliseconds))
+
     let effects = fixture.receive(from: peer, rumours: [Peer(3).record(state, accuser: peer.address)])
+
     #expect(effects.changes(of: Peer(3)) == (situation.isBelieved ? [.suspect] : []))
   }
 
-  @Test func `we refute what it says of us, and take its other news`() {
+  @Test func `we refute a returned member's accusation of us, and accept its other news`() {
     var (fixture, peer) = Self.afterReturn(members: 80)
     var accusation = fixture.ownRecord
     accusation.state = .dead
+
     let effects = fixture.receive(from: peer, rumours: [accusation, Peer(3).record(.left)])
+
     #expect(fixture.ownRecord.incarnation == accusation.incarnation + 1)
     #expect(effects.changes(of: Peer(3)) == [.left])
   }
 
-  @Test func `it is told if the accused has refuted already`() {
+  @Test func `a returned member is told if the member that it accuses has refuted already`() {
     var (fixture, peer) = Self.afterReturn(members: 80)
     let outdated = Peer(3).record(.dead, incarnation: Peer(3).incarnation - 1, accuser: peer.address)
-    #expect(fixture.receive(from: peer, rumours: [outdated]).rumours(about: Peer(3).address) == [Peer(3).record()])
+
+    let effects = fixture.receive(from: peer, rumours: [outdated])
+
+    #expect(effects.rumours(about: Peer(3).address) == [Peer(3).record()])
   }
 
   @Test func `a member that has only refuted a suspicion is believed`() {
@@ -48,7 +63,10 @@ struct ReturnedMemberTests {
     fixture.accuse(peer, by: Peer(2))
     peer.incarnation += 1
     fixture.receive(from: peer, rumours: [peer.record()])
-    #expect(fixture.accuse(Peer(3), by: peer).changes(of: Peer(3)) == [.suspect])
+
+    let effects = fixture.accuse(Peer(3), by: peer)
+
+    #expect(effects.changes(of: Peer(3)) == [.suspect])
   }
 
   @Test func `a member that we still list as dead is not believed either`() {
@@ -56,6 +74,9 @@ struct ReturnedMemberTests {
     let peer = fixture.responding.removeFirst()
     fixture.receive(from: Peer(2), rumours: [peer.record(.dead, accuser: Peer(2).address)])
     fixture.advance(by: .seconds(10))
-    #expect(fixture.accuse(Peer(3), by: peer).changes(of: Peer(3)) == [])
+
+    let effects = fixture.accuse(Peer(3), by: peer)
+
+    #expect(effects.changes(of: Peer(3)) == [])
   }
 }

@@ -5,19 +5,20 @@ import Testing
 @testable import UnumCore
 
 struct SuspicionsTests {
-  @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() {
+  @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() throws {
     var fixture = NodeFixture.settled(peers: 3) {
       // Our pings of the suspect come too late to accuse.
       $0.suspectPingInterval = .seconds(30)
       $0.suspicionMaximum = .seconds(60)
     }
     fixture.responding = []
-    #expect(fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
-    guard let target = fixture.node.detector.probe.attempt?.target else { return }
-    let reporter = (1...3).map { Peer($0) }.first { $0.address != target }!
-    let accused = (1...3).map { Peer($0) }.first { $0.address == target }!
-    fixture.accuse(accused, by: reporter)
+    _ = fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil }
+    let target = try #require(fixture.node.detector.probe.attempt?.target)
+    let reporter = try #require(Peer.numbered(1...3).first { $0.address != target })
+
+    fixture.accuse(Peer(at: target), by: reporter)
     #expect(fixture.status.counters.suspicions == 1)
+
     fixture.advance(by: .milliseconds(400))
     #expect(fixture.node.detector.suspicions[target]?.accusers == [reporter.address, Peer(0).address])
     #expect(fixture.status.counters.suspicions == 1)
@@ -25,24 +26,30 @@ struct SuspicionsTests {
 
   @Test func `a rumour of death shortens a suspicion as much as full confirmation does`() throws {
     var fixture = NodeFixture.settled(peers: 5)
-    fixture.responding.removeFirst()
+    fixture.silence(Peer(1))
     fixture.accuse(Peer(1), by: Peer(2))
-    let said = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
-    #expect(said.changes(of: Peer(1)) == [])
+
+    let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
+    #expect(effects.changes(of: Peer(1)) == [])
     #expect(fixture.member(Peer(1))?.status == .suspect)
-    let died = try #require(fixture.timeline(.seconds(3)).first { [$0.effect].changes(of: Peer(1)) == [.dead] }).at
-    #expect((500...600).contains(died), "\(died) ms")
+
+    let timeline = fixture.timeline(.seconds(3))
+    let diedAt = try #require(timeline.times(when: Peer(1), becomes: .dead).first)
+    #expect((500...600).contains(diedAt))
   }
 
-  @Test func `a rumour of death is attributed to its accuser, or to its sender if it names none`() {
-    for (accuser, reporter) in [(Peer(3).address, Peer(3).address), (nil, Peer(1).address)] as [(Address?, Address)] {
-      var fixture = NodeFixture()
-      fixture.join([Peer(1), Peer(2), Peer(3)])
-      let told = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.dead, accuser: accuser)])
-      let reasons = told.reports.compactMap {
-        if case .memberChanged(_, Peer(2).address, _, .suspect, let reason) = $0 { reason } else { nil }
-      }
-      #expect(reasons == [.reported(by: reporter)])
+  @Test(arguments: [(accuser: Peer(3).address, reporter: Peer(3).address), (accuser: nil, reporter: Peer(1).address)])
+  func `a rumour of death is attributed to its accuser, or to its sender if it names none`(
+    accuser: Address?, reporter: Address
+  ) {
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2), Peer(3)])
+
+    let effects = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.dead, accuser: accuser)])
+
+    let reasons = effects.reports.compactMap {
+      if case .memberChanged(_, Peer(2).address, _, .suspect, let reason) = $0 { reason } else { nil }
     }
+    #expect(reasons == [.reported(by: reporter)])
   }
 }
