@@ -8,19 +8,20 @@ struct DeadMemberNotifierTests {
   /// A node whose first peer has died.
   private static func withDeadPeer(peers: Int) -> NodeFixture {
     var fixture = NodeFixture.settled(peers: peers) { $0.tombstoneLifetime = .seconds(60) }
-    fixture.responding.removeFirst()
-    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    fixture.silence(Peer(1))
+    fixture.advance(until: Peer(1), is: .dead, within: .seconds(20))
     return fixture
   }
 
-  private static func posts(to peer: Peer, _ effects: [Effect]) -> Int {
+  private static func posts(to peer: Peer, in effects: [Effect]) -> Int {
     effects.notifiedMembers.count { $0 == peer.address }
   }
 
-  @Test(arguments: [(1, 8), (2, 8), (3, 2)])
+  @Test(arguments: [(peers: 1, posts: 8), (peers: 2, posts: 8), (peers: 3, posts: 2)])
   func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
     var fixture = Self.withDeadPeer(peers: peers)
-    #expect(Self.posts(to: Peer(1), fixture.advance(by: .seconds(16))) == posts)
+    let effects = fixture.advance(by: .seconds(16))
+    #expect(Self.posts(to: Peer(1), in: effects) == posts)
   }
 
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
@@ -28,37 +29,55 @@ struct DeadMemberNotifierTests {
     var restarted = Peer(7)
     restarted.address = Peer(1).address.with(port: 7947)
     fixture.join([restarted])
+
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     let effects = fixture.advance(by: .seconds(16))
-    #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
+
+    #expect(Self.posts(to: Peer(1), in: effects) == 0)
+    #expect(Self.posts(to: Peer(2), in: effects) == 0)
+    #expect(Self.posts(to: restarted, in: effects) == 8)
   }
 
   @Test func `a dead member is blocked, and stays listed, while it goes on responding to notifies`() {
     var fixture = Self.withDeadPeer(peers: 2)
     let dead = Peer(1).address
-    // Whoever asks for a token there may be anybody.
-    for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
-    for responses in 1...9 {
+    func deliverNotifiesAndWait() {
       _ = fixture.handle(.notifyDelivered(Peer(2).address))
       _ = fixture.handle(.notifyDelivered(dead))
       fixture.advance(by: .seconds(20))
-      #expect(fixture.node.health.blockedMember?.address == (responses > 1 ? dead : nil))
     }
+
+    // A server that rejects the notify may be anybody's, and a single delivery is not enough.
+    for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
+    deliverNotifiesAndWait()
+    #expect(fixture.node.health.blockedMember == nil)
+
+    for _ in 0..<8 {
+      deliverNotifiesAndWait()
+      #expect(fixture.node.health.blockedMember?.address == dead)
+    }
+
     fixture.join([Peer(3)])
     #expect(fixture.node.health.blockedMember?.address == dead)
+
+    // Without deliveries the alarm ends, and then the tombstone expires.
     fixture.advance(by: .seconds(11))
     #expect(fixture.node.health.blockedMember == nil)
+
     fixture.advance(by: .seconds(40))
     #expect(fixture.member(Peer(1)) == nil)
   }
 
-  @Test func `the keys are the cause while a dead member's datagrams arrive with others`() throws {
+  @Test func `the alarm blames the keys while a dead member's datagrams arrive with another key`() throws {
     var fixture = Self.withDeadPeer(peers: 2)
     let dead = Peer(1).address
     _ = fixture.handle(.datagramDropped(.encrypted, from: dead))
+
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
+
     fixture.advance(by: .seconds(31))
+
     // An unverified peer's datagram says nothing about the members.
     _ = fixture.handle(.datagramDropped(.encrypted, from: Peer(9).address))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
@@ -69,25 +88,32 @@ struct DeadMemberNotifierTests {
   @Test func `a blocked member that has returned raises no alarm at its next death`() {
     var fixture = Self.withDeadPeer(peers: 2)
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
-    var returned = Peer(1)
-    returned.incarnation += 1
+    let returned = Peer(1).inNextIncarnation
+
     fixture.receive(from: returned, rumours: [returned.record()])
     #expect(fixture.member(Peer(1))?.status == .alive)
-    #expect(fixture.advance(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+
+    fixture.advance(until: Peer(1), is: .dead, within: .seconds(20))
     #expect(fixture.node.health.blockedMember == nil)
   }
 
   @Test func `a blocked member stays so among many that are really dead`() {
     var fixture = NodeFixture.settled(peers: 10)
+
     fixture.responding.removeFirst(7)
-    #expect(fixture.advance(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
+    let areSevenDead = fixture.advance(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 }
+    #expect(areSevenDead)
+
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
     for _ in 0..<100 {
-      if Self.posts(to: Peer(1), fixture.advance(by: .seconds(2))) > 0 {
+      let effects = fixture.advance(by: .seconds(2))
+      if Self.posts(to: Peer(1), in: effects) > 0 {
         _ = fixture.handle(.notifyDelivered(Peer(1).address))
       }
       #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
     }
+
+    // Peer 1 stops accepting notifies, and peer 2 begins to.
     for _ in 0..<5 {
       fixture.advance(by: .seconds(10))
       _ = fixture.handle(.notifyDelivered(Peer(2).address))

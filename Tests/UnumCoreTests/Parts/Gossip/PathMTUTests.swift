@@ -5,107 +5,132 @@ import Testing
 @testable import UnumCore
 
 struct PathMTUTests {
+  private let largeSize = 1184
+  private let smallSize = 500
+
   /// A node whose list differs from those of all its members, and which has just sent a pull.
   private static func pulling() throws -> (NodeFixture, Sent) {
     var fixture = NodeFixture { $0.pushes = [] }
-    let peers = (1...4).map { Peer($0) }
+    let peers = Peer.numbered(1...4)
     fixture.join(peers)
-    for peer in peers { fixture.digests[peer.address] = 1 }
-    var pull: Sent?
-    for _ in 0..<8_000 where pull == nil { pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first }
-    return (fixture, try #require(pull))
+    for peer in peers { fixture.digests[peer.address] = NodeFixture.otherDigest }
+    let pull = try fixture.advance(untilSent: .pull, within: .seconds(8))
+    return (fixture, pull)
   }
 
-  /// The next pull within so long.
-  private static func nextPull(_ fixture: inout NodeFixture, within milliseconds: Int) throws -> Sent {
-    var pull: Sent?
-    for _ in 0..<milliseconds where pull == nil { pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first }
-    return try #require(pull)
+  /// Lets the last pull time out, and returns the next one.
+  private static func nextPull(_ fixture: inout NodeFixture) throws -> Sent {
+    try fixture.advance(untilSent: .pull, within: .milliseconds(201))
   }
 
-  private static func page(_ fixture: inout NodeFixture, for pull: Sent, more: Bool, _ rumours: [Record] = [])
+  /// Responds to a pull with a page of newcomers, which then acknowledge the node's pings.
+  @discardableResult
+  private static func receivePage(_ fixture: inout NodeFixture, for pull: Sent, more: Bool, newcomers: [Peer] = [])
     -> [Effect]
   {
-    let peer = fixture.responding.first { $0.address == pull.to } ?? Peer(1)
-    let effects = fixture.receive(.page(more: more), from: peer, nonce: pull.message.nonce, digest: 1, rumours: rumours)
-    return fixture.introduce(rumours.map { Peer(Int($0.address.low & 0xFFFF)) }, after: effects)
+    let records = newcomers.map { $0.record() }
+    let effects = fixture.receive(
+      .page(more: more), from: Peer(at: pull.to), nonce: pull.message.nonce, digest: NodeFixture.otherDigest,
+      rumours: records)
+    return fixture.introduce(newcomers, after: effects)
   }
 
   @Test func `a pull without a response is repeated in 500 bytes, with a quarter of the digests`() throws {
     var (fixture, pull) = try Self.pulling()
-    #expect(pull.size == 1184)
+    #expect(pull.size == largeSize)
+
     guard case .pull(_, let all) = pull.message.body else { return }
     #expect(all.count == 128)
+
     for _ in 0..<2 {
-      pull = try Self.nextPull(&fixture, within: 201)
-      #expect(pull.size == 500)
+      pull = try Self.nextPull(&fixture)
+      #expect(pull.size == smallSize)
       guard case .pull(_, let folded) = pull.message.body else { return }
       #expect(folded == fixture.node.context.members.buckets(foldedTo: 32))
     }
+
     // Another peer may be on another path.
-    let other = try Self.nextPull(&fixture, within: 201)
-    #expect(other.size == 1184)
+    let other = try Self.nextPull(&fixture)
+    #expect(other.size == largeSize)
     #expect(other.to != pull.to)
   }
 
   @Test func `once a small pull gets a response, pulls stay small for a minute and then grow again`() throws {
     var (fixture, _) = try Self.pulling()
-    let again = try Self.nextPull(&fixture, within: 201)
-    let next = Self.page(&fixture, for: again, more: true, [Peer(50).record()]).sent(.pull)
-    #expect(next.map(\.size) == [500])
-    _ = Self.page(&fixture, for: next[0], more: false, [Peer(51).record()])
-    let small = fixture.time
-    var sizes: [(at: Int64, size: Int)] = []
-    while fixture.time < small + 90_000_000 {
+    let smallPull = try Self.nextPull(&fixture)
+
+    let next = Self.receivePage(&fixture, for: smallPull, more: true, newcomers: [Peer(50)]).sent(.pull)
+    #expect(next.map(\.size) == [smallSize])
+
+    Self.receivePage(&fixture, for: next[0], more: false, newcomers: [Peer(51)])
+    let minuteLater = fixture.elapsed + .seconds(60)
+    var sizesInFirstMinute: [Int] = []
+    var laterSizes: [Int] = []
+    var newcomerNumber = 100
+    while fixture.elapsed < minuteLater + .seconds(30) {
       guard let pull = fixture.advance(by: .milliseconds(1)).sent(.pull).first else { continue }
-      sizes.append((fixture.time - small, pull.size))
-      let news = Peer(100 + sizes.count).record()
-      _ = Self.page(&fixture, for: pull, more: false, [news])
+      if fixture.elapsed < minuteLater {
+        sizesInFirstMinute.append(pull.size)
+      } else {
+        laterSizes.append(pull.size)
+      }
+      // Each page has news, so that the pulls do not back off.
+      newcomerNumber += 1
+      Self.receivePage(&fixture, for: pull, more: false, newcomers: [Peer(newcomerNumber)])
     }
-    #expect(sizes.count { $0.at < 60_000_000 } > 5 && sizes.count { $0.at >= 60_000_000 } > 2, "\(sizes)")
-    #expect(sizes.allSatisfy { $0.size == ($0.at < 60_000_000 ? 500 : 1184) }, "\(sizes)")
+
+    #expect(sizesInFirstMinute.count > 5)
+    #expect(Set(sizesInFirstMinute) == [smallSize])
+    #expect(laterSizes.count > 2)
+    #expect(Set(laterSizes) == [largeSize])
   }
 
   @Test func `a peer that responds to no pull of either size says nothing about sizes`() throws {
     var (fixture, pull) = try Self.pulling()
-    let gone = pull.to
-    while pull.to == gone { pull = try Self.nextPull(&fixture, within: 201) }
-    #expect(pull.size == 1184)
-    #expect(Self.page(&fixture, for: pull, more: true, [Peer(50).record()]).sent(.pull).map(\.size) == [1184])
+    let silentPeer = pull.to
+
+    while pull.to == silentPeer { pull = try Self.nextPull(&fixture) }
+    #expect(pull.size == largeSize)
+
+    let effects = Self.receivePage(&fixture, for: pull, more: true, newcomers: [Peer(50)])
+    #expect(effects.sent(.pull).map(\.size) == [largeSize])
   }
 
   @Test func `probes and acks stay small however much news there is, and gossip is large`() {
     var fixture = NodeFixture { $0.smallCluster = 300 }
-    fixture.join((1...4).map { Peer($0) })
+    fixture.join(Peer.numbered(1...4))
     fixture.advance(by: .seconds(2))
     var effects: [Effect] = []
-    for start in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet((start..<start + 20).map { Peer($0) }, reportedBy: Peer(1))
+    for first in stride(from: 100, to: 300, by: 20) {
+      effects += fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
     }
-    effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 9)
+    effects += fixture.receivePing(from: Peer(2), nonce: 9)
     effects += fixture.advance(by: .seconds(2))
-    let sizes = { (kind: Message.Kind) in effects.sent(kind).map(\.size) }
+    func sizes(_ kind: Message.Kind) -> [Int] { effects.sent(kind).map(\.size) }
+
     #expect(sizes(.ping).contains { $0 > 450 })
     #expect(sizes(.ack).contains { $0 > 450 })
     for kind in Message.Kind.allCases where ![.gossip, .pull, .page].contains(kind) {
-      #expect(sizes(kind).allSatisfy { $0 <= 500 }, "\(kind)")
+      #expect(sizes(kind).allSatisfy { $0 <= smallSize }, "\(kind)")
     }
     #expect(sizes(.gossip).contains { $0 > 1_100 })
-    #expect(sizes(.gossip).allSatisfy { $0 <= 1_184 })
+    #expect(sizes(.gossip).allSatisfy { $0 <= largeSize })
   }
 
   @Test func `gossip is small when large pages do not arrive`() throws {
     var (fixture, _) = try Self.pulling()
-    let again = try Self.nextPull(&fixture, within: 201)
-    _ = Self.page(&fixture, for: again, more: false)
+    let smallPull = try Self.nextPull(&fixture)
+    Self.receivePage(&fixture, for: smallPull, more: false)
     var effects: [Effect] = []
-    for start in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet((start..<start + 20).map { Peer($0) }, reportedBy: Peer(1))
+    for first in stride(from: 100, to: 300, by: 20) {
+      effects += fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
     }
+
     // An older stamp gets ours in response.
     _ = fixture.handle(.notified(Stamp(generation: 9, value: 9), by: "", RequestID(1)))
-    effects += fixture.receive(from: Peer(1), digest: 1)
+    effects += fixture.receive(from: Peer(1), digest: NodeFixture.otherDigest)
+
     #expect(effects.sent(.gossip).contains { $0.size > 450 })
-    #expect(effects.sent(.gossip).allSatisfy { $0.size <= 500 })
+    #expect(effects.sent(.gossip).allSatisfy { $0.size <= smallSize })
   }
 }

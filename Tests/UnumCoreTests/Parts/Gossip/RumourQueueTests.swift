@@ -1,3 +1,5 @@
+// Which rumours are piggybacked on a datagram, and how often each is sent.
+
 import Testing
 
 @testable import UnumCore
@@ -7,22 +9,22 @@ struct RumourQueueTests {
     Rumour(address: Peer(number).address, incarnation: 1, state: .alive)
   }
 
-  /// The numbers of the peers in one datagram with room for so many.
+  /// Takes the rumours for a datagram that holds `room` records, and returns their peer numbers.
   private static func take(
     _ rumours: inout RumourQueue, room: Int = 100, transmissions: Int = 3, stale: Set<Int> = []
   ) -> [Int] {
-    var left = room
+    var roomLeft = room
     let records = rumours.take(
       transmissions: transmissions,
       record: { claim in
-        let number = Int(truncatingIfNeeded: claim.address.low & 0xFF)
+        let number = claim.address.peerNumber
         return stale.contains(number) ? nil : Peer(number).record()
       },
       fits: { _ in
-        left -= 1
-        return left >= 0
+        roomLeft -= 1
+        return roomLeft >= 0
       })
-    return records.map { Int(truncatingIfNeeded: $0.address.low & 0xFF) }
+    return records.map { $0.address.peerNumber }
   }
 
   private static func rumours(_ numbers: ClosedRange<Int>, limit: Int = 1000) -> RumourQueue {
@@ -45,15 +47,15 @@ struct RumourQueueTests {
     #expect(Self.take(&rumours, room: 2) == [1, 2])
     #expect(Self.take(&rumours, room: 2) == [3, 4])
     #expect(Self.take(&rumours, room: 3) == [1, 2, 3])
+
     rumours.add(Self.claim(5), limit: 1000)
     #expect(Self.take(&rumours, room: 2) == [5, 4])
   }
 
   @Test func `every rumour has its turn, however few fit`() {
     var rumours = Self.rumours(1...9)
-    var sent: [Int: Int] = [:]
-    for _ in 0..<27 { for number in Self.take(&rumours, room: 1) { sent[number, default: 0] += 1 } }
-    #expect(sent == Dictionary(uniqueKeysWithValues: (1...9).map { ($0, 3) }))
+    let sent = (0..<27).flatMap { _ in Self.take(&rumours, room: 1) }
+    for number in 1...9 { #expect(sent.count { $0 == number } == 3) }
   }
 
   @Test func `an outdated claim is dropped instead of sent`() {
@@ -72,6 +74,7 @@ struct RumourQueueTests {
   @Test func `when there are too many rumours, the most-sent are dropped`() {
     var rumours = Self.rumours(1...3, limit: 3)
     #expect(Self.take(&rumours, room: 1) == [1])
+
     rumours.add(Self.claim(4), limit: 3)
     #expect(rumours.count == 3)
     #expect(Self.take(&rumours) == [2, 3, 4])
@@ -81,14 +84,14 @@ struct RumourQueueTests {
     // 2 * ceil(log2(n + 1)) for a cluster of n with the node itself.
     for (peers, expected) in [(1, 4), (2, 4), (3, 6), (6, 6), (7, 8), (14, 8), (15, 10)] {
       var fixture = NodeFixture { $0.pushes = [] }
-      fixture.join((1...peers).map { Peer($0) }, responding: false)
+      fixture.join(Peer.numbered(1...peers), responding: false)
       fixture.node.gossip.rumours = RumourQueue()
       let peer = Peer(1)
       fixture.node.gossip.rumours.add(
         Rumour(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
       var sent = 0
       for _ in 0..<30 {
-        sent += fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).rumours(about: peer.address).count
+        sent += fixture.receivePing(from: peer, nonce: 9).rumours(about: peer.address).count
       }
       #expect(sent == expected, "\(peers) peers")
     }
