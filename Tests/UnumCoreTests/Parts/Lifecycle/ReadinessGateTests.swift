@@ -1,3 +1,5 @@
+// When a starting node becomes ready and authoritative, and what happens to writes until then.
+
 import Testing
 
 @testable import UnumCore
@@ -7,67 +9,72 @@ struct ReadinessGateTests {
   private static let stored = Stamp(generation: 1, value: 7)
 
   /// A node with so many seeds, none of which has been looked up.
-  private static func fixture(seeds: Int) -> NodeFixture { NodeFixture { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
+  private static func fixture(seeds: Int) -> NodeFixture {
+    let names = (0..<seeds).map { "seed\($0)" }
+    return NodeFixture { $0.seeds = names }
+  }
 
   /// A node whose only seed has just been looked up, and is silent.
-  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture
+  private static func lookedUp(restored: Stamp = .initial, _ configure: (inout Settings) -> Void = { _ in })
+    -> NodeFixture
   {
     var fixture = NodeFixture(restored: restored) {
       $0.seeds = ["seed"]
-      change(&$0)
+      configure(&$0)
     }
-    _ = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil))
+    fixture.resolveSeed(to: [seed.address])
     return fixture
   }
 
-  /// A peer that still waits itself.
-  private static func newcomer(_ number: Int) -> Peer {
-    var peer = Peer(number)
-    peer.isAuthoritative = false
-    return peer
+  /// Expects the node to become ready after exactly this time, and not a millisecond earlier.
+  private static func expectReady(_ fixture: inout NodeFixture, _ connectivity: Connectivity, after wait: Duration) {
+    let beforeDeadline = fixture.advance(by: wait - .milliseconds(1))
+    let atDeadline = fixture.advance(by: .milliseconds(1))
+    #expect(beforeDeadline.readyReports == [])
+    #expect(atDeadline.readyReports == [connectivity])
   }
 
-  private static func expectReady(_ fixture: inout NodeFixture, _ readiness: Connectivity, after milliseconds: Int) {
-    #expect(Self.readiness(fixture.advance(by: .milliseconds(milliseconds - 1))) == [])
-    #expect(Self.readiness(fixture.advance(by: .milliseconds(1))) == [readiness])
-  }
-
-  private static func readiness(_ effects: [Effect]) -> [Connectivity] {
-    effects.reports.compactMap { if case .ready(let readiness) = $0 { readiness } else { nil } }
+  /// Pings the node, and expects one ack with this flag.
+  private static func expectAck(
+    _ fixture: inout NodeFixture, to peer: Peer = Peer(1), isAuthoritative: Bool,
+    sourceLocation: SourceLocation = #_sourceLocation
+  ) {
+    let acks = fixture.receivePing(from: peer).sent(.ack)
+    #expect(acks.map(\.message.sender.isAuthoritative) == [isAuthoritative], sourceLocation: sourceLocation)
   }
 
   @Test func `a node without seeds is ready at once`() {
     #expect(Self.fixture(seeds: 0).status.state == .ready(.first))
   }
 
-  /// Others may know it from before its start, and bring the cluster's value; until then a joiner must not start from
-  /// (0, 42).
+  /// Members that knew the node before its start may still bring the cluster's value. Until then, a joiner must not
+  /// become ready with the node's initial value.
   @Test func `a node without seeds is authoritative for its value after 1.5 s, or once it hears a node that is`() {
     var fixture = Self.fixture(seeds: 0)
-    let early = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
-    #expect(early.map(\.message.sender.isAuthoritative) == [false])
-    fixture.advance(by: .milliseconds(1_499))
-    let late = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 2).sent(.ack)
-    #expect(late.map(\.message.sender.isAuthoritative) == [false])
-    fixture.advance(by: .milliseconds(1))
-    let over = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack)
-    #expect(over.map(\.message.sender.isAuthoritative) == [true])
+    Self.expectAck(&fixture, isAuthoritative: false)
 
-    var other = Self.fixture(seeds: 0)
-    other.join([Peer(1)])
-    let told = other.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 4).sent(.ack)
-    #expect(told.map(\.message.sender.isAuthoritative) == [true])
+    fixture.advance(by: .milliseconds(1_499))
+    Self.expectAck(&fixture, isAuthoritative: false)
+
+    fixture.advance(by: .milliseconds(1))
+    Self.expectAck(&fixture, isAuthoritative: true)
+
+    var joined = Self.fixture(seeds: 0)
+    joined.join([Peer(1)])
+    Self.expectAck(&joined, isAuthoritative: true)
   }
 
-  /// Two newcomers must not start each other with (0, 42) while a node that knows the value is slow.
+  /// Two newcomers must not make each other ready with the initial value while a node that knows the real one is slow.
   @Test func `a node with seeds is authoritative for its value after 3 s, even if it has met all of them`() {
     var fixture = Self.lookedUp()
-    fixture.join([Self.newcomer(1)])
-    let isAuthoritative = [2_999, 1].flatMap { wait in
-      fixture.advance(by: .milliseconds(wait))
-      return fixture.receive(.ping(target: Peer(0).address), from: Self.newcomer(1), nonce: 1).sent(.ack)
-    }
-    #expect(isAuthoritative.map(\.message.sender.isAuthoritative) == [false, true])
+    let newcomer = Peer(1).nonAuthoritative
+    fixture.join([newcomer])
+
+    fixture.advance(by: .milliseconds(2_999))
+    Self.expectAck(&fixture, to: newcomer, isAuthoritative: false)
+
+    fixture.advance(by: .milliseconds(1))
+    Self.expectAck(&fixture, to: newcomer, isAuthoritative: true)
   }
 
   @Test func `a seed and a joiner that start together write on top of the surviving member's stamp`() {
@@ -80,59 +87,74 @@ struct ReadinessGateTests {
     harness.run(.seconds(1))
     harness.crash("a")
     harness.run(.seconds(5))
+
     harness.start("a")
     harness.start("c", seeds: ["a"])
     harness.run(.milliseconds(10))
     harness.set("c", 77)
     let log = harness.run(.seconds(5))
+
     let results = log.filter { $0.name == "c" }.map(\.effect).results
     #expect(results == [.done(Stamp(generation: 6, value: 77))])
     for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
   }
 
-  /// A balanced address may lead to this node now, and to the cluster next time.
+  /// A load balancer's address may lead to this node now, and to the cluster next time.
   @Test(arguments: [Peer(0).address, Peer(77).address])
   func `a node that is its own only seed waits like any other, and is then the first`(address: Address) throws {
     var fixture = Self.fixture(seeds: 1)
-    let contact = try #require(fixture.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
-    _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: Peer(0).address))
-    Self.expectReady(&fixture, .first, after: 3_000)
+    let afterLookUp = fixture.resolveSeed(to: [address])
+    let join = try #require(afterLookUp.sent(.join).first)
+
+    fixture.receive(message: join.message, source: Peer(0).address)
+    Self.expectReady(&fixture, .first, after: .seconds(3))
+
     fixture.advance(by: .seconds(10))
     #expect(!fixture.node.health.areSeedsSilent)
   }
 
   @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
     var fixture = Self.fixture(seeds: 1)
-    var peer = Self.seed
-    peer.isAuthoritative = false
-    let contact = try #require(fixture.handle(.resolved(seed: 0, [peer.address], failure: nil)).sent(.join).first)
-    let first = fixture.receive(.ack, from: peer, nonce: contact.message.nonce, rumours: [peer.record()])
-    #expect(Self.readiness(first) == [])
+    var peer = Self.seed.nonAuthoritative
+    let afterLookUp = fixture.resolveSeed(to: [peer.address])
+    let join = try #require(afterLookUp.sent(.join).first)
+
+    let first = fixture.receiveAck(for: join, from: peer)
+    #expect(first.readyReports == [])
     #expect(fixture.status.members.count == 2)
+
     peer.isAuthoritative = true
     peer.stamp = Stamp(generation: 9, value: 9)
     let second = fixture.receive(from: peer)
-    #expect(Self.readiness(second) == [.synchronised])
+    #expect(second.readyReports == [.synchronised])
     #expect(fixture.node.stamp == peer.stamp)
   }
 
   @Test(arguments: [nil, "no such host"])
   func `a node waits for three seconds from the end of the slowest first look-up`(failure: String?) {
     var fixture = Self.fixture(seeds: 2)
-    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    #expect(Self.readiness(fixture.advance(by: .seconds(10))) == [])
-    _ = fixture.handle(.resolved(seed: 1, failure == nil ? [Peer(2).address] : [], failure: failure))
+
+    fixture.resolveSeed(to: [Peer(1).address])
+    let duringLookUp = fixture.advance(by: .seconds(10))
+    #expect(duringLookUp.readyReports == [])
+
+    let addresses = failure == nil ? [Peer(2).address] : []
+    _ = fixture.handle(.resolved(seed: 1, addresses, failure: failure))
     fixture.advance(by: .seconds(1))
-    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    Self.expectReady(&fixture, .alone, after: 2_000)
-    #expect(Self.readiness(fixture.advance(by: .seconds(10))) == [])
+    fixture.resolveSeed(to: [Peer(1).address])
+    Self.expectReady(&fixture, .alone, after: .seconds(2))
+
+    let later = fixture.advance(by: .seconds(10))
+    #expect(later.readyReports == [])
   }
 
   @Test(arguments: [false, true]) func `a node waits for 30 s at most`(isLookedUp: Bool) {
     var fixture = Self.fixture(seeds: 1)
     fixture.advance(by: .seconds(29))
-    if isLookedUp { _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)) }
-    Self.expectReady(&fixture, .alone, after: 1_000)
+
+    if isLookedUp { fixture.resolveSeed(to: [Peer(1).address]) }
+
+    Self.expectReady(&fixture, .alone, after: .seconds(1))
   }
 
   @Test(arguments: [[], ["seed"]])
@@ -142,12 +164,20 @@ struct ReadinessGateTests {
       $0.seeds = seeds
     }
     #expect(fixture.node.state.unreadyReason == .starting)
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
+
+    let earlyWrite = fixture.requestSet(7)
+    #expect(earlyWrite.results.isEmpty)
+
     let waited = fixture.advance(by: .seconds(60))
     #expect(waited.results == [.notReady(.withoutMajority(met: 1, needed: 3))])
-    fixture.join([Self.newcomer(2)])
-    #expect(fixture.handle(.setRequested(7, RequestID(2))).results == [.notReady(.withoutMajority(met: 2, needed: 3))])
-    #expect(Self.readiness(fixture.join([Self.newcomer(3)])) == [.synchronised])
+
+    fixture.join([Peer(2).nonAuthoritative])
+    let laterWrite = fixture.requestSet(7, id: 2)
+    #expect(laterWrite.results == [.notReady(.withoutMajority(met: 2, needed: 3))])
+
+    let withMajority = fixture.join([Peer(3).nonAuthoritative])
+    #expect(withMajority.readyReports == [.synchronised])
+
     // Readiness is never taken back.
     fixture.responding = []
     fixture.advance(by: .seconds(30))
@@ -156,18 +186,24 @@ struct ReadinessGateTests {
 
   @Test func `a majority does not shorten the wait, and a member that is authoritative needs none`() {
     var fixture = Self.lookedUp { $0.size = 3 }
-    fixture.join([Self.newcomer(2)])
-    Self.expectReady(&fixture, .synchronised, after: 3_000)
-    var told = Self.lookedUp { $0.size = 5 }
-    #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
-    #expect(told.node.state == .ready(.alone))
+
+    fixture.join([Peer(2).nonAuthoritative])
+    Self.expectReady(&fixture, .synchronised, after: .seconds(3))
+
+    var minority = Self.lookedUp { $0.size = 5 }
+    let effects = minority.join([Peer(2)])
+    #expect(effects.readyReports == [.synchronised])
+    #expect(minority.node.state == .ready(.alone))
   }
 
-  /// It may lose the majority again, and readiness is never taken back.
+  /// The node may lose the majority again, and readiness is never taken back.
   @Test func `a node without seeds that has met a majority is not ready before its wait is over`() {
     var fixture = NodeFixture { $0.size = 3 }
-    #expect(Self.readiness(fixture.join([Self.newcomer(2)])) == [])
-    Self.expectReady(&fixture, .synchronised, after: 1_500)
+
+    let effects = fixture.join([Peer(2).nonAuthoritative])
+
+    #expect(effects.readyReports == [])
+    Self.expectReady(&fixture, .synchronised, after: .milliseconds(1_500))
   }
 
   @Test(arguments: [[], ["seed"]])
@@ -177,70 +213,84 @@ struct ReadinessGateTests {
       $0.seeds = seeds
     }
     fixture.advance(by: .seconds(10))
-    #expect(fixture.handle(.setRequested(8, RequestID(1))).results == [.notReady(.withoutMajority(met: 1, needed: 2))])
+
+    let write = fixture.requestSet(8)
+    #expect(write.results == [.notReady(.withoutMajority(met: 1, needed: 2))])
+
     var joined = fixture
-    #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
-    Self.expectReady(&fixture, .alone, after: 50_000)
+    let withMajority = joined.join([Peer(2).nonAuthoritative])
+    #expect(withMajority.readyReports == [.synchronised])
+    Self.expectReady(&fixture, .alone, after: .seconds(50))
   }
 
-  @Test func `it waits without limit while a seed has another key, unless a majority has ours`() {
+  @Test func `a node with a value waits without limit while a seed has another key, unless a majority has ours`() {
     var fixture = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
+
     for _ in 0..<100 {
       _ = fixture.handle(.datagramDropped(.unencrypted, from: Self.seed.address))
-      #expect(Self.readiness(fixture.advance(by: .seconds(2))) == [])
+      let effects = fixture.advance(by: .seconds(2))
+      #expect(effects.readyReports == [])
     }
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(IncompatiblePeer(.noKey, Self.seed.address)))
+
     var joined = fixture
-    #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
+    let withMajority = joined.join([Peer(2).nonAuthoritative])
+    #expect(withMajority.readyReports == [.synchronised])
     // The seed has stopped.
-    Self.expectReady(&fixture, .alone, after: 8_000)
+    Self.expectReady(&fixture, .alone, after: .seconds(8))
   }
 
   @Test func `a node needs no majority without a size, with --alone, or in a cluster of one`() {
-    let stages = [
-      Self.lookedUp(restored: Self.stored), Self.lookedUp(restored: Self.stored) { $0.size = 1 },
-      Self.lookedUp(restored: Self.stored) {
+    var withoutSize = Self.lookedUp(restored: Self.stored)
+    Self.expectReady(&withoutSize, .alone, after: .seconds(3))
+
+    for stamp in [Self.stored, .initial] {
+      var startingAlone = Self.lookedUp(restored: stamp) {
         $0.size = 3
         $0.startsAlone = true
-      },
-      Self.lookedUp {
-        $0.size = 3
-        $0.startsAlone = true
-      },
-      Self.lookedUp { $0.size = 1 },
-    ]
-    for var fixture in stages {
-      let expected: Connectivity = fixture.node.settings.size == 1 ? .first : .alone
-      Self.expectReady(&fixture, expected, after: 3_000)
+      }
+      Self.expectReady(&startingAlone, .alone, after: .seconds(3))
+
+      var onlyNode = Self.lookedUp(restored: stamp) { $0.size = 1 }
+      Self.expectReady(&onlyNode, .first, after: .seconds(3))
     }
+  }
+
+  /// Our writes may not be able to reach the sender of the notify.
+  @Test func `a notify is no substitute for a majority`() {
     var notified = Self.lookedUp { $0.size = 3 }
     notified.advance(by: .seconds(5))
-    let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
-    // A notify is no substitute: whoever posts it may be out of reach for our writes.
-    #expect(Self.readiness(effects) == [])
+
+    let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "a client", RequestID(1)))
+
+    #expect(effects.readyReports == [])
     #expect(notified.node.state.unreadyReason == .withoutMajority(met: 1, needed: 2))
   }
 
-  @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
+  @Test func `a ready node publishes each change of its connectivity, but does not report readiness again`() {
     var fixture = NodeFixture()
     var effects = fixture.join([Peer(1)])
+
     fixture.responding = []
     effects += fixture.advance(by: .seconds(20))
+
     #expect(effects.states == [.ready(.synchronised), .ready(.alone)])
-    #expect(Self.readiness(effects) == [])
+    #expect(effects.readyReports == [])
     #expect(fixture.status.state == .ready(.alone))
   }
 
+  /// Otherwise a restarted node would write a generation that the cluster has passed already.
   @Test(arguments: [0, 1])
-  func
-    `an early write waits for the first stamp, or a restarted node would write behind the cluster's back`(
-      seeds: Int
-    ) throws
-  {
+  func `an early write waits for the first stamp`(seeds: Int) {
     var fixture = Self.fixture(seeds: seeds)
     fixture.advance(by: .milliseconds(100))
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
-    #expect(fixture.handle(.setRequested(8, RequestID(2))).results.isEmpty)
+
+    let firstWrite = fixture.requestSet(7)
+    #expect(firstWrite.results.isEmpty)
+
+    let secondWrite = fixture.requestSet(8, id: 2)
+    #expect(secondWrite.results.isEmpty)
+
     var peer = Self.seed
     peer.stamp = Stamp(generation: 1_000, value: 1)
     let effects = fixture.join([peer])
@@ -251,53 +301,72 @@ struct ReadinessGateTests {
 
   @Test func `a write that waits is accepted after 3 s if no seed responds, and later ones never wait`() {
     var fixture = Self.lookedUp()
-    #expect(fixture.handle(.setRequested(7, RequestID(1))).results.isEmpty)
-    #expect(fixture.advance(by: .milliseconds(2_999)).results.isEmpty)
-    #expect(fixture.advance(by: .milliseconds(1)).results == [.done(Stamp(generation: 1, value: 7))])
-    #expect(fixture.handle(.setRequested(8, RequestID(2))).results == [.done(Stamp(generation: 2, value: 8))])
+
+    let earlyWrite = fixture.requestSet(7)
+    #expect(earlyWrite.results.isEmpty)
+
+    let beforeDeadline = fixture.advance(by: .milliseconds(2_999))
+    #expect(beforeDeadline.results.isEmpty)
+
+    let atDeadline = fixture.advance(by: .milliseconds(1))
+    #expect(atDeadline.results == [.done(Stamp(generation: 1, value: 7))])
+
+    let laterWrite = fixture.requestSet(8, id: 2)
+    #expect(laterWrite.results == [.done(Stamp(generation: 2, value: 8))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
     var fixture = Self.fixture(seeds: 1)
-    for request in 1...2 as ClosedRange<UInt64> {
-      _ = fixture.handle(.setRequested(7, RequestID(request)))
-      #expect(fixture.advance(by: .milliseconds(3_999)).results.isEmpty)
-      #expect(fixture.advance(by: .milliseconds(1)).results == [.notReady(.starting)])
+    for request: UInt64 in 1...2 {
+      fixture.requestSet(7, id: request)
+      let beforeDeadline = fixture.advance(by: .milliseconds(3_999))
+      #expect(beforeDeadline.results.isEmpty)
+      let atDeadline = fixture.advance(by: .milliseconds(1))
+      #expect(atDeadline.results == [.notReady(.starting)])
     }
-    #expect(fixture.join([Peer(1)]).results.isEmpty)
+
+    let afterJoin = fixture.join([Peer(1)])
+    #expect(afterJoin.results.isEmpty)
     #expect(fixture.node.stamp == .initial)
   }
 
   @Test func `writes beyond the waiting limit are told to retry`() {
     var fixture = NodeFixture { $0.maximumWaitingWrites = 2 }
-    _ = fixture.handle(.setRequested(1, RequestID(1)))
-    _ = fixture.handle(.setRequested(2, RequestID(2)))
-    #expect(fixture.handle(.setRequested(3, RequestID(3))).results == [.overloaded])
-    #expect(fixture.advance(by: .seconds(2)).results.count == 2)
+    fixture.requestSet(1)
+    fixture.requestSet(2, id: 2)
+
+    let thirdWrite = fixture.requestSet(3, id: 3)
+    #expect(thirdWrite.results == [.overloaded])
+
+    let afterWait = fixture.advance(by: .seconds(2))
+    #expect(afterWait.results.count == 2)
   }
 
   @Test func `a notify never waits, and a write that waits goes on top of it`() {
     var fixture = Self.fixture(seeds: 0)
-    _ = fixture.handle(.setRequested(7, RequestID(1)))
+    fixture.requestSet(7)
     let stamp = Stamp(generation: 5, value: 5)
-    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).results == [.done(stamp)])
-    #expect(fixture.advance(by: .seconds(2)).results == [.done(Stamp(generation: 6, value: 7))])
+
+    let afterNotify = fixture.handle(.notified(stamp, by: "a client", RequestID(2)))
+    #expect(afterNotify.results == [.done(stamp)])
+
+    let afterWait = fixture.advance(by: .seconds(2))
+    #expect(afterWait.results == [.done(Stamp(generation: 6, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     var seed = Peer(1)
-    /// The seed responds to our latest join.
-    func respond(_ fixture: inout NodeFixture, _ effects: [Effect]) throws {
-      let contact = try #require(effects.sent(.join, to: seed.address).last)
-      fixture.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
-    }
-    let effects =
-      fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.advance(by: .milliseconds(10))
-    seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
-    try respond(&fixture, effects)
-    #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
+    var effects = fixture.resolveSeed(to: [seed.address])
+    effects += fixture.advance(by: .milliseconds(10))
+    let oneMinute: UInt64 = 60_000_000  // The ceiling rises by one generation each microsecond.
+    seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + oneMinute, value: 1)
+    let join = try #require(effects.sent(.join, to: seed.address).last)
+
+    fixture.receiveAck(for: join, from: seed)
+    #expect(fixture.dropCount(.stamp) == 1)
     #expect(fixture.node.state.unreadyReason == .starting)
+
     seed.stamp = Stamp(generation: 7, value: 70)
     fixture.receive(from: seed)
     #expect(fixture.node.state == .ready(.synchronised))
@@ -305,8 +374,10 @@ struct ReadinessGateTests {
 
   @Test func `a node whose disk fails while it waits serves nobody until the wait is over`() {
     var fixture = Self.lookedUp { $0.hasDisk = true }
+
     _ = fixture.handle(.storeFailed("x"))
     #expect(fixture.node.state.readiness == .unready)
+
     fixture.advance(by: .seconds(3))
     #expect(fixture.node.state.readiness == .alone)
   }
@@ -317,7 +388,10 @@ struct ReadinessGateTests {
       $0.size = 1
       $0.seeds = seeds
     }
+
     fixture.advance(by: .milliseconds(1))
-    #expect(fixture.node.lifecycle.gate.isAuthoritative == (seeds.isEmpty && lastSeen.isEmpty))
+
+    let knowsNobody = seeds.isEmpty && lastSeen.isEmpty
+    #expect(fixture.node.lifecycle.gate.isAuthoritative == knowsNobody)
   }
 }

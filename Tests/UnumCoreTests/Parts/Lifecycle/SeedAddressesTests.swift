@@ -1,4 +1,5 @@
-// Names with many addresses: over time all are tried, few at once, and a failed look-up gives none up.
+// Seeds whose names resolve to many addresses. A node tries all of them, a few at a time, and keeps them if a later
+// look-up fails.
 
 import Testing
 
@@ -11,22 +12,34 @@ struct SeedAddressesTests {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
     seed.replaceAddresses(with: addresses(1...40), using: &generator)
-    let rounds = (0..<3).map { _ in (0..<10).flatMap { _ in seed.next(4, using: &generator) { _ in true } } }
+
+    func nextRound() -> [Address] { (0..<10).flatMap { _ in seed.next(4, using: &generator) } }
+
+    let rounds = [nextRound(), nextRound(), nextRound()]
     for round in rounds { #expect(round.sorted() == addresses(1...40)) }
-    #expect(rounds[0] != rounds[1] && rounds[0] != addresses(1...40))
-    // An unwanted address costs no other its turn, and no address is tried twice at a time.
-    #expect(seed.next(4, using: &generator) { $0 == Peer(7).address } == [Peer(7).address])
-    #expect(seed.next(50, using: &generator) { _ in true }.sorted() == addresses(1...40))
+    #expect(rounds[0] != rounds[1])
+    #expect(rounds[0] != addresses(1...40))
+
+    // Addresses that the filter rejects do not count towards the limit.
+    let filtered = seed.next(4, using: &generator) { $0 == Peer(7).address }
+    #expect(filtered == [Peer(7).address])
+
+    // One call returns no address twice.
+    let all = seed.next(50, using: &generator)
+    #expect(all.sorted() == addresses(1...40))
   }
 
   @Test func `an address that is learnt during a round is tried in that round`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
     seed.replaceAddresses(with: addresses(1...20), using: &generator)
-    let before = seed.next(10, using: &generator) { _ in true }
+    let before = seed.next(10, using: &generator)
     seed.replaceAddresses(with: addresses(15...30), using: &generator)
     let waiting = addresses(15...30).filter { !before.contains($0) }
-    #expect(seed.next(waiting.count, using: &generator) { _ in true }.sorted() == waiting)
+
+    let restOfRound = seed.next(waiting.count, using: &generator)
+
+    #expect(restOfRound.sorted() == waiting)
   }
 
   @Test func `a look-up keeps who has responded at an address`() {
@@ -34,7 +47,9 @@ struct SeedAddressesTests {
     var seed = SeedAddresses()
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
     seed.recordResponder(Peer(1).address, at: Peer(8).address)
+
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
+
     #expect(seed.missingAddresses(Context.withPeers(1)) == [Peer(9).address])
   }
 
@@ -42,35 +57,39 @@ struct SeedAddressesTests {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
     let all = addresses(1...1500)
+
     var tried: Set<Address> = []
     for _ in 0..<1200 {
       seed.replaceAddresses(with: all, using: &generator)
-      tried.formUnion(seed.next(16, using: &generator) { _ in true })
+      tried.formUnion(seed.next(16, using: &generator))
     }
+
     #expect(tried.count == all.count)
   }
 
   // MARK: In a node
 
-  private func contacts(_ effects: [Effect]) -> [Address] { effects.sent(.join).map(\.to) }
-
   @Test func `one look-up never sends more than a few datagrams, however many addresses it gives`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
-    let joining = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
+
+    let joining = fixture.resolveSeed(to: addresses(1...500)).joinTargets
     #expect(joining.count == 16)
     #expect(Set(joining).count == 16)
+
     fixture.join([Peer(900)])
-    let joined = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
-    // Many have not had a turn yet.
+    let joined = fixture.resolveSeed(to: addresses(1...500)).joinTargets
+    // The node has joined, but many addresses have not been tried yet.
     #expect(joined.count == 16)
   }
 
   @Test func `a name with many addresses does not speed up the contacts with another seed`() {
     var fixture = NodeFixture { $0.seeds = ["service", "single"] }
     fixture.join([Peer(900)])
-    _ = fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))
-    _ = fixture.handle(.resolved(seed: 1, [Peer(800).address], failure: nil))
-    let tried = contacts(fixture.advance(by: .seconds(1)))
+    fixture.resolveSeed(to: addresses(1...250))
+
+    fixture.resolveSeed(1, to: [Peer(800).address])
+    let tried = fixture.advance(by: .seconds(1)).joinTargets
+
     #expect(tried.count >= 160)
     #expect(tried.count { $0 == Peer(800).address } <= 2)
   }
@@ -78,74 +97,116 @@ struct SeedAddressesTests {
   @Test func `all addresses of a name are tried soon after the start, and then a few at a time`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     fixture.join([Peer(900)])
-    var tried = contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil)))
+
+    var tried = fixture.resolveSeed(to: addresses(1...250)).joinTargets
     for _ in 0..<15 {
-      let more = contacts(fixture.advance(by: .milliseconds(100)))
-      // Its own timer, the seed's turn, and the responses to both.
+      let more = fixture.advance(by: .milliseconds(100)).joinTargets
+      // At most two batches of 16 untried addresses, and one ordinary batch of 4.
       #expect(more.count <= 16 + 16 + 4)
       tried += more
     }
     #expect(Set(tried).isSuperset(of: addresses(1...250)))
-    // If a name server lists different addresses each time, the node still tries only as many in a row as there is room
-    // for. After that it tries four at each look-up, at each turn, and each second because they are missing.
-    for round in 1...50 {
-      let others = addresses(round * 1000...round * 1000 + 250)
-      tried += contacts(fixture.handle(.resolved(seed: 0, others, failure: nil)) + fixture.advance(by: .seconds(2)))
+
+    // If each look-up gives new addresses, the node tries only about 1,024 of them quickly. After that it tries four
+    // addresses at each look-up, at each of the seed's turns, and each second: five batches in a round of this loop.
+    let rounds = 50
+    for round in 1...rounds {
+      let first = round * 1000
+      tried += fixture.resolveSeed(to: addresses(first...first + 250)).joinTargets
+      tried += fixture.advance(by: .seconds(2)).joinTargets
     }
-    #expect(tried.count > 1000 && tried.count < 1024 + 16 + 50 * 5 * 4, "\(tried.count)")
-    #expect(contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
+    let maximumQuickJoins = 1024 + 16
+    let maximumSlowJoins = rounds * 5 * 4
+    #expect(tried.count > 1000)
+    #expect(tried.count < maximumQuickJoins + maximumSlowJoins)
+
+    let lastLookUp = fixture.resolveSeed(to: addresses(1...250))
+    #expect(lastLookUp.joinTargets.count == 4)
   }
 
   @Test func `a node whose seed resolves to 40 addresses eventually tries the last one`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
-    fixture.join((1...20).map { Peer($0) })
+    fixture.join(Peer.numbered(1...20))
+
     var tried: Set<Address> = []
     for _ in 0..<5 {
-      tried.formUnion(contacts(fixture.handle(.resolved(seed: 0, addresses(1...40), failure: nil))))
+      let effects = fixture.resolveSeed(to: addresses(1...40))
+      tried.formUnion(effects.joinTargets)
     }
+
     #expect(tried == Set(addresses(21...40)))
   }
 
   @Test func `a failed look-up contacts the last known addresses`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
-    #expect(contacts(fixture.handle(.resolved(seed: 0, [], failure: "no such host"))).isEmpty)
-    #expect(contacts(fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))).count == 3)
-    #expect(contacts(fixture.handle(.resolved(seed: 0, [], failure: "no such host"))).sorted() == addresses(1...3))
-    // Nor do addresses at which nobody can be reached.
-    let impossible = [Address(ipv4: 0xE000_0001, port: 7946)]
-    #expect(contacts(fixture.handle(.resolved(seed: 0, impossible, failure: nil))).sorted() == addresses(1...3))
+
+    let firstFailure = fixture.handle(.resolved(seed: 0, [], failure: "no such host"))
+    #expect(firstFailure.joinTargets.isEmpty)
+
+    let success = fixture.resolveSeed(to: addresses(1...3))
+    #expect(success.joinTargets.count == 3)
+
+    let laterFailure = fixture.handle(.resolved(seed: 0, [], failure: "no such host"))
+    #expect(laterFailure.joinTargets.sorted() == addresses(1...3))
+
+    // A look-up that gives only unusable addresses counts as failed.
+    let multicast = [Address(ipv4: 0xE000_0001, port: 7946)]
+    let unusable = fixture.resolveSeed(to: multicast)
+    #expect(unusable.joinTargets.sorted() == addresses(1...3))
   }
 
   @Test func `a name that resolves to new addresses is tried only at those`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
-    _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
-    let new = contacts(fixture.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
+    fixture.resolveSeed(to: addresses(1...3))
+
+    let new = fixture.resolveSeed(to: addresses(4...6)).joinTargets
+
     #expect(new.sorted() == addresses(4...6))
   }
 
   @Test func `while a look-up hangs the last known addresses are contacted`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     fixture.advance(by: .milliseconds(10))
-    _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
-    // The next one is requested at 100 ms and never gets a response; the one after at 300 ms.
-    #expect(contacts(fixture.advance(by: .milliseconds(280))).isEmpty)
-    #expect(contacts(fixture.advance(by: .milliseconds(20))).sorted() == addresses(1...3))
+    fixture.resolveSeed(to: addresses(1...3))
+
+    // The next look-up starts at 100 ms and hangs. The one after it is due at 300 ms.
+    let whileWaiting = fixture.advance(by: .milliseconds(280))
+    #expect(whileWaiting.joinTargets.isEmpty)
+
+    let atNextLookUp = fixture.advance(by: .milliseconds(20))
+    #expect(atNextLookUp.joinTargets.sorted() == addresses(1...3))
   }
 
-  @Test func `a node is the first only if every address of its seed leads back to itself`() {
-    for others in [0, 1] {
-      var fixture = NodeFixture { $0.seeds = ["service"] }
-      let own = addresses(1...40)
-      let met = contacts(fixture.handle(.resolved(seed: 0, own + addresses(50...50).prefix(others), failure: nil)))
-      #expect(met.count == 16)
-      for _ in 0..<6 {
-        for contact in fixture.handle(.resolved(seed: 0, [], failure: "no answer")).sent(.join)
-        where contact.to != Peer(50).address {
-          _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: contact.to))
-        }
-      }
-      fixture.advance(by: .seconds(3))
-      #expect(fixture.status.state == .ready(others == 0 ? .first : .alone))
+  @Test(arguments: [
+    (silentAddresses: [], connectivity: Connectivity.first),
+    (silentAddresses: [Peer(50).address], connectivity: .alone),
+  ])
+  func `a node is the first only if every address of its seed leads back to itself`(
+    silentAddresses: [Address], connectivity: Connectivity
+  ) {
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    let ownAddresses = addresses(1...40)
+
+    let firstLookUp = fixture.resolveSeed(to: ownAddresses + silentAddresses)
+    #expect(firstLookUp.joinTargets.count == 16)
+
+    for _ in 0..<6 {
+      let joins = fixture.handle(.resolved(seed: 0, [], failure: "no answer")).sent(.join)
+      for join in joins where ownAddresses.contains(join.to) { fixture.receive(message: join.message, source: join.to) }
     }
+    fixture.advance(by: .seconds(3))
+
+    #expect(fixture.status.state == .ready(connectivity))
   }
+}
+
+extension SeedAddresses {
+  /// The next addresses, without a filter.
+  fileprivate mutating func next(_ count: Int, using generator: inout Generator) -> [Address] {
+    next(count, using: &generator) { _ in true }
+  }
+}
+
+extension [Effect] {
+  fileprivate var joinTargets: [Address] { sent(.join).map(\.to) }
 }
