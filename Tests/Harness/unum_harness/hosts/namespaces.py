@@ -130,6 +130,11 @@ class Host:
         chain = "chain arriving { type filter hook input priority 0; " + rules + "}"
         self.set_firewall("table inet test { " + chain + "; }")
 
+    def drop_outgoing(self, match: str) -> None:
+        """Like `drop`, for outgoing packets. Sending such a datagram fails with EPERM."""
+        chain = "chain leaving { type filter hook output priority 0; " + match + " drop; }"
+        self.set_firewall("table inet test { " + chain + "; }")
+
     def set_names(self, records: NameRecords) -> None:
         """Replaces the names in the host's /etc/hosts."""
         self.hosts_file.write_text("127.0.0.1 localhost\n" + _hosts_file_text(records))
