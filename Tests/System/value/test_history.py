@@ -1,147 +1,251 @@
-"""Where a cluster starts, and who wrote what since."""
+"""A cluster's initial value, and how the history and the log record who wrote each later value."""
 
 import datetime
 import json
 import re
-import signal
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON
-from unum_harness.commands import require_tool, run, unum, write_secret
+from unum_harness.commands import ExitStatus, require_tool, run, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM
 from unum_harness.waiting import until
 
-ALICE, NAMELESS, ADMIN = (f"Authorization: Bearer {letter * 24}" for letter in "lnx")
-TOKENS = f"write {'l' * 24} alice@ops\nwrite {'n' * 24}\nadmin {'x' * 24} root\n"
+ALICE_TOKEN = "l" * 24
+UNNAMED_TOKEN = "n" * 24
+ROOT_TOKEN = "x" * 24
+OTHER_ADMIN_TOKEN = "y" * 24
+READ_TOKEN = "r" * 24
+# Each line of a token file has a scope, a token, and an optional name.
+TOKENS = f"""\
+write {ALICE_TOKEN} alice@ops
+write {UNNAMED_TOKEN}
+admin {ROOT_TOKEN} root
+"""
+AS_ALICE = f"Authorization: Bearer {ALICE_TOKEN}"
+AS_UNNAMED = f"Authorization: Bearer {UNNAMED_TOKEN}"
+AS_ROOT = f"Authorization: Bearer {ROOT_TOKEN}"
+WAIT_FOR_BOTH_NODES = "wait=2&timeout=15s"
 
 
-def brief(entries, *keys):
-    return [(f"{entry['stamp']['generation']}.{entry['stamp']['value']}", *map(entry.get, keys)) for entry in entries]
+def post(node, target, *headers, **options):
+    """Sends a write that must succeed. With the option `source=7`, it comes from 127.0.0.7."""
+    response = node.ask(f"POST {target}", *headers, **options)
+    assert response.status == 200, response.text
 
 
-def history(node, *keys):
-    return brief(node.ask("GET /history", ACCEPT_JSON, ADMIN).json["entries"], *keys)
+def history(node):
+    """The entries of the node's own history, oldest first."""
+    return node.ask("GET /history", ACCEPT_JSON, AS_ROOT).json["entries"]
 
 
-def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start):
-    zero = start("--initial", "0", tokens=f"write {'l' * 24}")
-    forgetful = start("--join", zero.address)
-    alarm = "initial_values_differ"
-    assert re.search("n2 .* started with 42, and n1 with 0", alarms.await_raised(zero, alarm, seen_by=forgetful))
-    assert re.search("n1 .* started with 0, and n2 with 42", alarms.await_raised(forgetful, alarm, seen_by=zero))
-    assert zero.ask("POST /notify/43/0", ALICE).status == 200
-    # A reader's session from the other node must not lock it out either.
-    assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
-    assert (zero.etag(), forgetful.etag()) == ("0.0", "0.42")
-    assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.etag() == "1.-7"
-    alarms.await_ended(zero, alarm, seen_by=forgetful)
-    alarms.await_healthy(zero)
+def run_history(node, *arguments):
+    """Runs `unum history`, which merges the histories of all members, with the node's token file."""
+    return unum(["history", "--token-file", node.directory / "tokens", node.url, *arguments])
+
+
+def merged_history(node):
+    result = run_history(node, "--json")
+    return json.loads(result.stdout)["entries"]
+
+
+def column(entries, field):
+    """One field of each entry, or None where it is missing. Stamps are formatted as "generation.value"."""
+    if field == "stamp":
+        return ["{generation}.{value}".format_map(entry["stamp"]) for entry in entries]
+    return [entry.get(field) for entry in entries]
+
+
+def select(entries, *fields):
+    """A row with these fields for each entry, as in SQL."""
+    columns = [column(entries, field) for field in fields]
+    return list(zip(*columns))
+
+
+def printed_rows(table):
+    """The rows that `unum history` has printed, without the header, the padding and the first column."""
+    _header, *lines = table.splitlines()
+    rows = []
+    for line in lines:
+        _time, *words = line.split()
+        rows.append(" ".join(words))
+    return rows
+
+
+def unquoted_log(node):
+    return node.log().replace('"', "")
+
+
+@pytest.fixture
+def voter(start):
+    """The node "a", which is the only voter of its cluster."""
+    return start("--voters", "a", name="a", disk=True).await_writable()
+
+
+# The initial value
+
+
+def test_nodes_with_different_initial_values_keep_them_and_raise_an_alarm_until_the_first_write(start):
+    with_0 = start("--initial", "0", tokens=f"write {ALICE_TOKEN}")
+    with_42 = start("--join", with_0.address)
+
+    detail = alarms.await_raised(with_0, "initial_values_differ", seen_by=with_42)
+    assert re.search("n2 .* started with 42, and n1 with 0", detail)
+    detail = alarms.await_raised(with_42, "initial_values_differ", seen_by=with_0)
+    assert re.search("n1 .* started with 0, and n2 with 42", detail)
+
+    # A higher value of generation 0 is ignored, whether it comes from /notify or from a reader of the other node.
+    post(with_0, "/notify/43/0", AS_ALICE)
+    assert with_0.ask("GET /get?seen=0.42", AS_ALICE).text == "0"
+    assert with_0.ask("GET /get?seen=0.42").text == "0"
+    assert with_0.etag() == "0.0"
+    assert with_42.etag() == "0.42"
+
+    post(with_0, f"/set/-7?{WAIT_FOR_BOTH_NODES}", AS_ALICE)
+    assert with_42.etag() == "1.-7"
+    alarms.await_ended(with_0, "initial_values_differ", seen_by=with_42)
+    alarms.await_healthy(with_0)
+
+
+def test_a_disk_stores_a_write_but_not_an_initial_value(start, tmp_path):
+    data = tmp_path / "data"
+    for initial in "100", "-1":
+        node = start("--data", data, "--initial", initial)
+        assert node.etag() == f"0.{initial}"
+        assert select(history(node), "stamp", "origin") == [(f"0.{initial}", "initial")]
+        node.stop()
+
+    start("--data", data).await_writable().kill()
+    (data / "history").unlink(missing_ok=True)
+    node = start("--data", data, "--initial", "100")
+
+    assert node.etag() == "1.42"
+    assert select(history(node), "stamp", "origin") == [("1.42", "disk")]
+
+
+# One node's history
+
+
+def test_the_history_records_the_client_and_the_token_of_every_kind_of_write(start):
+    start_time = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
+    node = start(tokens=TOKENS, disk=True).await_writable(AS_UNNAMED)
+
+    post(node, "/set/2", AS_ALICE, source=2)
+    post(node, "/set/3", AS_ALICE, source=3)
+    post(node, "/set/4?wait=1", AS_ROOT, source=4)
+    assert node.ask("POST /set/666").status == 401
+    # These notifiers have misleading names: one has control characters, and one calls itself "client".
+    post(node, "/notify/5/5?notifier=x%0Ay%1B", AS_ALICE, source=5)
+    post(node, "/notify/6/6?notifier=client", AS_ROOT, source=6)
+
+    entries = history(node)
+    assert select(entries, "stamp", "origin", "from", "token", "via") == [
+        ("0.42", "initial", None, None, None),
+        ("1.42", "client", "127.0.0.1", None, None),
+        ("2.2", "client", "127.0.0.2", "alice@ops", None),
+        ("3.3", "client", "127.0.0.3", "alice@ops", None),
+        ("4.4", "client", "127.0.0.4", "root", None),
+        ("5.5", "notifier", "x\ny\x1b", "alice@ops", "127.0.0.5"),
+        ("6.6", "notifier", "client", "root", "127.0.0.6"),
+    ]
+    times = [datetime.datetime.fromisoformat(entry["time"]) for entry in entries]
+    assert times == sorted(times)
+    assert start_time <= times[0] < times[-1] <= datetime.datetime.now(datetime.UTC)
+
+    # The text has a header and one line for each entry, despite the control characters.
+    text = node.ask("GET /history", AS_ROOT).text
+    assert text.count("\n") == 1 + len(entries)
+    assert "\x1b" not in text
+    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text)
+    assert " brought by client via 127.0.0.6 as root " in text
+
+    # Only an admin may read the history.
+    assert node.ask("GET /history").status == 401
+    assert node.ask("GET /history", AS_ALICE).status == 403
 
 
 def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
     node = start(tokens=TOKENS)
-    until(lambda: node.ask("POST /set/1?force", ALICE).status == 200)
-    assert [node.ask(f"POST /set/{write}", ALICE).status for write in ("2", "3?force")] == [200, 200]
-    assert [entry[1:] for entry in history(node, "forced", "outcome")[-3:]] == [
-        (True, None),
-        (None, "replaced"),
-        (True, None),
-    ]
+    until(lambda: node.ask("POST /set/1?force", AS_ALICE).status == 200)
+
+    post(node, "/set/2", AS_ALICE)
+    post(node, "/set/3?force", AS_ALICE)
+
+    writes = history(node)[-3:]
+    assert column(writes, "forced") == [True, None, True]
+    assert column(writes, "outcome") == [None, "replaced", None]
 
 
-def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
-    data = ["--data", tmp_path / "data"]
-    for initial in "100", "-1":
-        node = start(*data, "--initial", initial)
-        assert node.etag() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
-        node.stop()
-    start(*data).await_writable().kill()
-    (tmp_path / "data/history").unlink(missing_ok=True)
-    node = start(*data, "--initial", "100")
-    assert node.etag() == "1.42" and history(node, "origin") == [("1.42", "disk")]
-
-
-def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(start):
-    began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
-    node = start(tokens=TOKENS, disk=True).await_writable(NAMELESS)
-    node.ask("POST /set/2", ALICE, source=2)
-    node.ask("POST /set/3", ALICE, source=3)
-    node.ask("POST /set/4?wait=1", ADMIN, source=4)
-    assert node.ask("POST /set/666").status == 401
-    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, source=5)
-    node.ask("POST /notify/6/6?notifier=client", ADMIN, source=6)
-    assert history(node, "origin", "from", "token") == [
-        ("0.42", "initial", None, None),
-        ("1.42", "client", "127.0.0.1", None),
-        ("2.2", "client", "127.0.0.2", "alice@ops"),
-        ("3.3", "client", "127.0.0.3", "alice@ops"),
-        ("4.4", "client", "127.0.0.4", "root"),
-        ("5.5", "notifier", "x\ny\x1b", "alice@ops"),
-        ("6.6", "notifier", "client", "root"),
-    ]
-    assert history(node, "via")[-2:] == [("5.5", "127.0.0.5"), ("6.6", "127.0.0.6")]
-    times = [datetime.datetime.fromisoformat(time) for _, time in history(node, "time")]
-    assert times == sorted(times) and began <= times[0] < times[-1] <= datetime.datetime.now(datetime.UTC)
-    text = node.ask("GET /history", ADMIN).text
-    assert (
-        re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text)
-        and text.count("\n") == 8
-        and "\x1b" not in text
-    )
-    assert " brought by client via 127.0.0.6 as root " in text
-    assert [node.ask("GET /history", token).status for token in (None, ALICE)] == [401, 403]
-
-
-def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, tmp_path):
-    node = start(tokens=f"{TOKENS}admin {'y' * 24} admin\n").await_writable(ADMIN)
-    files = {
+def test_a_token_from_a_file_with_several_writers_is_not_attributed_to_a_person(start, tmp_path):
+    generic_admin = f"admin {OTHER_ADMIN_TOKEN} admin\n"
+    node = start(tokens=TOKENS + generic_admin).await_writable(AS_ROOT)
+    file_text_by_recorded_name = {
         "a shared file": TOKENS,
-        "root": f"read {'r' * 24} reader\nadmin {'x' * 24} root",
-        "admin": f"admin {'y' * 24} admin\n{TOKENS}",
+        # This file has only one writer.
+        "root": f"read {READ_TOKEN} reader\nadmin {ROOT_TOKEN} root",
+        # This file has several writers, but "admin" is not a person's name.
+        "admin": generic_admin + TOKENS,
     }
-    for value, (name, text) in enumerate(files.items()):
-        assert (
-            unum(
-                ["set", str(value), "--token-file", write_secret(tmp_path / f"file{value}", text), node.url]
-            ).returncode
-            == 0
-        )
-        assert history(node, "token")[-1][1] == name
+
+    for value, recorded_name in enumerate(file_text_by_recorded_name):
+        token_file = write_secret(tmp_path / "tokens", file_text_by_recorded_name[recorded_name])
+        result = unum(["set", value, "--token-file", token_file, node.url])
+
+        assert result.returncode == ExitStatus.SUCCESS
+        assert history(node)[-1]["token"] == recorded_name
 
 
-def test_a_file_with_one_named_and_one_nameless_writer_is_shared(start):
-    node = start(tokens=f"write {'n' * 24}\nadmin {'x' * 24} root\n").await_writable(ADMIN)
-    assert unum(["set", "1", "--token-file", node.directory / "tokens", node.url]).returncode == 0
-    assert history(node, "token")[-1] == ("2.1", "a shared file")
+def test_a_file_with_one_named_and_one_unnamed_writer_counts_as_shared(start):
+    node = start(tokens=f"write {UNNAMED_TOKEN}\nadmin {ROOT_TOKEN} root\n").await_writable(AS_ROOT)
+
+    result = unum(["set", "1", "--token-file", node.directory / "tokens", node.url])
+
+    assert result.returncode == ExitStatus.SUCCESS
+    rows = select(history(node), "stamp", "token")
+    assert rows[-1] == ("2.1", "a shared file")
+
+
+def test_a_remote_client_cannot_hide_its_name_by_claiming_a_shared_token(network):
+    node = network.host("10.0.0.1/24").start(tokens=TOKENS).await_writable(AS_ROOT)
+    remote_host = network.host("10.0.0.2/24")
+    require_tool("curl")
+    curl = f"curl -fsS -H '{AS_ALICE}' -H 'Unum-Shared-Token: true'"
+
+    # One write comes directly, and one as if through a proxy on the node's host.
+    remote_host.run(f"{curl} 10.0.0.1:8080/set/1")
+    node.host.run(f"{curl} -H 'X-Forwarded-For: 10.0.0.2' 127.0.0.1:8080/set/2")
+
+    writes = history(node)[-2:]
+    assert column(writes, "token") == ["alice@ops", "alice@ops"]
 
 
 def test_a_changed_bit_is_named_only_if_the_old_or_the_new_value_has_four_digits(start):
     node = start().await_writable()
+
+    # 998 and 999 differ only in bit 0, and 992 and 1000 only in bit 3.
     for value in 998, 999, 992, 1000, 992:
         node.write(value)
-    assert re.findall(r"\d+ \(bit .*?\)", node.ask("GET /history").text) == ["1000 (bit 3 on)", "992 (bit 3 off)"]
+
+    text = node.ask("GET /history").text
+    assert re.findall(r"\d+ \(bit .*?\)", text) == ["1000 (bit 3 on)", "992 (bit 3 off)"]
 
 
-def test_a_client_on_another_machine_cannot_hide_its_name(network):
-    node = network.host("10.0.0.1/24").start(tokens=TOKENS).await_writable(ADMIN)
-    curl = f"{require_tool('curl')} -fsS -H '{ALICE}' -H 'Unum-Shared-Token: true'"
-    network.host("10.0.0.2/24").run(f"{curl} 10.0.0.1:8080/set/1")
-    node.host.run(f"{curl} -H 'X-Forwarded-For: 10.0.0.2' 127.0.0.1:8080/set/2")
-    assert [name for _, name in history(node, "token")[-2:]] == ["alice@ops"] * 2
-
-
-def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be(start):
+def test_the_history_keeps_the_last_500_entries_and_marks_lost_and_possibly_lost_writes(start):
     node = start().await_writable()
+
     node.write_many(600)
-    assert history(node) == [(f"{value + 1}.{value}",) for value in range(101, 601)]
-    assert node.ask("POST /notify/9999/601").status == 200
-    # That stamp did not say what it was written on top of, and neither does the next.
-    node.ask("POST /set/1")
-    node.ask("POST /notify/2/700")
-    node.ask("POST /set/3")
-    assert history(node, "outcome")[-7:] == [
+    # `await_writable` has used generation 1, so each generation is one above its value.
+    assert column(history(node), "stamp") == [f"{value + 1}.{value}" for value in range(101, 601)]
+
+    # /notify/<value>/<generation> carries no lineage, so the node cannot tell which earlier writes it builds on.
+    post(node, "/notify/9999/601")
+    post(node, "/set/1")
+    post(node, "/notify/2/700")
+    post(node, "/set/3")
+
+    latest = history(node)[-7:]
+    assert select(latest, "stamp", "outcome") == [
         ("599.598", "unknown"),
         ("600.599", "unknown"),
         ("601.600", "overwritten"),
@@ -152,196 +256,272 @@ def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be
     ]
 
 
-def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwrote(start, tmp_path):
-    # Two nodes that know nothing of each other are the sides of a partition, until a third joins both.
-    one, two = (start(tokens=TOKENS) for _ in range(2))
-    until(lambda: one.ask("POST /set/5", ALICE).status == 200)
-    until(lambda: two.ask("POST /set/3", ADMIN, source=2).status == 200)
-    two.ask("POST /set/4", NAMELESS, source=3)
-    three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
-    until(lambda: one.etag() == three.etag() == "2.4" and len(three.alive_addresses()) == 3)
-    variables = {"UNUM_TOKEN_FILE": str(write_secret(tmp_path / "tokens", TOKENS)), "UNUM_ADDR": three.url}
+# The commands
 
-    done = unum("history", **variables)
-    assert (done.returncode, done.stderr) == (0, "")
-    assert [" ".join(line.split()[1:]) for line in done.stdout.splitlines()[1:]] == [
+
+def start_bridge(start, one, two):
+    """Starts a third node that joins two separate nodes, which has the effect of healing a partition."""
+    bridge = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
+    until(lambda: len(bridge.alive_addresses()) == 3)
+    return bridge
+
+
+def check_token_file_is_not_read_for_each_member(node):
+    token_file = str(node.directory / "tokens")
+    environment = ENVIRONMENT | {"UNUM_TOKEN_FILE": token_file, "UNUM_ADDR": node.url}
+    strace = require_tool("strace")
+
+    file_calls = run(f"{strace} -f -e trace=%file {PROGRAM} history 2>&1", env=environment)
+
+    # A slow run checks the file a second time.
+    assert file_calls.count(token_file) in (1, 2)
+
+
+def check_history_is_incomplete_if_n2_refuses_the_token(node, n2):
+    n2.reload("tokens", f"admin {OTHER_ADMIN_TOKEN}")
+    until(lambda: n2.ask("GET /history", AS_ROOT).status == 401)
+
+    result = run_history(node, "--json")
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert result.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
+    assert result.stderr.count("incomplete") == 1
+    entries = json.loads(result.stdout)["entries"]
+    assert select(entries[-2:], "stamp", "origin") == [("1.5", "client"), ("2.4", "notifier")]
+
+
+def check_https_address_prevents_cleartext_requests_to_members(node):
+    """A user who gives an https address does not want the token to be sent to other members in cleartext."""
+    result = run_history(node, "https://127.0.0.1:9")
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert "written by" not in result.stdout
+    assert "no safe address is known for n1, n2." in result.stderr
+
+
+def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(start):
+    n1 = start(tokens=TOKENS)
+    n2 = start(tokens=TOKENS)
+    until(lambda: n1.ask("POST /set/5", AS_ALICE).status == 200)
+    until(lambda: n2.ask("POST /set/3", AS_ROOT, source=2).status == 200)
+    post(n2, "/set/4", AS_UNNAMED, source=3)
+    bridge = start_bridge(start, n1, n2)
+    until(lambda: n1.etag() == bridge.etag() == "2.4")
+
+    result = run_history(bridge)
+
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stderr == ""
+    assert printed_rows(result.stdout) == [
         "0 42 n1 the initial value -",
         "1 3 n2 written by 127.0.0.2 as root -",
         "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4",
         "2 4 n2 written by 127.0.0.3 -",
     ]
-    assert unum(["history", three.url]).returncode == 1
-    assert one.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
-    opened = run(f"{require_tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
-    # Once, and not for each of the three members. A slow run checks it again.
-    assert opened.count(variables["UNUM_TOKEN_FILE"]) in (1, 2)
+    assert n1.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
 
-    two.reload("tokens", f"admin {'y' * 24}")
-    until(lambda: two.ask("GET /history", ADMIN).status == 401)
-    done = unum(["history", "--json"], **variables)
-    assert (
-        done.returncode == 1 and done.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
-    )
-    assert done.stderr.count("incomplete") == 1
-    assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
-
-    # Whoever names an https address does not want the token to go anywhere else in clear.
-    done = unum(["history", three.url, "https://127.0.0.1:9"], **variables)
-    assert (
-        done.returncode == 1
-        and "written by" not in done.stdout
-        and "no safe address is known for n1, n2." in done.stderr
-    )
+    without_token = unum(["history", bridge.url])
+    assert without_token.returncode == ExitStatus.FAILURE
+    check_token_file_is_not_read_for_each_member(bridge)
+    check_history_is_incomplete_if_n2_refuses_the_token(bridge, n2)
+    check_https_address_prevents_cleartext_requests_to_members(bridge)
 
 
-def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(start):
-    # One side of a partition repeats 42. The other side writes 0, and then hears of root's repetition.
-    one, two = start(tokens=TOKENS).await_writable(ALICE), start(tokens=TOKENS).await_writable(NAMELESS)
-    for token in ALICE, ADMIN, ALICE:
-        assert one.ask("POST /set/42", token).status == 200
-    for path in "set/0", "notify/42/3?notifier=n1":
-        assert two.ask(f"POST /{path}", NAMELESS).status == 200
-    three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
-    until(lambda: len(three.alive_addresses()) == 3)
-    entries = json.loads(unum(["history", "--json", "--token-file", one.directory / "tokens", three.url]).stdout)[
-        "entries"
-    ]
-    assert brief(entries, "token")[-3:] == [("2.0", None), ("3.42", "root"), ("4.42", "alice@ops")]
-
-
-def test_the_command_names_a_dead_member_until_it_runs_again(start):
+def test_the_history_command_warns_about_a_dead_member_until_it_restarts(start):
     node = start().await_writable()
     other = start("--join", node.address, name="other")
     until(lambda: node.statuses().get("other") == "alive")
     other.kill()
     until(lambda: node.statuses()["other"] == "dead")
-    done = unum(["history", node.url])
-    assert done.returncode == 0 and done.stderr.endswith("dead or stopped members: other\n")
+
+    result = unum(["history", node.url])
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stderr.endswith("dead or stopped members: other\n")
+
     start("--join", node.address, name="other")
     until(lambda: unum(["history", node.url]).stderr == "")
 
 
-def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
-    node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
+def test_the_history_command_only_warns_about_a_member_with_http_on_loopback(network):
+    node = network.host("10.0.0.1/24").start()
+    network.host("10.0.0.2/24").start("--join", node.address, "--http", "127.0.0.1:8080", name="embedded")
+    until(lambda: node.statuses().get("embedded") == "alive")
+
+    result = unum("history", wrapper=node.host.nsenter)
+
+    assert result.returncode == ExitStatus.SUCCESS
+    warning = "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"
+    assert result.stderr == warning
+
+
+def test_a_command_without_a_sufficient_token_says_what_it_needs(start, tmp_path):
+    node = start(tokens=f"read {READ_TOKEN}\n{TOKENS}")
+
     for command in "members", "trace", "history":
-        done = unum([command, node.url])
-        assert done.returncode == 1 and "--token-file" in done.stderr and "curl" not in done.stderr, command
-    done = unum(["history", node.url], UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
-    assert done.returncode == 1 and done.stderr.endswith(" refused access. This needs a token with the scope admin.\n")
+        result = unum([command, node.url])
+        assert result.returncode == ExitStatus.FAILURE, command
+        assert "--token-file" in result.stderr, command
+        assert "curl" not in result.stderr, command
+
+    read_token_file = write_secret(tmp_path / "token", f"read {READ_TOKEN}")
+    result = unum(["history", node.url], UNUM_TOKEN_FILE=read_token_file)
+    assert result.returncode == ExitStatus.FAILURE
+    assert result.stderr.endswith(" refused access. This needs a token with the scope admin.\n")
 
 
-def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(start):
-    node = start(tokens=TOKENS).await_writable(NAMELESS)
-    lines = node.watch("?log", ADMIN)
-    node.ask("POST /set/5", ALICE, source=7)
-    node.ask("POST /notify/6/9?notifier=far", ADMIN, source=8)
+def test_a_long_member_table_lists_departed_members_only_on_request(start):
+    # "voter" sorts last, so its row moves when the other rows are hidden.
+    node = start("--voters", "voter", name="voter", disk=True)
+
+    def add_member(number):
+        # Each member has its own IP address. If the kernel reused a port, it would replace an earlier member's row.
+        address = f"127.0.1.{number + 1}:0"
+        member = start("--join", node.address, "--voters", "voter", name=f"other{number}", bind=address)
+        until(lambda: node.statuses().get(member.name) == "alive")
+        return member
+
+    add_member(0).kill()
+    until(lambda: node.statuses()["other0"] == "dead")
+    for number in range(1, 20):
+        member = add_member(number)
+        member.process.terminate()
+        until(lambda: node.statuses()[member.name] == "left")
+
+    short_table = unum(["members", node.url]).stdout
+    full_table = unum(["members", "--all", node.url]).stdout
+
+    assert "\nNot shown: 1 dead, 19 left. " in short_table
+    assert "\nother0" not in short_table
+    assert re.search(r"\nvoter .* (proposer|voter)\n", short_table)
+    assert full_table.count("\nother") == 20
+
+
+# Repeated writes of one value
+
+
+def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start):
+    n1 = start(tokens=TOKENS).await_writable(AS_ALICE)
+    n2 = start(tokens=TOKENS).await_writable(AS_UNNAMED)
+    # One side of a partition repeats 42. The other side writes 0, and then learns of root's write, 3.42.
+    for writer in AS_ALICE, AS_ROOT, AS_ALICE:
+        post(n1, "/set/42", writer)
+    post(n2, "/set/0", AS_UNNAMED)
+    post(n2, "/notify/42/3?notifier=n1", AS_UNNAMED)
+    bridge = start_bridge(start, n1, n2)
+
+    entries = merged_history(bridge)
+
+    assert select(entries[-3:], "stamp", "token") == [("2.0", None), ("3.42", "root"), ("4.42", "alice@ops")]
+
+
+def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_at_debug_level(start):
+    one = start("--log-level", "debug", tokens=TOKENS).await_writable(AS_ROOT)
+    two = start("--join", one.address, tokens=TOKENS)
+    until(lambda: len(one.statuses()) == 2)
+
+    def write_timed(node, writer, duration, times):
+        for _ in range(times):
+            post(node, f"/set/1?for={duration}&then=0&{WAIT_FOR_BOTH_NODES}", writer)
+
+    write_timed(one, AS_ALICE, "1h", times=3)  # Generations 2, 4 and 6.
+    write_timed(two, AS_ALICE, "1h", times=2)  # 8 and 10.
+    write_timed(one, AS_ROOT, "1h", times=2)  # 12 and 14.
+    write_timed(one, AS_ROOT, "2h", times=1)  # 16.
+
+    _initial, _first_write, *entries = merged_history(one)
+    assert column(entries, "stamp") == ["2.1", "8.1", "12.1", "16.1"]
+    assert column(entries, "token") == ["alice@ops", "alice@ops", "root", "root"]
+    *repeated_entries, last_entry = entries
+    assert [entry["repeated_until"]["generation"] for entry in repeated_entries] == [6, 10, 14]
+    assert "repeated_until" not in last_entry
+    assert re.search(r"as alice@ops  repeated 2 times until 2\d{3}-", run_history(one).stdout)
+
+    until(lambda: "NewVal: 1 Gen: 16" in one.log())
+    levels = re.findall(r"(debug|info).* NewVal: 1 ", one.log(), re.IGNORECASE)
+    assert levels == ["info", "debug", "debug", "debug", "debug", "info", "debug", "info"]
+
+
+@pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["plain", "voters"])
+def test_repeating_a_value_on_alternating_nodes_evicts_no_entry(start, options):
+    n1 = start(*options, tokens=TOKENS, disk=True).await_writable(AS_ROOT)
+    n2 = start(*options, "--join", n1.address, tokens=TOKENS)
+    until(lambda: len(n1.statuses()) == 2 and n2.is_ready())
+    value = 42 + 2**40
+    target = f"/set/{value}?{WAIT_FOR_BOTH_NODES}"
+
+    post(n1, target, AS_ALICE)
+    # Together these are more writes than the history's 500 entries.
+    for _ in range(260):
+        post(n2, target, AS_ROOT)
+        post(n1, target, AS_ROOT)
+
+    _initial, _first_write, change, on_n2, on_n1 = printed_rows(run_history(n1).stdout)
+    assert change.endswith(f" {value} (bit 40 on) n1 written by 127.0.0.1 as alice@ops -")
+    assert f" {value} n2 written by 127.0.0.1 as root repeated 259 times until " in on_n2
+    assert f" {value} n1 written by 127.0.0.1 as root repeated 259 times until " in on_n1
+
+
+# The log
+
+
+def test_the_log_names_the_client_and_its_token_but_the_log_stream_does_not(start):
+    node = start(tokens=TOKENS).await_writable(AS_UNNAMED)
+    log_stream = node.watch("?log", AS_ROOT)
+
+    post(node, "/set/5", AS_ALICE, source=7)
+    post(node, "/notify/6/9?notifier=far", AS_ROOT, source=8)
+
     until(lambda: "NewVal: 6" in node.log())
-    assert re.findall(r"NewVal: .*", node.log().replace('"', "")) == [
+    assert re.findall(r"NewVal: .*", unquoted_log(node)) == [
         "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1",
         "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
         "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root",
     ]
-    shown = next(event["data"] for event in lines if "NewVal: 5" in event["data"].get("message", ""))
-    assert "alice" not in str(shown) and "127.0.0.7" not in str(shown)
+    streamed_texts = (str(event["data"]) for event in log_stream)
+    streamed_write = next(text for text in streamed_texts if "NewVal: 5" in text)
+    assert "alice" not in streamed_write
+    assert "127.0.0.7" not in streamed_write
 
 
 def test_the_last_value_of_a_burst_is_logged_with_its_client(start):
     node = start().await_writable()
+
     node.write_many(200)
-    node.ask("POST /set/7777", source=7)
-    assert until(lambda: re.search(r"NewVal: 7777 .*", node.log()))[0].endswith("client=127.0.0.7")
+    post(node, "/set/7777", source=7)
+
+    match = until(lambda: re.search(r"NewVal: 7777 .*", node.log()))
+    assert match.group().endswith("client=127.0.0.7")
 
 
-def test_with_voters_each_write_is_logged_with_its_client(start):
-    voter = start("--voters", "a", name="a", disk=True).await_writable()
+def test_with_voters_each_write_is_logged_with_its_client(start, voter):
     follower = start("--voters", "a", "--join", voter.address).await_writable()
-    for machine in 5, 6, 7:
-        follower.ask("POST /add/1", source=machine)
-        until(lambda: f"client=127.0.0.{machine}" in follower.log())
+
+    for source in 5, 6, 7:
+        follower.ask("POST /add/1", source=source)
+        until(lambda: f"client=127.0.0.{source}" in follower.log())
 
 
-def test_the_log_names_who_sent_a_write_with_an_unknown_outcome(start):
-    voter = start("--voters", "a", name="a", disk=True).await_writable()
+def test_a_write_with_an_unknown_outcome_is_logged_with_its_client(start, voter):
     follower = start("--voters", "a", "--join", voter.address, tokens=TOKENS)
 
-    def write_while_the_voter_stalls():
-        follower.await_writable(ADMIN)
-        voter.process.send_signal(signal.SIGSTOP)
-        try:
-            return follower.ask("POST /set/1", ALICE, source=7).status
-        finally:
-            voter.process.send_signal(signal.SIGCONT)
+    def write_while_voter_is_paused():
+        follower.await_writable(AS_ROOT)
+        voter.process.pause()
+        response = follower.ask("POST /set/1", AS_ALICE, source=7)
+        voter.process.resume()
+        return response
 
-    until(lambda: write_while_the_voter_stalls() == 504)
-    until(lambda: "may still take effect client=127.0.0.7 token_name=alice@ops" in follower.log().replace('"', ""))
+    until(lambda: write_while_voter_is_paused().status == 504)
+
+    until(lambda: "may still take effect client=127.0.0.7 token_name=alice@ops" in unquoted_log(follower))
 
 
-def test_the_log_does_not_say_that_a_refused_write_may_take_effect(start):
-    voter = start("--voters", "a", name="a", disk=True).await_writable()
-    assert voter.ask("POST /set/1", 'If-Match: "0.7"', source=7).status == 412
-    # The log is in order, so a line about the refusal would come before that of this write.
+def test_the_log_does_not_say_that_a_refused_write_may_take_effect(voter):
+    refused = voter.ask("POST /set/1", 'If-Match: "0.7"', source=7)
+    assert refused.status == 412
+
+    # Wait until a later write is logged. Any line about the refused write would come before it.
     voter.ask("POST /set/2", source=8)
     until(lambda: "client=127.0.0.8" in voter.log())
+
     assert "may still take effect client=127.0.0.7" not in voter.log()
-
-
-def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):
-    one = start("--log-level", "debug", tokens=TOKENS).await_writable(ADMIN)
-    two = start("--join", one.address, tokens=TOKENS)
-    until(lambda: len(one.statuses()) == 2)
-    writes = [(one, ALICE, "1h")] * 3 + [(two, ALICE, "1h")] * 2 + [(one, ADMIN, "1h")] * 2 + [(one, ADMIN, "2h")]
-    for node, token, time in writes:
-        assert node.ask(f"POST /set/1?for={time}&then=0&wait=2&timeout=15s", token).status == 200
-    tokens = one.directory / "tokens"
-    entries = json.loads(unum(["history", "--json", "--token-file", tokens, one.url]).stdout)["entries"][2:]
-    assert [
-        (entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation"))
-        for entry in entries
-    ] == [(2, "alice@ops", 6), (8, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
-    assert "as alice@ops  repeated 2 times until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
-    until(lambda: "NewVal: 1 Gen: 16" in one.log())
-    assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
-
-
-@pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["plain", "voters"])
-def test_a_job_that_repeats_a_value_on_changing_nodes_pushes_no_change_out(start, options):
-    one = start(*options, tokens=TOKENS, disk=True).await_writable(ADMIN)
-    two = start(*options, "--join", one.address, tokens=TOKENS)
-    until(lambda: len(one.statuses()) == 2 and two.is_ready())
-    for node, token in [(one, ALICE)] + [(two, ADMIN), (one, ADMIN)] * 260:
-        assert node.ask(f"POST /set/{42 + 2**40}?wait=2&timeout=15s", token).status == 200
-    lines = unum(["history", "--token-file", one.directory / "tokens", one.url]).stdout.splitlines()
-    assert [" ".join(line.partition(" until 2")[0].split()[3:]) for line in lines[3:]] == [
-        "(bit 40 on) n1 written by 127.0.0.1 as alice@ops -",
-        "n2 written by 127.0.0.1 as root repeated 259 times",
-        "n1 written by 127.0.0.1 as root repeated 259 times",
-    ]
-
-
-def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):
-    # Its name comes last, so its row moves when the table is folded.
-    node = start("--voters", "voter", name="voter", disk=True)
-    for number in range(20):
-        # The kernel may pick a port again, and a node at an earlier member's address takes that member's row.
-        other = start(
-            "--join", node.address, "--voters", "voter", name=f"other{number}", bind=f"127.0.1.{number + 1}:0"
-        )
-        until(lambda: node.statuses().get(f"other{number}") == "alive")
-        other.process.terminate() if number else other.kill()
-        until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
-    table = unum(["members", node.url]).stdout
-    assert "\nNot shown: 1 dead, 19 left. " in table and "\nother0" not in table
-    assert re.search(r"\nvoter .* (proposer|voter)\n", table)
-    assert unum(["members", "--all", node.url]).stdout.count("\nother") == 20
-
-
-def test_a_member_without_http_for_other_machines_is_only_a_warning(network):
-    one, two = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
-    node = one.start()
-    two.start("--join", node.address, "--http", "127.0.0.1:8080", name="embedded")
-    until(lambda: node.statuses().get("embedded") == "alive")
-    done = unum("history", wrapper=one.nsenter)
-    assert done.returncode == 0
-    assert (
-        done.stderr == "unum: warning: the history is incomplete: no HTTP port is open to other machines on embedded\n"
-    )

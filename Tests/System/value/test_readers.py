@@ -1,63 +1,94 @@
-"""What each reader gets in each state of a node. The expected results are the table in Guarantees.md."""
-
-import re
+"""What each kind of read returns in each state of a node. The expected results are the table in Guarantees.md."""
 
 import pytest
 
-from unum_harness.commands import unum
+from unum_harness.commands import ExitStatus, unum
 from unum_harness.project import ROOT
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
+INITIAL_VALUE = 42
+WRITTEN_VALUE = 5
 
-def await_reason(node, reason):
+
+def await_unready(node, reason):
     until(lambda: reason in node.ask("GET /readyz").text)
+
+
+# The table's rows. Each function starts a node, and brings it into one state.
+
+
+def ready(start, *options, **settings):
+    node = start(*options, **settings)
+    until(lambda: node.write(WRITTEN_VALUE))
     return node
 
 
-def holding_5(node):
-    until(lambda: node.write(5))
-    return node
+def cut_off(start):
+    return ready(start, "--size", "3", "--alone")
 
 
-def waiting_with_value(start):
-    node = holding_5(start(disk=True))
-    return await_reason(node.start(CLUSTER_SIZE="3"), "has met 1 of the 2")
-
-
-def at_wrong_address(start, seed):
-    return await_reason(start("--join", seed.address, "--advertise", "127.0.3.12:9"), "cannot reach this node")
-
-
-def never_ready(start):
-    """Its seed has no value to tell. The second node starts later, so once that is ready, the first one's wait has timed out too."""
-    node = at_wrong_address(start, start("--size", "5"))
-    until(start("--join", "127.0.0.1:9").is_ready)
+def draining(start):
+    node = ready(start, "--drain", "120")
+    node.process.terminate()
+    await_unready(node, "leaving")
     return node
 
 
 def with_failed_disk(start):
-    node = holding_5(start(disk=True))
+    node = ready(start, disk=True)
     (node.directory / "data/value").unlink()
-    node.write(6)
-    return await_reason(node, "its disk failed")
+    node.write(6)  # This write fails, which makes the node notice the missing file.
+    await_unready(node, "its disk failed")
+    return node
 
 
-def draining(start):
-    node = holding_5(start("--drain", "120"))
-    node.process.terminate()
-    return await_reason(node, "leaving")
+def waiting_with_value(start):
+    node = ready(start, disk=True)
+    node.kill()
+    node.start(CLUSTER_SIZE="3")
+    await_unready(node, "has met 1 of the 2")
+    return node
+
+
+def waiting_without_value(start):
+    node = start("--size", "3")
+    await_unready(node, "has met 1 of the 2")
+    return node
+
+
+def unreachable(start, seed):
+    node = start("--join", seed.address, "--advertise", "127.0.3.12:9")
+    await_unready(node, "cannot reach this node")
+    return node
+
+
+def unreachable_with_value(start):
+    return unreachable(start, seed=ready(start))
+
+
+def unreachable_without_value(start):
+    seed_without_value = start("--size", "5")
+    node = unreachable(start, seed_without_value)
+    # Once a later node has stopped waiting for its dead seed, the first node's wait has timed out too.
+    later_node = start("--join", "127.0.0.1:9")
+    until(later_node.is_ready)
+    return node
 
 
 STATES = {
-    "is ready": lambda start: holding_5(start()),
-    "is cut off": lambda start: holding_5(start("--size", "3", "--alone")),
+    "is ready": ready,
+    "is cut off": cut_off,
     "drains before it stops": draining,
     "has a failed disk": with_failed_disk,
     "waits, with a value on disk": waiting_with_value,
-    "waits, without a value": lambda start: await_reason(start("--size", "3"), "has met 1 of the 2"),
-    "has a wrong address, but got the value": lambda start: at_wrong_address(start, holding_5(start())),
-    "has a wrong address, and never got the value": never_ready,
+    "waits, without a value": waiting_without_value,
+    "has a wrong address, but got the value": unreachable_with_value,
+    "has a wrong address, and never got the value": unreachable_without_value,
 }
+
+
+# The table's columns. Each function reads from a node, and returns the result in the table's words.
 
 
 def read_with_get(node):
@@ -66,21 +97,27 @@ def read_with_get(node):
 
 
 def read_with_check(node):
-    for value in "5", "42":
-        if (status := node.ask(f"GET /check/{value}?else=403").status) == 200:
-            return value
-    return str(status)
+    for value in WRITTEN_VALUE, INITIAL_VALUE:
+        response = node.ask(f"GET /check/{value}?else=403")
+        if response.status == 200:
+            return str(value)
+    return str(response.status)
 
 
 def read_flag(node):
     response = node.ask("POST /ofrep/v1/evaluate/flags/value")
-    return str(response.json.get("value", response.status))
+    if "value" in response.json:
+        return str(response.json["value"])
+    return str(response.status)
 
 
 def read_stream(node):
-    """A stream begins with the value, if there is one, and the members follow it."""
-    first = next(node.watch("?members"))
-    return first["id"].partition(".")[2] if first["event"] == "value" else "nothing"
+    # Ask for the members too, so that there is always an event. The value comes first, if the node has one.
+    first_event = next(node.watch("?members"))
+    if first_event["event"] != "value":
+        return "nothing"
+    stamp = Stamp.parse(first_event["id"])
+    return str(stamp.value)
 
 
 def read_metric(node):
@@ -89,10 +126,11 @@ def read_metric(node):
 
 
 def read_with_command(node):
-    done = unum(f"get {node.url}")
-    if done.returncode != 0:
+    result = unum(f"get {node.url}")
+    if result.returncode != ExitStatus.SUCCESS:
         return "fails"
-    return done.stdout.strip() + (", and warns" if done.stderr else "")
+    value = result.stdout.strip()
+    return f"{value}, and warns" if result.stderr else value
 
 
 READERS = {
@@ -107,16 +145,26 @@ READERS = {
 }
 
 
+def split_row(line):
+    without_backticks = line.replace("`", "")
+    return without_backticks.strip("| ").split(" | ")
+
+
 def documented_results():
-    """The table's cells, by state and reader. A column's heading may name several readers."""
-    table = re.search(r"^\| the node \|.*?\n\n", (ROOT / "deploy/docs/Guarantees.md").read_text(), re.M | re.S)[0]
-    headings, _, *rows = (line.strip("| ").split(" | ") for line in table.replace("`", "").strip().splitlines())
-    return {
-        state: {
-            reader: cell for heading, cell in zip(headings[1:], cells, strict=True) for reader in heading.split(", ")
-        }
-        for state, *cells in rows
-    }
+    """The table's cells, by state and then by reader. A column's heading may name several readers."""
+    document = (ROOT / "deploy/docs/Guarantees.md").read_text()
+    [table] = [paragraph for paragraph in document.split("\n\n") if paragraph.startswith("| the node |")]
+    header, _separator, *rows = table.splitlines()
+    _, *headings = split_row(header)
+
+    results = {}
+    for row in rows:
+        state, *cells = split_row(row)
+        results[state] = {}
+        for heading, cell in zip(headings, cells, strict=True):
+            for reader in heading.split(", "):
+                results[state][reader] = cell
+    return results
 
 
 def test_the_table_has_the_states_that_are_tested():
@@ -125,6 +173,9 @@ def test_the_table_has_the_states_that_are_tested():
 
 @pytest.mark.parametrize("state", STATES)
 def test_each_reader_gets_what_the_table_says(start, state):
-    node = STATES[state](start)
+    start_in_state = STATES[state]
+    node = start_in_state(start)
+
     results = {name: read(node) for name, read in READERS.items()}
+
     assert results == documented_results()[state]

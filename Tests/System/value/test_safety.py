@@ -1,204 +1,342 @@
-"""A node never gives a wrong response in silence, and shows what decides its safety."""
+"""A node never silently serves a wrong value, uses a wrong directory or leaks a token, and it reports unsafe states."""
 
 import re
+import secrets
 import socket
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.certificates import Certificate
 from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.commands import ExitStatus, assert_fails, run, unum, write_secret
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
+TOKEN = "w" * 24
+OTHER_TOKEN = "x" * 24
+# A wrapper under which SIGHUP reloads a node's files. In a terminal, SIGHUP would stop the node.
+WITHOUT_TERMINAL = ["setsid"]
 
-def test_a_node_that_waits_for_the_value_shows_none_until_it_has_it(start):
+
+def page_before(node, tag):
+    """The HTML of the node's page, up to the first such tag."""
+    html = node.ask("GET /", "Accept: text/html").text
+    before_tag, _, _ = html.partition(tag)
+    return before_tag
+
+
+# Nodes that have no value yet
+
+
+def assert_no_report_shows_a_value(node):
+    assert "unum_value" not in node.metrics()
+    assert "unum_generation" not in node.metrics()
+    assert "stamp" not in node.ask("GET /members", ACCEPT_JSON).json
+
+    initial_value = re.compile(r"\b42\b")
+    _head, _, page_content = page_before(node, "<ol").partition("<main>")
+    assert page_content
+    assert not initial_value.search(page_content)
+    assert not initial_value.search(node.ask("GET /").text)
+    assert not initial_value.search(node.ask("GET /members").text)
+
+
+def test_a_node_that_waits_for_the_clusters_value_does_not_serve_its_initial_value(start):
     node = start("--size", "2")
-    events, read = node.watch(), node.connect().send("GET /get", ACCEPT_JSON)
-    assert (
-        read.response().problem
-        == node.ask("GET /readyz", ACCEPT_JSON).problem
-        == node.ask("POST /set/5", ACCEPT_JSON).problem
-        == Problem(503, "not_ready")
-    )
-    for line in "/get?after=0.1", "/check/42?else=403", "/check/1?else=403":
-        assert node.ask(f"GET {line}").status == 503
-    assert (
-        not {"unum_value", "unum_generation"} & node.metrics().keys()
-        and "stamp" not in node.ask("GET /members", ACCEPT_JSON).json
-    )
-    page = node.ask("GET /", "Accept: text/html").text.partition("<main>")[2].partition("<ol")[0]
-    assert not re.search(r"\b42\b", page + node.ask("GET /").text + node.ask("GET /members").text)
+    events = node.watch()
+
+    for line in "GET /get", "GET /readyz", "POST /set/5":
+        assert node.ask(line, ACCEPT_JSON).problem == Problem(503, "not_ready")
+    for line in "GET /get?after=0.1", "GET /check/42?else=403", "GET /check/1?else=403":
+        assert node.ask(line).status == 503
+    assert_no_report_shows_a_value(node)
+
+    # The node serves a written value as soon as it learns one, here 7 of generation 3.
     node.ask("POST /notify/7/3")
     assert next(events)["id"] == "3.7"
     response = node.ask("GET /get")
-    assert (response.text, response.headers["unum-state"]) == ("7", "unready")
+    assert response.text == "7"
+    assert response.headers["unum-state"] == "unready"
 
 
-def test_a_read_waits_for_a_node_that_starts_and_a_stream_then_gets_the_initial_value(start):
+def test_reads_and_streams_wait_until_a_starting_node_gives_up_on_its_seed(start):
     node = start("--join", "127.0.0.1:9")
+
     events = node.watch()
-    assert node.ask("GET /get").headers["unum-state"] == "alone" and next(events)["id"] == "0.42"
+    response = node.ask("GET /get")
+
+    assert response.headers["unum-state"] == "alone"
+    assert next(events)["id"] == "0.42"
 
 
-def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_metrics_and_the_status(start, tmp_path):
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"\0{tmp_path.name}-{id(manager)}")
-        manager.settimeout(DEFAULT_TIMEOUT)
-        node = start(
-            "--size",
-            "1",
-            tokens=f"write {'w' * 24}",
-            wrapper=["setsid"],
-            NOTIFY_SOCKET=f"@{tmp_path.name}-{id(manager)}",
-        )
+# Warnings
+
+
+class FakeSystemd:
+    """Receives the notifications of a node whose NOTIFY_SOCKET is `address`."""
+
+    def __init__(self, receiver):
+        # The name of an abstract socket begins with a null byte, which NOTIFY_SOCKET spells as "@".
+        name = secrets.token_hex(8)
+        receiver.bind(f"\0{name}")
+        receiver.settimeout(DEFAULT_TIMEOUT)
+        self.receiver = receiver
+        self.address = f"@{name}"
+
+    def await_notification(self, *phrases):
+        def next_has_all_phrases():
+            notification = self.receiver.recv(1024).decode()
+            return all(phrase in notification for phrase in phrases)
+
+        until(next_has_all_phrases)
+
+
+def test_an_exceeded_size_and_an_invalid_token_file_show_in_every_report(start):
+    size_warning = "2 members are active, which is more than the size"
+    token_warning = "cannot use the new tokens"
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as receiver:
+        systemd = FakeSystemd(receiver)
+        node = start("--size", "1", tokens=f"write {TOKEN}", wrapper=WITHOUT_TERMINAL, NOTIFY_SOCKET=systemd.address)
         start("--join", node.address)
-        until(lambda: b"more than the size" in manager.recv(999))
+        systemd.await_notification(size_warning)
         node.reload("tokens", "")
-        warnings = "2 members are active, which is more than the size", "cannot use the new tokens"
-        until(lambda: all(map(manager.recv(999).decode().__contains__, warnings)))
-    for text in unum(f"members {node.url}").stdout, node.ask("GET /", "Accept: text/html").text.partition("<table>")[0]:
-        assert all(warning in text for warning in warnings)
-    assert (node.metrics()["unum_cluster_size"], node.metrics()['unum_alarm{alarm="secrets_refused"}']) == (1, 1)
-    node.reload("tokens", f"write {'x' * 24}")
-    until(lambda: node.metrics()['unum_alarm{alarm="secrets_refused"}'] == 0)
+        systemd.await_notification(size_warning, token_warning)
+
+    members_output = unum(f"members {node.url}").stdout
+    top_of_page = page_before(node, "<table>")
+    for warning in size_warning, token_warning:
+        assert warning in members_output
+        assert warning in top_of_page
+    assert node.metrics()["unum_cluster_size"] == 1
+    assert node.metrics()['unum_alarm{alarm="secrets_refused"}'] == 1
+
+    node.reload("tokens", f"write {OTHER_TOKEN}")
+    until(lambda: alarms.gauges(node)["secrets_refused"] == 0)
 
 
-@pytest.mark.parametrize("option", ["--size=3", "--alone"], ids=["not ready", "ready"])
-def test_the_log_and_the_health_check_say_that_the_machine_refuses_to_send(network, option):
+@pytest.mark.parametrize("option, is_ready", [("--size=3", False), ("--alone", True)])
+def test_the_log_and_the_health_check_report_that_the_host_refuses_to_send(network, option, is_ready):
     host = network.host("10.0.0.1/24")
-    host.set_firewall("table inet test { chain leaving { type filter hook output priority 0; oifname != lo drop; }; }")
+    host.drop_outgoing("oifname != lo")
+
     node = host.start(option, "--join", "10.0.0.2", "--report-interval", "0")
-    words = "host refuses to send datagrams to 10.0.0.2:7946 (Operation not permitted)"
-    until(lambda: f"{node.name}'s {words}" in node.log() and node.is_ready() == (option == "--alone"))
-    assert f"; its {words}" in unum("health", wrapper=host.nsenter).stdout
+
+    warning = "host refuses to send datagrams to 10.0.0.2:7946 (Operation not permitted)"
+    until(lambda: f"{node.name}'s {warning}" in node.log())
+    until(lambda: node.is_ready() == is_ready)
+    assert f"; its {warning}" in unum("health", wrapper=host.nsenter).stdout
 
 
-def test_a_directory_takes_another_cluster_only_without_a_write_and_members(start, tmp_path):
-    data = ["--data", tmp_path / "my data"]
-    start(*data).kill()
-    start(*data, "--cluster", "old").await_writable().kill()
-    message = assert_fails(unum([*ANY_PORTS.split(), *data, "--cluster", "new"]), ExitStatus.WRONG_DISK)
-    assert "the name old" in message and "the name new" in message
-    run(message.partition(" run ")[2])
-    node = start(*data, "--cluster", "new")
-    assert node.etag() == "0.42"
-    start("--cluster", "new", "--join", node.address)
-    until((tmp_path / "my data/members").exists)
+def test_a_watch_reports_that_it_is_refused_and_keeps_retrying(start, spawn, tmp_path):
+    node = start(tokens=f"write {TOKEN}", wrapper=WITHOUT_TERMINAL)
+    old_token_file = write_secret(tmp_path / "old", f"write {TOKEN}")
+    without_token = spawn(f"watch {node.url}")
+    with_old_token = spawn(f"watch {node.url} --token-file {old_token_file}")
+    node.await_watchers(2)
+
+    node.reload("tokens", f"read {OTHER_TOKEN}")
+    until(lambda: "wants a token" in without_token.output())
+    until(lambda: "the nodes refuse this watch" in with_old_token.output())
+
     node.kill()
-    assert_fails(unum([*ANY_PORTS.split(), *data]), ExitStatus.WRONG_DISK)
+    until(lambda: "no node answers" in without_token.output())
+    until(lambda: "no node answers" in with_old_token.output())
+
+
+# Data directories
+
+
+def assert_directory_is_refused(data, *options):
+    """Asserts that a node with these options does not start on the directory, and returns the error message."""
+    result = unum([*ANY_PORTS.split(), "--data", data, *options])
+    return assert_fails(result, ExitStatus.WRONG_DISK)
+
+
+def test_a_directory_is_tied_to_its_cluster_once_it_holds_a_write_or_members(start, tmp_path):
+    data = tmp_path / "my data"
+
+    # A directory with neither may be used under another cluster name.
+    start("--data", data).kill()
+    node = start("--data", data, "--cluster", "old")
+
+    # A write ties it to that name.
+    node.await_writable().kill()
+    error = assert_directory_is_refused(data, "--cluster", "new")
+    assert "the name old" in error
+    assert "the name new" in error
+
+    # The error ends with a command that resets the directory. It must work despite the space in the path.
+    _, _, suggested_command = error.partition(" run ")
+    run(suggested_command)
+    node = start("--data", data, "--cluster", "new")
+    assert node.etag() == "0.42"
+
+    # A list of members ties the directory too.
+    start("--cluster", "new", "--join", node.address)
+    until((data / "members").exists)
+    node.kill()
+    assert_directory_is_refused(data)
 
 
 def test_a_voters_directory_is_refused_under_a_name_that_does_not_vote(start):
-    (voter := start("--voters", "a", name="a", disk=True).await_writable()).kill()
-    message = assert_fails(
-        unum(f"{ANY_PORTS} --voters a --name a.example --data {voter.directory}/data"), ExitStatus.WRONG_DISK
-    )
-    assert "holds the votes of a," in message and "--name" in message
+    voter = start("--voters", "a", name="a", disk=True).await_writable()
+    voter.kill()
+
+    error = assert_directory_is_refused(voter.directory / "data", "--voters", "a", "--name", "a.example")
+
+    assert "holds the votes of a," in error
+    assert "--name" in error
 
 
-@pytest.mark.parametrize("name", ["lock", "value", "value.new", "cluster.new"])
-def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path, name):
-    (other := tmp_path / "other").write_text("precious")
-    (tmp_path / "data").mkdir()
-    (tmp_path / "data" / name).symlink_to(other)
-    node = spawn(f"{ANY_PORTS} --data {tmp_path}/data")
-    until(lambda: ("HTTP" if name.endswith(".new") else "it is a symbolic link") in node.output())
-    assert other.read_text() == "precious"
+@pytest.mark.parametrize(
+    "name, expected_output",
+    [
+        ("lock", "it is a symbolic link"),
+        ("value", "it is a symbolic link"),
+        # A link in place of a temporary file does not prevent the start, so the node logs its HTTP port.
+        ("value.new", "HTTP"),
+        ("cluster.new", "HTTP"),
+    ],
+)
+def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path, name, expected_output):
+    link_target = tmp_path / "target"
+    link_target.write_text("unchanged")
+    data = tmp_path / "data"
+    data.mkdir()
+    (data / name).symlink_to(link_target)
+
+    process = spawn(f"{ANY_PORTS} --data {data}")
+
+    until(lambda: expected_output in process.output())
+    assert link_target.read_text() == "unchanged"
+
+
+# Secrets
 
 
 @pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "unum_0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
-def test_no_message_shows_a_token(node, token):
-    lines = [
-        "{}",
-        "set {}",
-        "set 5 --for {} " + node.url,
-        "get --secrets-dir {}",
-        "get --ca-file {} " + node.url,
-        "get http://me:{}@127.0.0.1",
-        "get http://127.0.0.1?token={}",
-        "get --token={}",
-        "--secrets-dir {}",
-        "--size {}",
-        "serve {}",
+def test_an_error_shows_at_most_the_start_of_a_misplaced_token(node, token):
+    secret_part = token[8:]
+    commands = [
+        token,
+        f"set {token}",
+        f"set 5 --for {token} {node.url}",
+        f"get --secrets-dir {token}",
+        f"get --ca-file {token} {node.url}",
+        f"get http://me:{token}@127.0.0.1",
+        f"get http://127.0.0.1?token={token}",
+        f"get --token={token}",
+        f"--secrets-dir {token}",
+        f"--size {token}",
+        f"serve {token}",
     ]
-    for line in lines:
-        done = unum(line.replace("{}", token), node.directory)
-        assert done.returncode != 0 and token[8:] not in done.stdout + done.stderr, line
-    assert token[8:] not in node.ask(f"POST /set/{token}").text
+
+    for command in commands:
+        result = unum(command, directory=node.directory)
+        assert result.returncode != ExitStatus.SUCCESS, command
+        assert secret_part not in result.stdout + result.stderr, command
+    assert secret_part not in node.ask(f"POST /set/{token}").text
 
 
-def test_names_that_look_like_tokens_are_shown_whole(start):
-    cluster, name = "ProdEuWest1KillSwitchV2", "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30"
-    first = start("--cluster", cluster, name=name)
-    second = start("--cluster", cluster, "--join", first.address)
-    until(lambda: all(name in node.log() and cluster in node.log() for node in (first, second)))
-    assert cluster in unum(f"get --cluster {cluster} {start().url}").stderr
+def test_names_that_look_like_tokens_are_not_redacted(start):
+    cluster_name = "ProdEuWest1KillSwitchV2"
+    node_name = "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30"
+
+    first = start("--cluster", cluster_name, name=node_name)
+    second = start("--cluster", cluster_name, "--join", first.address)
+    for node in first, second:
+        until(lambda: node_name in node.log() and cluster_name in node.log())
+
+    node_of_other_cluster = start()
+    result = unum(f"get --cluster {cluster_name} {node_of_other_cluster.url}")
+    assert cluster_name in result.stderr
 
 
-def test_with_a_certificate_from_any_source_no_token_goes_to_another_machine_in_cleartext(tmp_path):
+@pytest.mark.parametrize(
+    "command, variables",
+    [
+        ("get --ca-file ca.crt 192.0.2.1", {"UNUM_TOKEN_FILE": "tokens"}),
+        ("get --secrets-dir . 192.0.2.1", {"UNUM_TOKEN_FILE": "tokens"}),
+        ("get 192.0.2.1", {"UNUM_TOKEN_FILE": "tokens", "UNUM_CA_FILE": "ca.crt"}),
+        ("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", {}),
+    ],
+)
+def test_a_command_with_a_ca_certificate_sends_no_token_to_another_host_in_cleartext(tmp_path, command, variables):
     (tmp_path / "ca.crt").write_text(Certificate("localhost").chain)
-    write_secret(tmp_path / "tokens", f"admin {'x' * 24}")
-    for options, variables in [("--ca-file ca.crt", {}), ("--secrets-dir .", {}), ("", {"UNUM_CA_FILE": "ca.crt"})]:
-        assert "without TLS" in assert_fails(
-            unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64
-        )
-    assert "without TLS" in assert_fails(
-        unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64
-    )
+    write_secret(tmp_path / "tokens", f"admin {TOKEN}")
+
+    result = unum(command, directory=tmp_path, **variables)
+
+    error = assert_fails(result, ExitStatus.USAGE)
+    assert "without TLS" in error
 
 
-def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(network, tmp_path):
+def start_voters_with_secrets(network, secrets_directory):
+    """Creates keys, tokens and a self-signed certificate, and starts the voters h1, h2 and h3 with them."""
+    run([PROGRAM, "keygen", secrets_directory])
     run(
-        [
-            "sh",
-            "-ec",
-            f"""{PROGRAM} keygen secrets; cd secrets; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum \
-        -addext subjectAltName=DNS:h1,DNS:h2,DNS:h3 -keyout tls.key -out tls.crt""",
-        ],
-        cwd=tmp_path,
+        "openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum"
+        " -addext subjectAltName=DNS:h1,DNS:h2,DNS:h3 -keyout tls.key -out tls.crt",
+        cwd=secrets_directory,
     )
-    options = "--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--voters", "h1,h2,h3", "--join", "10.0.0.1"
-    nodes = [
-        network.host(f"10.0.0.{number}/24").start(*options, "--data", tmp_path / f"d{number}") for number in (1, 2, 3)
-    ]
+    options = ["--secrets-dir", secrets_directory, "--https", ":8443", "--voters", "h1,h2,h3", "--join", "10.0.0.1"]
+    nodes = [network.host(f"10.0.0.{number}/24").start(*options, disk=True) for number in (1, 2, 3)]
     until(lambda: all(node.is_ready() for node in nodes))
+    return nodes
 
-    def ask(node, line):
-        return unum(line, wrapper=node.host.nsenter, UNUM_SECRETS_DIR=str(tmp_path / "secrets"))
 
-    assert ask(nodes[1], "set 0").stdout == "0\n"
-    for line in "get", "add 0", "lock -- true", "members", "trace", "health", "health --voter h2":
-        assert ask(nodes[0], line).returncode == 0, line
-    until(lambda: ask(nodes[0], "status").returncode == 0)
-    nodes[0].host.set_names({"h1": ["10.0.0.1"]})
-    assert ask(nodes[0], "trace https://h1:8443").returncode == 0
-    done = ask(nodes[0], "history")
-    assert done.returncode == 0 and re.search("h2 +written by 127.0.0.1 as admin", done.stdout)
-    nodes[1].host.set_firewall(
-        "table inet test { chain arriving { type filter hook input priority 0; tcp dport 8443 reject; }; }"
+def test_on_a_nodes_host_every_command_needs_only_the_secrets_directory(network, tmp_path):
+    secrets_directory = tmp_path / "secrets"
+    h1, h2, _ = start_voters_with_secrets(network, secrets_directory)
+
+    def run_on(node, command):
+        return unum(command, wrapper=node.host.nsenter, UNUM_SECRETS_DIR=secrets_directory)
+
+    assert run_on(h2, "set 0").stdout == "0\n"
+    for command in "get", "add 0", "lock -- true", "members", "trace", "health", "health --voter h2":
+        assert run_on(h1, command).returncode == ExitStatus.SUCCESS, command
+    until(lambda: run_on(h1, "status").returncode == ExitStatus.SUCCESS)
+
+    h1.host.set_names({"h1": ["10.0.0.1"]})
+    assert run_on(h1, "trace https://h1:8443").returncode == ExitStatus.SUCCESS
+
+    result = run_on(h1, "history")
+    assert result.returncode == ExitStatus.SUCCESS
+    assert re.search("h2 +written by 127.0.0.1 as admin", result.stdout)
+
+    # If a member's HTTPS port is blocked, `history` does not fall back to HTTP.
+    h2.host.set_firewall(
+        "table inet test { chain incoming { type filter hook input priority 0; tcp dport 8443 reject; }; }"
     )
-    done = ask(nodes[0], "history")
-    assert done.returncode == 1 and "incomplete: cannot ask h2" in done.stderr
+    result = run_on(h1, "history")
+    assert result.returncode == ExitStatus.FAILURE
+    assert "incomplete: cannot ask h2" in result.stderr
 
 
-def test_a_watch_says_that_it_is_refused_and_goes_on(start, spawn, tmp_path):
-    node = start(tokens=f"write {'w' * 24}", wrapper=["setsid"])
-    without = spawn(f"watch {node.url}")
-    stale = spawn(f"watch {node.url} --token-file {write_secret(tmp_path / 'old', 'write ' + 'w' * 24)}")
-    node.await_watchers(2)
-    node.reload("tokens", f"read {'r' * 24}")
-    until(lambda: "wants a token" in without.output())
-    until(lambda: "the nodes refuse this watch" in stale.output())
-    node.kill()
-    until(lambda: all("no node answers" in watch.output() for watch in (stale, without)))
+# Short forms
 
 
-def test_short_forms_of_addresses_and_times(node):
-    assert unum(f"set 1 --for 1h30m --then 0 --etag :{node.port}").stdout.endswith(".1.5400000.0\n")
-    assert (
-        node.ask("POST /set/1?for=1d1s").etag.endswith(".86401000.0") and node.ask("POST /set/1?for=1h30").status == 400
-    )
-    assert f"write :{node.port}" in assert_fails(unum(f"get {node.port}"), 64)
-    assert unum(f"members :{node.port}").stdout.startswith("Cluster unum\n")
+def test_a_duration_may_have_several_parts_if_each_has_a_unit(node):
+    result = unum(f"set 1 --for 1h30m --then 0 --etag :{node.port}")
+    stamp = Stamp.parse(result.stdout)
+    assert stamp.value == 1
+    assert stamp.timer == Timer(milliseconds=90 * 60 * 1000, then=0)
+
+    response = node.ask("POST /set/1?for=1d1s")
+    assert response.stamp.timer == Timer(milliseconds=86_401_000, then=0)
+
+    response = node.ask("POST /set/1?for=1h30")
+    assert response.status == 400
+
+
+def test_a_port_without_a_host_needs_a_colon(node):
+    with_colon = unum(f"members :{node.port}")
+    without_colon = unum(f"get {node.port}")
+
+    assert with_colon.stdout.startswith("Cluster unum\n")
+    error = assert_fails(without_colon, ExitStatus.USAGE)
+    assert f"write :{node.port}" in error

@@ -1,207 +1,334 @@
-"""Timed writes and single bits on real processes, through HTTP and the commands.
+"""Timed writes and writes of single bits on real processes, through HTTP and the commands.
 
-"Never early" is a lower bound, from before the write was sent until after its end was seen, so a busy machine cannot fail it.
-Cuts and crashes are in the simulation's `TimedWriteTests`.
+To check that a timer never ends early, the tests measure from before the write is sent until after its end is seen.
+A busy machine can only make that longer. The simulation's `TimedWriteTests` cover partitions and crashes.
 """
 
+import dataclasses
 import json
 import time
 
 import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.cluster import is_formed
 from unum_harness.commands import ExitStatus, assert_fails, run, unum
+from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import until
 
+SECOND_MS = 1000
+HOUR_MS = 3600 * SECOND_MS
+THIRTY_DAYS_MS = 30 * 24 * HOUR_MS
+# How much of a long timer may elapse while a test runs.
+TOLERANCE_MS = 100 * SECOND_MS
 
-def post(node, target, *fields):
-    response = node.ask(f"POST {target}", ACCEPT_JSON, *fields)
+
+@dataclasses.dataclass
+class TimerEnd:
+    """The stamp that follows a timed write, and the earliest monotonic time at which a node may show it."""
+
+    stamp: Stamp
+    earliest: float
+
+
+def post(node, target, *headers):
+    """Sends a write that must succeed, and returns its stamp."""
+    response = node.ask(f"POST {target}", ACCEPT_JSON, *headers)
     assert response.status == 200, response.text
-    return response
+    return response.stamp
 
 
-def get(node):
-    return node.ask("GET /get", ACCEPT_JSON).json
+def command(node, arguments):
+    """Runs a command that must succeed, and returns its output."""
+    result = unum(arguments, UNUM_ADDR=node.url)
+    assert result.returncode == ExitStatus.SUCCESS, result.stderr
+    return result.stdout.strip()
 
 
-def command(node, line):
-    done = unum(line, UNUM_ADDR=node.url)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+def json_command(node, arguments):
+    return json.loads(command(node, f"{arguments} --json"))
 
 
-def write_timed(node, value, seconds, query="", *fields):
-    """Writes a value with 0 to follow. Returns the stamp of its end, and the earliest time for that."""
+def time_left_ms(node):
+    return node.ask("GET /get", ACCEPT_JSON).json.get("left_ms")
+
+
+def assert_just_started(left_ms, duration_ms):
+    assert duration_ms - TOLERANCE_MS < left_ms <= duration_ms
+
+
+def write_1_then_0(node, *headers, seconds):
     earliest = time.monotonic() + seconds
-    response = post(node, f"/set/{value}?for={seconds}s&then=0{query}", *fields)
-    return f"{response.json['generation'] + 1}.0", earliest
+    written = post(node, f"/set/1?for={seconds}s&then=0", *headers)
+    return TimerEnd(Stamp(written.generation + 1, value=0), earliest)
 
 
-def await_end(nodes, stamp, earliest):
-    """Asks all nodes in each round, so that it notices whichever is early."""
+def await_end(nodes, end):
+    """Waits until the timer has ended on all nodes. Each poll asks every node, to catch any that is early."""
 
-    def has_ended(node):
-        is_over = node.etag() == stamp
-        assert not is_over or time.monotonic() >= earliest, "it ended early"
-        return is_over
+    def has_ended_everywhere():
+        ended_count = 0
+        for node in nodes:
+            if node.stamp() == end.stamp:
+                assert time.monotonic() >= end.earliest, f"the timer ended early on {node.name}"
+                ended_count += 1
+        return ended_count == len(nodes)
 
-    until(lambda: all([has_ended(node) for node in nodes]))
+    until(has_ended_everywhere)
+
+
+def cancel_timer(node):
+    """Makes a plain write, so that the next test finds no timer on a shared node."""
+    post(node, "/set/5")
 
 
 @pytest.fixture(scope="module")
-def trio(module_loopback):
-    first = module_loopback.start()
-    nodes = [first, *(module_loopback.start("--join", first.address) for _ in range(2))]
-    until(lambda: all(node.is_ready() and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
-    return [node.await_writable() for node in nodes]
+def shared_nodes(module_loopback):
+    seed = module_loopback.start()
+    others = [module_loopback.start("--join", seed.address) for _ in range(2)]
+    nodes = [seed, *others]
+    until(lambda: is_formed(nodes))
+    for node in nodes:
+        node.await_writable()
+    return nodes
 
 
 @pytest.fixture
-def nodes(trio):
+def nodes(shared_nodes):
     """Three nodes without voters, which all hold 5 without a timer."""
-    until(lambda: len({node.etag() for node in trio}) == 1)
-    post(trio[0], "/set/5?wait=all&timeout=15s")
-    return trio
+    one, two, three = shared_nodes
+    until(lambda: one.etag() == two.etag() == three.etag())
+    post(one, "/set/5?wait=all&timeout=15s")
+    return shared_nodes
 
 
 @pytest.fixture(scope="module")
 def voters(module_loopback):
-    """Three voters and a follower, which no test breaks."""
+    """The voters a, b and c, and the follower d. The tests share them, so none may break them."""
     return module_loopback.voters().await_voters()
 
 
-def test_a_write_goes_back_to_the_value_before_on_all_nodes_also_on_one_that_was_stopped(nodes):
+def test_a_timed_write_reverts_to_the_previous_value_on_all_nodes_including_a_paused_one(nodes):
+    writer, other, paused = nodes
     earliest = time.monotonic() + 1
-    generation = json.loads(command(nodes[0], "set 0x1 --for 1s --wait all --timeout 15s --json"))["generation"]
-    nodes[2].process.pause()
+    written = json_command(writer, "set 0x1 --for 1s --wait all --timeout 15s")
+    end = TimerEnd(Stamp(written["generation"] + 1, value=5), earliest)
+
+    paused.process.pause()
     try:
-        await_end(nodes[:2], f"{generation + 1}.5", earliest)
+        await_end([writer, other], end)
     finally:
-        nodes[2].process.resume()
-    await_end(nodes, f"{generation + 1}.5", earliest)
-    until(lambda: all(node.is_ready() and set(node.statuses().values()) == {"alive"} for node in nodes))
+        paused.process.resume()
+
+    await_end(nodes, end)
+    until(lambda: is_formed(nodes))
 
 
-def test_readers_see_the_time_left_and_what_follows(nodes):
-    stamp = command(nodes[0], "set 1 --for 30d --then -7 --etag")
-    assert stamp.endswith(".1.2592000000.-7")
-    until(lambda: nodes[1].etag() == stamp)
-    response = nodes[1].ask(f"GET /get?seen={stamp}", ACCEPT_JSON)
-    assert (response.etag, response.headers["unum-then"]) == (stamp, "-7")
-    assert 2591900 < float(response.headers["unum-time-left"]) <= 2592000
-    members = json.loads(command(nodes[1], "members --json"))
-    for shown in response.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
-        assert (
-            shown["timer"] == {"for_ms": 2592000000, "then": -7, "then_text": "-7"}
-            and 2591900000 < shown["left_ms"] <= 2592000000
-        )
-    until(lambda: get(nodes[1])["left_ms"] < response.json["left_ms"])
+def test_readers_see_the_time_left_and_the_next_value(nodes):
+    writer, reader, _ = nodes
+    expected_timer = {"for_ms": THIRTY_DAYS_MS, "then": -7, "then_text": "-7"}
+
+    etag = command(writer, "set 1 --for 30d --then -7 --etag")
+    assert etag.endswith(f".1.{THIRTY_DAYS_MS}.-7")
+    until(lambda: reader.etag() == etag)
+
+    response = reader.ask(f"GET /get?seen={etag}", ACCEPT_JSON)
+    assert response.etag == etag
+    assert response.headers["unum-then"] == "-7"
+    seconds_left = float(response.headers["unum-time-left"])
+    assert_just_started(seconds_left * SECOND_MS, THIRTY_DAYS_MS)
+    assert response.json["timer"] == expected_timer
+    assert_just_started(response.json["left_ms"], THIRTY_DAYS_MS)
+
+    get_output = json_command(reader, "get")
+    assert get_output["timer"] == expected_timer
+    assert_just_started(get_output["left_ms"], THIRTY_DAYS_MS)
+
+    members_output = json_command(reader, "members")
+    assert members_output["stamp"]["timer"] == expected_timer
+    assert_just_started(members_output["left_ms"], THIRTY_DAYS_MS)
+
+    until(lambda: time_left_ms(reader) < response.json["left_ms"], description="the timer counts down")
 
 
 def test_an_event_has_the_time_left(node):
     post(node, "/set/1?for=1h")
-    assert 3500000 < next(node.watch())["data"]["left_ms"] <= 3600000
-    post(node, "/set/5")
+
+    event = next(node.watch())
+
+    assert_just_started(event["data"]["left_ms"], HOUR_MS)
+    cancel_timer(node)
 
 
-def test_a_notify_carries_the_timer_to_a_node_that_is_no_member(start):
+def test_a_notify_carries_the_timer_to_a_node_outside_the_cluster(start):
     receiver = start()
-    stamp = post(start("--notify", f"127.0.0.1:{receiver.port}").await_writable(), "/set/1?for=1h&then=-7").etag
-    until(lambda: receiver.etag().startswith("2."))
-    assert receiver.etag() == stamp == "2.1.3600000.-7"
+    sender = start("--notify", f"127.0.0.1:{receiver.port}").await_writable()
+
+    written = post(sender, "/set/1?for=1h&then=-7")
+
+    assert written == Stamp(generation=2, value=1, timer=Timer(HOUR_MS, then=-7))
+    until(lambda: receiver.stamp().generation == 2)
+    assert receiver.stamp() == written
 
 
-def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, tmp_path):
+def test_the_end_of_a_timer_reaches_streams_hooks_flags_the_history_and_the_log(node, spawn, tmp_path):
     post(node, "/set/1?for=1h&then=0")
-    hook = spawn(f"watch {node.url} --file {tmp_path}/value --exec printenv UNUM_VALUE")
-    until(lambda: hook.output().splitlines()[::2] == ["1"])
-    events = node.watch()
-    assert node.ask("POST /ofrep/v1/evaluate/flags/on").json["value"] is True
-    stamp, earliest = write_timed(node, 1, 1)
-    end = next(event["data"] for event in events if event["data"].get("value") == 0)
-    assert time.monotonic() >= earliest and f"{end['generation']}.0" == stamp and "timer" not in end
-    until(lambda: hook.output().splitlines()[::2] == ["1", "0"])
+    watch = spawn(f"watch {node.url} --file {tmp_path}/value --exec printenv UNUM_VALUE")
+
+    def watched_values():
+        # Each value is printed twice: by the watch, and by its hook.
+        return watch.output().splitlines()[::2]
+
+    def flag_value():
+        return node.ask("POST /ofrep/v1/evaluate/flags/on").json["value"]
+
+    def last_history_entry():
+        return json_command(node, "history")["entries"][-1]
+
+    until(lambda: watched_values() == ["1"])
+    events = (event["data"] for event in node.watch())
+    assert flag_value() is True
+
+    end = write_1_then_0(node, seconds=1)
+
+    end_event = next(event for event in events if event.get("value") == 0)
+    assert time.monotonic() >= end.earliest
+    assert end_event["generation"] == end.stamp.generation
+    assert "timer" not in end_event
+    until(lambda: watched_values() == ["1", "0"])
     assert (tmp_path / "value").read_text() == "0\n"
-    assert node.ask("POST /ofrep/v1/evaluate/flags/on").json["value"] is False
-    until(lambda: json.loads(command(node, "history --json"))["entries"][-1]["origin"] == "timer")
-    until(lambda: f"NewVal: 0 Gen: {end['generation']} Notifier: timer (the end of the timed write " in node.log())
+    assert flag_value() is False
+    until(lambda: last_history_entry()["origin"] == "timer")
+    until(lambda: f"NewVal: 0 Gen: {end.stamp.generation} Notifier: timer (the end of the timed write " in node.log())
 
 
-def test_a_wrong_request_writes_nothing(node):
-    stamp = post(node, "/set/5").etag
-    for target in (
-        "1?for=999ms",
-        "1?for=31d",
-        "1?for=0",
-        "1?for=",
-        "1?for=soon",
-        "1?then=0",
-        "1?for=5s&then=x",
-        "bit-3/on?for=5s",
-    ):
-        assert node.ask(f"POST /set/{target}").status == 400, target
-    assert run(["curl", "-sw", "%{http_code}", "-d", "for=5s", f"{node.url}/set/1"]).endswith("400")
-    assert node.ask("POST /set/bit-64/on").status in (400, 404)
-    for line in "set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on", "get --hex --json":
-        assert_fails(unum(line, UNUM_ADDR=node.url), 64)
-    assert node.etag() == stamp
+@pytest.mark.parametrize(
+    "target, allowed_statuses",
+    [
+        ("/set/1?for=999ms", [400]),
+        ("/set/1?for=31d", [400]),
+        ("/set/1?for=0", [400]),
+        ("/set/1?for=", [400]),
+        ("/set/1?for=soon", [400]),
+        ("/set/1?then=0", [400]),
+        ("/set/1?for=5s&then=x", [400]),
+        ("/set/bit-3/on?for=5s", [400]),
+        ("/set/bit-64/on", [400, 404]),
+    ],
+)
+def test_an_invalid_request_writes_nothing(node, target, allowed_statuses):
+    before = post(node, "/set/5")
+
+    response = node.ask(f"POST {target}")
+
+    assert response.status in allowed_statuses
+    assert node.stamp() == before
 
 
-def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
-    assert [command(node, f"set {words}") for words in ("0b101", "--bit 0 off", "--bit 63 on")] == [
-        "5",
-        "4",
-        str(4 - 2**63),
-    ]
+def test_a_duration_in_the_request_body_is_refused(node):
+    before = post(node, "/set/5")
+
+    output = run(["curl", "--silent", "--write-out", "%{http_code}", "--data", "for=5s", f"{node.url}/set/1"])
+
+    assert output.endswith("400")
+    assert node.stamp() == before
+
+
+@pytest.mark.parametrize(
+    "arguments", ["set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on", "get --hex --json"]
+)
+def test_an_invalid_command_writes_nothing(node, arguments):
+    before = post(node, "/set/5")
+
+    result = unum(arguments, UNUM_ADDR=node.url)
+
+    assert_fails(result, ExitStatus.USAGE)
+    assert node.stamp() == before
+
+
+def test_single_bits_can_be_set_and_printed(node):
+    assert command(node, "set 0b101") == "5"
+    assert command(node, "set --bit 0 off") == "4"
+    assert command(node, "set --bit 63 on") == str(4 - 2**63)  # Bit 63 is the sign bit.
     post(node, "/set/bit-1/on")
-    assert [command(node, f"get --{form}") for form in ("bits", "hex")] == ["1 2 63", "0x8000000000000006"]
-    stamp = post(node, "/set/1?for=1h").etag
-    assert node.ask("POST /set/bit-3/on", ACCEPT_JSON).problem == Problem(409, "timer_running")
-    assert_fails(unum("set --bit 3 on", UNUM_ADDR=node.url), ExitStatus.CONFLICT)
-    assert node.etag() == stamp
-    post(node, "/set/5")
+
+    assert command(node, "get --bits") == "1 2 63"
+    assert command(node, "get --hex") == "0x8000000000000006"
 
 
-def test_it_ends_after_a_restart_from_disk(start, tmp_path):
-    first = start("--data", tmp_path / "data").await_writable()
-    end = write_timed(first, 1, 2)
-    first.kill()
-    await_end([start("--data", tmp_path / "data")], *end)
+def test_a_bit_cannot_be_set_while_a_timer_runs(node):
+    before = post(node, "/set/1?for=1h")
+
+    response = node.ask("POST /set/bit-3/on", ACCEPT_JSON)
+    result = unum("set --bit 3 on", UNUM_ADDR=node.url)
+
+    assert response.problem == Problem(409, "timer_running")
+    assert_fails(result, ExitStatus.CONFLICT)
+    assert node.stamp() == before
+    cancel_timer(node)
 
 
-@pytest.mark.parametrize("options", [(), ("--voters", "a")], ids=["without voters", "a voter"])
-def test_a_restart_after_a_stop_goes_on_with_the_time_that_was_left(start, tmp_path, options):
-    options = *options, "--data", tmp_path / "data"
-    first = start(*options, name="a").await_writable()
-    post(first, "/set/1?for=1h")
-    until(lambda: get(first)["left_ms"] < 3599000)
-    assert first.stop() == 0
-    second = start(*options, name="a")
-    assert 3500000 < until(lambda: get(second).get("left_ms")) <= 3599000
+def test_a_timer_survives_a_crash(start, tmp_path):
+    node = start("--data", tmp_path / "data").await_writable()
+    end = write_1_then_0(node, seconds=2)
+
+    node.kill()
+    restarted = start("--data", tmp_path / "data")
+
+    await_end([restarted], end)
+
+
+@pytest.mark.parametrize("options", [[], ["--voters", "a"]], ids=["without voters", "a voter"])
+def test_after_a_graceful_restart_a_timer_resumes_with_the_time_left(start, options):
+    node = start(*options, name="a", disk=True).await_writable()
+    post(node, "/set/1?for=1h")
+    left_before_stop = HOUR_MS - SECOND_MS
+    until(lambda: time_left_ms(node) < left_before_stop)
+
+    assert node.stop() == ExitStatus.SUCCESS
+    node.start()
+
+    left_after_restart = until(lambda: time_left_ms(node))
+    assert HOUR_MS - TOLERANCE_MS < left_after_restart <= left_before_stop
 
 
 def test_with_voters_a_linearizable_read_prints_the_time_left(voters):
     post(voters["a"], "/set/1?for=1h&wait=all&timeout=15s")
-    assert 3500000 < json.loads(command(voters["d"], "get --linearizable --json"))["left_ms"] <= 3600000
+
+    output = json_command(voters["d"], "get --linearizable")
+
+    assert_just_started(output["left_ms"], HOUR_MS)
 
 
-def test_with_voters_an_early_write_of_what_follows_is_not_called_the_end(voters):
-    """It makes the same stamp as the end would, as each release of a lock does."""
+def test_with_voters_writing_the_next_value_early_is_not_attributed_to_the_timer(voters):
+    """Such a write has the same stamp as the timer's end would have. It happens whenever a lock is released."""
     post(voters["a"], "/set/1?for=1h&then=0&wait=all&timeout=15s")
-    generation = post(voters["a"], "/set/0").json["generation"]
 
-    def origins():
+    written = post(voters["a"], "/set/0")
+
+    def origins_at_follower():
         entries = voters["d"].ask("GET /history", ACCEPT_JSON).json["entries"]
-        return [entry["origin"] for entry in entries if entry["stamp"]["generation"] == generation]
+        return [entry["origin"] for entry in entries if entry["stamp"]["generation"] == written.generation]
 
-    assert until(origins) == ["notifier"]
+    origins = until(origins_at_follower)
+    assert origins == ["notifier"]
 
 
-def test_with_voters_a_condition_includes_the_timer_and_all_see_the_end(voters):
-    free = post(voters["d"], "/set/0").etag
-    held = command(voters["d"], f"set 1 --for 1h --if {free} --etag")
-    assert held == f"{int(free.split('.')[0]) + 1}.1.3600000.0"
-    assert voters["b"].ask("POST /set/2", f'If-Match: "{held.removesuffix(".3600000.0")}"').status == 412
-    for target in "/add/1", "/set/bit-3/on":
-        assert voters["d"].ask(f"POST {target}", ACCEPT_JSON).problem == Problem(409, "timer_running")
-    await_end(voters, *write_timed(voters["b"], 1, 1, "", f'If-Match: "{held}"'))
+def test_with_voters_a_condition_must_include_the_timer(voters):
+    voter = voters["b"]
+    follower = voters["d"]
+    before = post(follower, "/set/0")
+    timed = Stamp(before.generation + 1, value=1, timer=Timer(HOUR_MS, then=0))
+    etag = command(follower, f"set 1 --for 1h --if {before} --etag")
+    assert etag == str(timed)
+
+    without_timer = Stamp(timed.generation, timed.value)
+    response = voter.ask("POST /set/2", f'If-Match: "{without_timer}"')
+    assert response.status == 412
+
+    # Relative writes are refused too.
+    for line in "POST /add/1", "POST /set/bit-3/on":
+        assert follower.ask(line, ACCEPT_JSON).problem == Problem(409, "timer_running")
+
+    end = write_1_then_0(voter, f'If-Match: "{timed}"', seconds=1)
+    await_end(voters, end)
