@@ -1,281 +1,393 @@
-"""Voters on real processes, when disks and operators go wrong: no number is issued twice, writes come back, and every node says why not."""
+"""Voters with faulty disks, faulty networks and operators' mistakes.
 
+No number is issued twice, every node reports why writes fail, and writes resume when the fault ends.
+"""
+
+import functools
 import re
 import secrets
 import shutil
-from dataclasses import astuple
-from unittest.mock import ANY
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON, Problem
-from unum_harness.commands import ExitStatus, Outcome, outcome, unum
+from unum_harness.commands import ExitStatus, Outcome, unum
 from unum_harness.tools.strace import FOREVER, slow_syncs, syncs_take
 from unum_harness.waiting import repeating, until
+
+VOTERS = ["a", "b", "c"]
+QUORUM = 2
 
 
 @pytest.fixture
 def cluster(loopback):
+    """The voters a, b and c, and the follower d."""
     return loopback.voters().await_voters()
 
 
-def succeeds(ask, timeout=20):
-    """The first response with status 200."""
-    return until(lambda: (response := ask()).status == 200 and response, timeout=timeout)
+def retry_until_ok(send_request):
+    """Repeats a request until its status is 200, and returns the stamp of that response."""
+
+    def attempt():
+        response = send_request()
+        return response.stamp if response.status == 200 else None
+
+    return until(attempt)
 
 
-def state_is(node, voter, state):
-    return node.metrics()[f'unum_voter_state{{voter="{voter}",state="{state}"}}'] == 1
+def data_directory(node):
+    return node.variables["DATA_DIR"]
 
 
-# Disks that lose something.
+def voter_state_gauge(node, voter, state):
+    return node.metrics()[f'unum_voter_state{{voter="{voter}",state="{state}"}}']
 
 
-def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newest_value_is_back(cluster, tmp_path):
-    disk, copy = cluster["b"].variables["DATA_DIR"], tmp_path / "copy"
-    cluster.kill("c")
-    shutil.copytree(disk, copy)
-    newest = [succeeds(cluster["a"].add) for _ in range(5)][-1]
-    until(lambda: cluster["d"].etag() == newest.etag)
-    cluster.kill("ab")
-    shutil.copytree(copy, disk, dirs_exist_ok=True)
-    for name in "bc":
-        cluster.start(name)
-    for name in "bcd":
-        assert "older value" in cluster[name].await_problem("below_known").text
-        assert cluster[name].add().status == 503 and cluster[name].etag() == newest.etag
+def voter_health(name, via):
+    """Runs the health check of one voter, through the node `via`."""
+    result = unum(f"health --voter {name} {via.url}")
+    # Leave out stderr, which has a warning once `via` notices that it is cut off.
+    return Outcome(result.returncode, stdout=result.stdout.strip())
+
+
+def not_voting(reason):
+    return Outcome(ExitStatus.FAILURE, stdout=f"not voting: {reason}")
+
+
+# Disks that lose data
+
+
+def test_after_a_disk_is_restored_writes_are_refused_until_a_voter_with_the_newest_value_returns(cluster, tmp_path):
+    # Back up b's disk, and then write while c is down.
+    backup = tmp_path / "backup"
+    cluster["c"].kill()
+    shutil.copytree(data_directory(cluster["b"]), backup)
+    for _ in range(5):
+        newest = retry_until_ok(cluster["a"].add)
+    until(lambda: cluster["d"].stamp() == newest)
+
+    # With the backup restored, b and c form a quorum that lacks those writes.
+    cluster.kill(["a", "b"])
+    shutil.copytree(backup, data_directory(cluster["b"]), dirs_exist_ok=True)
+    cluster.start("b")
+    cluster.start("c")
+
+    for node in cluster["b"], cluster["c"], cluster["d"]:
+        refusal = node.await_problem("below_known")
+        assert "older value" in refusal.text
+        assert node.add().status == 503
+        assert node.stamp() == newest
     until(lambda: "hold an older value than nodes have shown" in cluster["b"].log())
+
     cluster.start("a")
-    assert succeeds(cluster["d"].add).json["value"] > newest.json["value"]
+    next_issued = retry_until_ok(cluster["d"].add)
+    assert next_issued.value > newest.value
 
 
-@pytest.mark.parametrize("block", [16384, 65536])
-def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(start, tmp_path, block):
+def with_zeroed_block(content, offset, block_size):
+    end = min(offset + block_size, len(content))
+    zeros = bytes(end - offset)
+    return content[:offset] + zeros + content[end:]
+
+
+@pytest.mark.parametrize("block_size", [16384, 65536])
+def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(start, tmp_path, block_size):
     voter = start("--voters", "a", name="a", disk=True).await_writable()
-    issued = [voter.add().json["value"] for _ in range(5)][-1]
+    for _ in range(5):
+        last_issued = voter.add().json["value"]
     voter.kill()
-    content, copies = (voter.directory / "data/value").read_bytes(), []
-    for offset in range(0, len(content), block):
-        (directory := tmp_path / f"without{offset}").mkdir()
-        (directory / "value").write_bytes((content[:offset] + bytes(block) + content[offset + block :])[: len(content)])
-        copies.append(start("--voters", "a", "--data", directory, name="a"))
-    assert {node.ask("POST /add/1?timeout=15s").text for node in copies} == {str(issued + 1)}
+    content = (voter.directory / "data/value").read_bytes()
+
+    damaged_voters = []
+    for offset in range(0, len(content), block_size):
+        directory = tmp_path / f"damaged-at-{offset}"
+        directory.mkdir()
+        (directory / "value").write_bytes(with_zeroed_block(content, offset, block_size))
+        damaged_voters.append(start("--voters", "a", "--data", directory, name="a"))
+
+    next_numbers = {node.ask("POST /add/1?timeout=15s").text for node in damaged_voters}
+    assert next_numbers == {str(last_issued + 1)}
 
 
-# Empty disks.
+# Empty and copied disks
 
 
-@pytest.mark.parametrize("is_configured", [True, False])
-def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, tmp_path, is_configured):
-    unique = secrets.token_hex(8)
-    cluster = loopback.voters(names="", CLUSTER_NAME=unique)
-    options = ["--voters", "a,b,c", "--cluster", unique] if is_configured else []
-    image = loopback.start(*options, name="builder", disk=True)
-    until(lambda: "Data: " in image.log())
-    image.kill()
+@pytest.mark.parametrize("is_template_configured", [True, False])
+def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, tmp_path, is_template_configured):
+    cluster_name = secrets.token_hex(8)
+    cluster = loopback.voters(names=[], CLUSTER_NAME=cluster_name)
+    options = ["--voters", "a,b,c", "--cluster", cluster_name] if is_template_configured else []
+    template = loopback.start(*options, name="template", disk=True)
+    until(lambda: "Data: " in template.log())
+    template.kill()
 
     def start_clone(name):
-        shutil.copytree(image.directory / "data", tmp_path / f"{name}.data")
-        return cluster.start(name)
+        shutil.copytree(template.directory / "data", tmp_path / f"{name}.data")
+        cluster.start(name)
 
-    for name in "abc":
+    # Clones can form a cluster, and a clone can replace a voter.
+    for name in VOTERS:
         start_clone(name)
-    cluster.await_voters().kill("b", wipe=True)
+    cluster.await_voters()
+    cluster.kill(["b"], wipe=True)
     start_clone("b")
-    cluster.await_voters().kill("c")
-    issued = succeeds(cluster["a"].add).json["value"]
-    # Only a and the first clone know that number. The next clone must not vote in that one's place.
-    cluster.kill("a")
-    cluster.kill("b", wipe=True)
+    cluster.await_voters()
+
+    # Issue a number that only the voters a and b know.
+    cluster["c"].kill()
+    issued = retry_until_ok(cluster["a"].add)
+
+    # Another clone must not inherit b's seat, because together with c it would issue that number again.
+    cluster["a"].kill()
+    cluster.kill(["b"], wipe=True)
     cluster.start("c")
     start_clone("b")
     until(lambda: cluster["c"].inactive_voters() == {"a": "away", "b": "no_seat"})
     assert cluster["c"].add().status != 200
+
     cluster.start("a")
-    assert succeeds(cluster["c"].add).json["value"] > issued
+    next_issued = retry_until_ok(cluster["c"].add)
+    assert next_issued.value > issued.value
 
 
-def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_takes_none(cluster):
-    cluster.kill("a")
-    before = succeeds(cluster["b"].add)
-    proposer = until(lambda: cluster["b"].proposer())
-    name = "bc".replace(proposer, "")
-    cluster.kill(name)
-    empty = cluster.start("empty", name=name)
-    # The other nodes may not have noticed yet that this is another process.
-    assert unum(f"health --voter {name} {cluster['d'].url}").returncode == 1
-    until(
-        lambda: all(
-            node.inactive_voters() == {"a": "away", name: "no_seat"}
-            for node in (empty, cluster[proposer], cluster["d"])
-        )
-    )
-    assert outcome(unum(f"health --voter {name} {cluster['d'].url}")) == Outcome(
-        1, f"not voting: {name} has no seat", stderr=ANY
-    )
+def assert_serves_reads_without_a_seat(node, stamp):
+    readiness = node.ask("GET /readyz")
+    assert readiness.status == 503
+    assert "its seat" in readiness.text
 
-    # It has been asking for the seat for seconds by the time that it says so. It serves the value all the same.
-    alarms.await_raised(empty, "no_quorum")
-    ready, value = empty.ask("GET /readyz"), empty.ask("GET /get")
-    assert (ready.status, value.etag, value.headers["unum-state"]) == (
-        503,
-        before.etag,
-        "ready",
-    ) and "its seat" in ready.text
-    assert empty.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == before.json["value"]
-    assert outcome(unum(f"get --etag {empty.url}")) == Outcome(0, before.etag, stderr=ANY)
+    read = node.ask("GET /get")
+    assert read.stamp == stamp
+    assert read.headers["unum-state"] == "ready"
+    assert node.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == stamp.value
 
-    empty.kill()
-    cluster.start(name)
-    assert succeeds(cluster[name].add).json["value"] > before.json["value"]
+    result = unum(f"get --etag {node.url}")
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stdout == f"{stamp}\n"
+
+
+def test_a_voter_on_an_empty_directory_cannot_take_over_its_seat_while_another_voter_is_down(cluster):
+    follower = cluster["d"]
+    cluster["a"].kill()
+    issued = retry_until_ok(cluster["b"].add)
+    proposer = until(cluster["b"].proposer)
+    replaced = "c" if proposer == "b" else "b"
+
+    cluster[replaced].kill()
+    replacement = cluster.start("replacement", name=replaced)
+
+    # The health check must fail at once, even before the other nodes notice that this is a new process.
+    assert voter_health(replaced, via=follower).status == ExitStatus.FAILURE
+    running_nodes = [replacement, cluster[proposer], follower]
+    expected_states = {"a": "away", replaced: "no_seat"}
+    until(lambda: all(node.inactive_voters() == expected_states for node in running_nodes))
+    assert voter_health(replaced, via=follower) == not_voting(f"{replaced} has no seat")
+
+    # When this alarm is raised, the replacement has been claiming the seat for seconds.
+    alarms.await_raised(replacement, "no_quorum")
+    assert_serves_reads_without_a_seat(replacement, issued)
+
+    # The original disk still holds the seat.
+    replacement.kill()
+    original = cluster.start(replaced)
+    next_issued = retry_until_ok(original.add)
+    assert next_issued.value > issued.value
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("check", ["readyz", "health"])
-def test_voters_with_slow_disks_are_replaced_each_as_soon_as_the_last_one_passes_its_check(cluster, check):
-    before = cluster["a"].add().json["value"]
-    for name in "cba":
-        cluster.kill(name, wipe=True)
-        # With -D the node stays our child, and strace ends with it.
-        node = cluster.start(name, wrapper=[*slow_syncs(0.1), "-D"])
-        until(
-            lambda: (
-                node.is_ready()
-                if check == "readyz"
-                else unum(f"health --voter {name} {cluster['d'].url}").returncode == 0
-            )
-        )
-    assert succeeds(cluster["a"].linearizable_read).json["value"] == before
-    # The newest disk counts as a vote.
-    cluster.await_voters().kill("c")
-    assert cluster["a"].ask("POST /add/1?timeout=15s").etag == "2.44"
+def test_a_rolling_replacement_of_slow_disks_may_proceed_as_soon_as_a_check_passes(cluster, check):
+    issued = cluster["a"].add().stamp
 
+    def passes_check(node):
+        if check == "readyz":
+            return node.is_ready()
+        return voter_health(node.name, via=cluster["d"]).status == ExitStatus.SUCCESS
 
-def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster, node):
-    for asked in "bd":
-        assert outcome(unum(f"health --voter b {cluster[asked].url}")) == Outcome(
-            0, "voting: b holds its seat", stderr=ANY
-        )
-    assert unum(f"health --voter b --http 127.0.0.1:{cluster['a'].port}").returncode == 0
-    assert outcome(unum(f"health --voter d {cluster['d'].url}")) == Outcome(
-        1, "not voting: d is not among the voters, which are a, b, c", stderr=ANY
-    )
-    assert outcome(unum(f"health --voter b {node.url}")) == Outcome(
-        1, "not voting: the cluster has no voters (VOTERS)", stderr=ANY
-    )
-    cluster.kill("bc")
-    until(
-        lambda: (
-            outcome(unum(f"health --voter b {cluster['d'].url}"))
-            == Outcome(1, "not voting: b is down or unreachable", stderr=ANY)
-        )
-    )
-    # Its own disk says that it has the seat, but no majority can confirm that.
-    status, line, _ = astuple(outcome(unum(f"health --voter a {cluster['d'].url}")))
-    assert status == 1 and "no quorum" in line
+    for name in reversed(VOTERS):
+        cluster.kill([name], wipe=True)
+        # With -D the node stays our child, and strace exits with it.
+        replacement = cluster.start(name, wrapper=[*slow_syncs(seconds=0.1), "-D"])
+        until(lambda: passes_check(replacement))
 
+    current = retry_until_ok(cluster["a"].linearizable_read)
+    assert current.value == issued.value
 
-# Slow disks.
-
-
-@pytest.mark.slow
-def test_with_syncs_of_most_of_a_second_clients_at_all_voters_keep_writing(cluster):
-    responses = {name: [] for name in "abc"}
-    clients = [lambda name=name: responses[name].append(cluster[name].add().status) for name in responses]
-    with syncs_take(0.7, [cluster[name] for name in "abc"]), repeating(*clients, interval=0.01):
-        until(lambda: all(statuses.count(200) >= 3 for statuses in responses.values()), timeout=60)
-
-
-@pytest.mark.slow
-def test_with_syncs_longer_than_any_default_a_client_that_waits_long_enough_writes(cluster):
-    # The command line gives a node five seconds by itself.
-    with syncs_take(6, [cluster[name] for name in "abc"]):
-        assert outcome(unum(f"add 1 --timeout 80s --etag {cluster['d'].url}")) == Outcome(0, "1.43", stderr=ANY)
-
-
-@pytest.mark.slow
-def test_disks_that_pause_for_half_a_minute_show_everywhere_and_then_work_again(cluster):
-    hung = [cluster["b"], cluster["c"]]
-    with syncs_take(FOREVER, hung):
-        assert cluster["a"].add().status != 200
-        for node in cluster:
-            until(
-                lambda: (
-                    node.inactive_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung")
-                )
-            )
-        assert "(the disk of b hangs, the disk of c hangs)" in cluster["d"].await_problem("no_majority").text
-        for node in hung:
-            alarms.await_raised(node, "disk_failed", seen_by=cluster["d"], timeout=40)
-            assert not node.is_ready()
-        assert "the disk of b hangs" in alarms.await_raised(cluster["a"], "no_quorum", seen_by=cluster["d"])
+    # Without c, a write needs the vote of the voter that was replaced last.
     cluster.await_voters()
-    for name in "bc":
-        assert cluster[name].add().status == 200 and state_is(cluster[name], name, "voting")
-        alarms.await_ended(cluster[name], "disk_failed")
-    alarms.await_ended(cluster["a"], "no_quorum")
-    alarms.await_healthy(cluster["d"])
+    cluster["c"].kill()
+    response = cluster["a"].ask("POST /add/1?timeout=15s")
+    assert response.etag == "2.44"
 
 
-def test_a_disk_that_reports_an_error_shows_at_every_node(cluster):
-    (cluster["c"].variables["DATA_DIR"] / "value").unlink()
-    succeeds(cluster["a"].add)
+def test_a_voter_on_a_copy_of_another_voters_disk_is_told_to_empty_it(cluster, tmp_path):
+    # A node refuses to start on a disk that holds another voter's seat. So copy a disk that still waits for c's seat.
+    second_c = cluster.start("second_c", name="c")
+    issued = retry_until_ok(cluster["a"].add)
+    until(lambda: second_c.stamp() == issued and "Alarm no_seat" in second_c.log())
+    copy = tmp_path / "copy"
+    shutil.copytree(data_directory(second_c), copy, ignore=shutil.ignore_patterns("*.new"))
+
+    # Let that disk take the seat.
+    cluster["c"].kill()
+    retry_until_ok(second_c.add)
+
+    cluster.kill(["b"], wipe=True)
+    shutil.copytree(copy, data_directory(cluster["b"]))
+    cluster.start("b")
+
+    until(lambda: "Restart the voter that has the copy on an empty directory" in cluster["b"].log())
+
+
+# The health check of a voter
+
+
+def test_the_health_check_says_whether_a_voter_votes_and_why_not(cluster):
+    a, b, c, follower = cluster
+
+    voting = Outcome(ExitStatus.SUCCESS, stdout="voting: b holds its seat")
+    assert voter_health("b", via=b) == voting
+    assert voter_health("b", via=follower) == voting
+    assert unum(f"health --voter b --http 127.0.0.1:{a.port}").returncode == ExitStatus.SUCCESS
+    assert voter_health("d", via=follower) == not_voting("d is not among the voters, which are a, b, c")
+
+    b.kill()
+    c.kill()
+    until(lambda: voter_health("b", via=follower) == not_voting("b is down or unreachable"))
+
+    # The last voter's disk says that it holds its seat, but no majority can confirm that.
+    health = voter_health("a", via=follower)
+    assert health.status == ExitStatus.FAILURE
+    assert "no quorum" in health.stdout
+
+
+def test_the_health_check_of_a_voter_fails_in_a_cluster_without_voters(node):
+    assert voter_health("b", via=node) == not_voting("the cluster has no voters (VOTERS)")
+
+
+# Slow and failed disks
+
+
+@pytest.mark.slow
+def test_with_slow_syncs_the_clients_of_every_voter_make_progress(cluster):
+    voters = [cluster[name] for name in VOTERS]
+    successful_writes = dict.fromkeys(VOTERS, 0)
+
+    def write(voter):
+        response = voter.add()
+        if response.status == 200:
+            successful_writes[voter.name] += 1
+
+    clients = [functools.partial(write, voter) for voter in voters]
+    with syncs_take(seconds=0.7, nodes=voters), repeating(*clients, interval=0.01):
+        until(lambda: min(successful_writes.values()) >= 3, timeout=60)
+
+
+@pytest.mark.slow
+def test_a_long_timeout_lets_a_write_succeed_despite_syncs_that_exceed_the_default_timeouts(cluster):
+    *voters, follower = cluster
+
+    # By default, a command waits five seconds for a node.
+    with syncs_take(seconds=6, nodes=voters):
+        result = unum(f"add 1 --timeout 80s --etag {follower.url}")
+
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stdout == "1.43\n"
+
+
+@pytest.mark.slow
+def test_hung_disks_are_reported_by_every_node_and_their_voters_recover(cluster):
+    healthy_voter, *hung_voters, follower = cluster
+
+    with syncs_take(FOREVER, hung_voters):
+        assert healthy_voter.add().status != 200
+        for node in cluster:
+            until(lambda: node.inactive_voters() == {"b": "disk_hung", "c": "disk_hung"})
+            until(lambda: voter_state_gauge(node, "b", "disk_hung") == 1)
+        refusal = follower.await_problem("no_majority")
+        assert "(the disk of b hangs, the disk of c hangs)" in refusal.text
+
+        # A disk that hangs for half a minute counts as failed.
+        for voter in hung_voters:
+            alarms.await_raised(voter, "disk_failed", seen_by=follower, timeout=40)
+            assert not voter.is_ready()
+        detail = alarms.await_raised(healthy_voter, "no_quorum", seen_by=follower)
+        assert "the disk of b hangs" in detail
+
+    cluster.await_voters()
+    for voter in hung_voters:
+        assert voter.add().status == 200
+        assert voter_state_gauge(voter, voter.name, "voting") == 1
+        alarms.await_ended(voter, "disk_failed")
+    alarms.await_ended(healthy_voter, "no_quorum")
+    alarms.await_healthy(follower)
+
+
+def test_a_failed_disk_is_reported_by_every_node(cluster):
+    value_file = data_directory(cluster["c"]) / "value"
+
+    value_file.unlink()
+    retry_until_ok(cluster["a"].add)
+
     for node in cluster:
         until(lambda: node.inactive_voters() == {"c": "disk_failed"})
         assert "a, b can vote; the disk of c has failed" in unum(f"members {node.url}").stdout
-    assert "removed or renamed" in alarms.await_raised(cluster["c"], "disk_failed", seen_by=cluster["d"])
+    detail = alarms.await_raised(cluster["c"], "disk_failed", seen_by=cluster["d"])
+    assert "removed or renamed" in detail
 
 
-# The network.
+# Unreachable voters
+
+
+def reports_quorum(node):
+    return node.metrics()["unum_voters_active"] >= QUORUM and not node.reports_failing_writes()
+
+
+def reports_no_quorum(node):
+    return node.metrics()["unum_voters_active"] < QUORUM and node.reports_failing_writes()
 
 
 @pytest.mark.slow
-def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody_writes(network):
+def test_a_partition_between_only_the_voters_is_reported_by_every_node_before_any_write(network):
     nodes = network.cluster(5, "--voters", "h1,h2,h3", disks=True)
+    h1, h2, h3, _, follower = nodes
+    until(lambda: all(reports_quorum(node) for node in nodes))
 
-    def all_show(failing):
-        return all(
-            node.reports_failing_writes() == (node.metrics()["unum_voters_active"] < 2) == failing for node in nodes
-        )
+    network.partition([h1], [h2], [h3])
 
-    until(lambda: all_show(False))
-    network.partition(*([voter] for voter in nodes[:3]))
-    until(lambda: all_show(True), timeout=10)
+    until(lambda: all(reports_no_quorum(node) for node in nodes), timeout=10)
     for node in nodes:
         response = node.add()
-        assert response.problem == Problem(503, "no_majority") and "is cut off" in response.text
+        assert response.problem == Problem(503, "no_majority")
+        assert "is cut off" in response.text
     until(lambda: all("no_quorum" in alarms.raised(node) for node in nodes))
+
     network.heal()
-    until(lambda: all_show(False) and nodes[4].write(5))
+    until(lambda: all(reports_quorum(node) for node in nodes))
+    until(lambda: follower.write(5))
 
 
-def test_the_advice_after_an_unknown_outcome_is_a_condition_and_following_it_counts_once(cluster):
-    before = cluster["a"].linearizable_read()
-    condition = f'If-Match: "{before.etag}"'
-    for name in "bc":
-        cluster[name].process.pause()
-    response = cluster["a"].ask("POST /add/1?timeout=100ms", ACCEPT_JSON, condition)
-    status, _, complaint = astuple(outcome(unum(f"add 1 --if {before.etag} --timeout 100ms {cluster['a'].url}")))
-    for name in "bc":
-        cluster[name].process.resume()
-    assert response.problem == Problem(504, "unknown") and "only if it has a condition" in response.text
-    # The second write may have waited behind the first, and then it was never sent.
-    assert status != ExitStatus.UNKNOWN_OUTCOME or "only if it has a condition" in complaint
-    assert not re.search(r"\bread\b", response.text + complaint, re.I)
-    until(lambda: cluster["a"].add(1, condition).status in (200, 412))
-    assert cluster.await_voters()["a"].linearizable_read().json["value"] == before.json["value"] + 1
+def test_after_an_unknown_outcome_the_advised_conditional_retry_is_applied_once(cluster):
+    voter, *other_voters, _follower = cluster
+    before = voter.linearizable_read().stamp
+    condition = f'If-Match: "{before}"'
 
+    for other in other_voters:
+        other.process.pause()
+    response = voter.ask("POST /add/1?timeout=100ms", ACCEPT_JSON, condition)
+    result = unum(f"add 1 --if {before} --timeout 100ms {voter.url}")
+    for other in other_voters:
+        other.process.resume()
 
-def test_a_voter_on_a_copy_of_anothers_disk_is_told_to_empty_it(cluster, tmp_path):
-    # A node refuses to start on a disk that holds another's seat, so copy one that is still waiting for it.
-    twin = cluster.start("twin", name="c")
-    issued = succeeds(cluster["a"].add).etag
-    until(lambda: twin.etag() == issued and "Alarm no_seat" in twin.log())
-    shutil.copytree(tmp_path / "twin.data", tmp_path / "copy", ignore=shutil.ignore_patterns("*.new"))
-    cluster.kill("c")
-    succeeds(twin.add)
-    cluster.kill("b", wipe=True)
-    shutil.copytree(tmp_path / "copy", tmp_path / "b.data")
-    copy = cluster.start("b")
-    until(lambda: "Restart the voter that has the copy on an empty directory" in copy.log())
+    advice = "only if it has a condition"
+    assert response.problem == Problem(504, "unknown")
+    assert advice in response.text
+    # The command's write may have been queued behind the first and never sent. Then its outcome is known.
+    if result.returncode == ExitStatus.UNKNOWN_OUTCOME:
+        assert advice in result.stderr
+    # Advice to read the value would be wrong, because the write may still take effect after that read.
+    assert not re.search(r"\bread\b", response.text + result.stderr, re.IGNORECASE)
+
+    until(lambda: voter.add(1, condition).status in (200, 412))
+    cluster.await_voters()
+    assert voter.linearizable_read().json["value"] == before.value + 1

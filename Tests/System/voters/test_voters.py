@@ -1,323 +1,540 @@
-"""Agreed writes on real processes: what clients are told, and what happens when voters fail, return or are replaced.
+"""Clusters with voters: what clients are told, and what happens when voters fail, return or are replaced.
 
-Nodes run on loopback, and a node that restarts has a new address, as a pod has. Faults of disks and operators are in
-`test_voter_faults.py`, and partitions in `deploy/chaos --voters`.
+Nodes run on loopback, and a restarted node gets a new address, as a Kubernetes pod does. `test_voter_faults.py` covers
+faulty disks and operators' mistakes, and `deploy/chaos --voters` covers partitions.
 """
 
-import collections
+import functools
 import signal
 import socket
 import struct
 import time
-from dataclasses import astuple
-from unittest.mock import ANY
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON, Problem, request
-from unum_harness.commands import ExitStatus, Outcome, outcome, run, unum
+from unum_harness.commands import ExitStatus, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash, crc32c
 
-LARGEST = 2**63 - 1
-# A ballot, round or generation far ahead of any real one, and still below the ceiling.
-FAR = 10**9
-
-
-@pytest.fixture(scope="module")
-def shared(module_loopback):
-    """A cluster that no test breaks. It holds whatever the test before wrote."""
-    return module_loopback.voters().await_voters()
-
-
-@pytest.fixture(params=["b", "d"], ids=["at a voter", "at a follower"])
-def asked(request, shared):
-    return shared[request.param]
+VOTERS = ["a", "b", "c"]
+INITIAL_VALUE = 42
+INT64_MAX = 2**63 - 1
 
 
 @pytest.fixture
 def cluster(loopback):
+    """The voters a, b and c, and the follower d."""
     return loopback.voters().await_voters()
 
 
-# What clients are told.
+@pytest.fixture(scope="module")
+def shared_cluster(module_loopback):
+    """Like `cluster`, for tests that break nothing. It holds whatever the previous test wrote."""
+    return module_loopback.voters().await_voters()
 
 
-def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_result(shared, asked):
-    connections = [asked.connect() for _ in range(50)]
-
-    def last_round():
-        return max(shared[name].metrics()["unum_consensus_round"] for name in "abc")
-
-    def rounds_taken():
-        assert all(connection.ask("GET /get").status == 200 for connection in connections)
-        assert asked.write(0)
-        before = last_round()
-        asked.send_while_paused((connection, request("POST /add/1")) for connection in connections)
-        assert sorted(int(connection.response().text) for connection in connections) == list(range(1, 51))
-        return last_round() - before
-
-    # On a busy machine, a takeover or a stall may add rounds.
-    until(lambda: rounds_taken() == 1, description="fifty adds take one round")
+@pytest.fixture(params=["b", "d"], ids=["at a voter", "at a follower"])
+def member(request, shared_cluster):
+    """The node of the shared cluster that gets the test's requests."""
+    return shared_cluster[request.param]
 
 
-def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked):
-    generation = int(asked.linearizable_read().etag.split(".")[0])
-    for step, (line, value) in enumerate(
-        [("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1
-    ):
-        expected = (200, str(value), f"{generation + step}.{value}")
-        responses = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared)]
-        assert [(response.status, response.text.strip(), response.etag) for response in responses] == [expected] * len(
-            responses
-        )
+def command(node, arguments):
+    """Runs a command that must succeed, and returns its output."""
+    result = unum(f"{arguments} {node.url}")
+    assert result.returncode == ExitStatus.SUCCESS, result.stderr
+    return result.stdout.strip()
 
 
-def test_a_condition_holds_once_and_a_star_always(asked):
-    for line in "POST /set/7", "POST /add/1":
-        condition = f'If-Match: "{asked.linearizable_read().etag}"'
-        first, second = (asked.ask(line, condition, ACCEPT_JSON) for _ in range(2))
-        assert (first.status, second.problem) == (200, Problem(412, "condition_failed"))
-        assert (second.etag, second.json["value"], asked.linearizable_read().etag) == (
-            first.etag,
-            first.json["value"],
-            first.etag,
-        )
-        assert asked.ask(line, "If-Match: *").status == 200
+def dropped_messages(node, reason):
+    return node.metrics()[f'unum_messages_dropped_total{{reason="{reason}"}}']
 
 
-@pytest.mark.parametrize("value, amount", [(LARGEST, 1), (-2, -LARGEST)])
-def test_a_sum_that_overflows_writes_nothing(asked, value, amount):
-    before, response = asked.ask(f"POST /set/{value}").etag, asked.add(amount)
-    assert (response.problem, response.etag, asked.linearizable_read().etag) == (
-        Problem(409, "overflow"),
-        before,
-        before,
-    )
+# What clients are told
 
 
-def test_what_could_count_twice_or_go_around_the_voters_is_refused(asked):
-    before = asked.linearizable_read().etag
-    assert asked.ask("GET /add/1").status == 405
-    assert asked.add(1, "Idempotency-Key: abc").problem == Problem(400, "idempotency_key")
-    assert asked.ask("POST /notify/9/999999999", ACCEPT_JSON).problem == Problem(409, "not_agreed")
-    assert asked.ask("GET /get?seen=999999999.9").etag == asked.linearizable_read().etag == before
+def test_simultaneous_writes_share_one_round_and_each_gets_its_own_result(shared_cluster, member):
+    connections = [member.connect() for _ in range(50)]
+
+    def latest_round():
+        return max(shared_cluster[name].metrics()["unum_consensus_round"] for name in VOTERS)
+
+    def count_rounds_of_simultaneous_adds():
+        # Make sure that the node has accepted every connection.
+        for connection in connections:
+            assert connection.ask("GET /get").status == 200
+        assert member.write(0)
+        round_before = latest_round()
+
+        member.send_while_paused((connection, request("POST /add/1")) for connection in connections)
+
+        sums = [int(connection.response().text) for connection in connections]
+        assert sorted(sums) == list(range(1, 51))
+        return latest_round() - round_before
+
+    # Retry, because on a busy machine a new proposer or a stall may add rounds.
+    until(lambda: count_rounds_of_simultaneous_adds() == 1, description="fifty adds take one round")
+
+
+def test_each_write_increments_the_generation_and_is_readable_on_every_node_at_once(shared_cluster, member):
+    generation = member.linearizable_read().stamp.generation
+    expected_stamps = {
+        "POST /set/5": Stamp(generation + 1, value=5),
+        "POST /add/2": Stamp(generation + 2, value=7),
+        "POST /add/-10": Stamp(generation + 3, value=-3),
+        "POST /add/0": Stamp(generation + 4, value=-3),
+    }
+
+    for line, expected in expected_stamps.items():
+        write = member.ask(line)
+        local_read = member.ask("GET /get")
+        linearizable_reads = [node.ask("GET /get?linearizable") for node in shared_cluster]
+
+        for response in [write, local_read, *linearizable_reads]:
+            assert response.successful_text == str(expected.value)
+            assert response.stamp == expected
+
+
+@pytest.mark.parametrize("line", ["POST /set/7", "POST /add/1"])
+def test_a_condition_matches_once_and_a_wildcard_always(member, line):
+    before = member.write(0)
+    condition = f'If-Match: "{before}"'
+
+    first = member.ask(line, condition, ACCEPT_JSON)
+    second = member.ask(line, condition, ACCEPT_JSON)
+
+    assert first.status == 200
+    assert second.problem == Problem(412, "condition_failed")
+    assert second.etag == first.etag
+    assert second.json["value"] == first.json["value"]
+    assert member.linearizable_read().etag == first.etag
+
+    with_wildcard = member.ask(line, "If-Match: *")
+    assert with_wildcard.status == 200
+
+
+@pytest.mark.parametrize("value, amount", [(INT64_MAX, 1), (-2, -INT64_MAX)])
+def test_an_add_that_overflows_writes_nothing(member, value, amount):
+    before = member.write(value)
+
+    response = member.add(amount)
+
+    assert response.problem == Problem(409, "overflow")
+    assert response.stamp == before
+    assert member.linearizable_read().stamp == before
+
+
+def test_an_add_that_a_client_might_retry_automatically_is_refused(member):
+    before = member.linearizable_read().etag
+
+    with_get = member.ask("GET /add/1")
+    with_idempotency_key = member.add(1, "Idempotency-Key: abc")
+
+    assert with_get.status == 405
+    assert with_idempotency_key.problem == Problem(400, "idempotency_key")
+    assert member.linearizable_read().etag == before
+
+
+def test_a_stamp_from_a_client_cannot_bypass_the_voters(member):
+    before = member.linearizable_read().etag
+
+    notify = member.ask("POST /notify/9/999999999", ACCEPT_JSON)
+    read = member.ask("GET /get?seen=999999999.9")
+
+    assert notify.problem == Problem(409, "not_agreed")
+    assert read.etag == before
+    assert member.linearizable_read().etag == before
 
 
 @pytest.mark.parametrize(
-    "line, field", [("POST /add/1", None), ("POST /set/1", 'If-Match: "1.42"'), ("GET /get?linearizable", None)]
+    "line, header",
+    [
+        ("POST /add/1", None),
+        ("POST /set/1", 'If-Match: "1.42"'),
+        ("GET /get?linearizable", None),
+    ],
 )
-def test_without_voters_these_requests_are_told_what_to_do(node, line, field):
-    before, response = node.etag(), node.ask(line, field, ACCEPT_JSON)
-    assert (response.problem, node.etag()) == (Problem(400, "no_voters"), before) and "--voters" in response.text
+def test_a_node_without_voters_refuses_requests_that_need_them(node, line, header):
+    before = node.etag()
+
+    response = node.ask(line, header, ACCEPT_JSON)
+
+    assert response.problem == Problem(400, "no_voters")
+    assert "--voters" in response.text
+    assert node.etag() == before
 
 
-def test_a_write_can_wait_until_the_follower_has_it_too(shared):
-    response = shared["a"].ask("POST /add/0?wait=all&timeout=10s", ACCEPT_JSON)
-    assert (response.status, response.json["copies"], shared["d"].etag()) == (200, 4, response.etag)
+def test_a_write_can_wait_until_the_follower_has_it_too(shared_cluster):
+    response = shared_cluster["a"].ask("POST /add/0?wait=all&timeout=10s", ACCEPT_JSON)
+
+    assert response.status == 200
+    assert response.json["copies"] == 4
+    assert shared_cluster["d"].etag() == response.etag
 
 
-def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
-    def agree():
-        proposer, members = shared.proposer(), shared["a"].members()
-        roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower", proposer: "proposer"}
-        proposing = [node.name for node in shared if node.metrics()["unum_is_proposer"]]
-        named = {node.proposer() for node in shared}
-        return {member["name"]: member["role"] for member in members} == roles and proposing == [*named] == [proposer]
+def test_the_member_list_and_the_metrics_agree_on_the_roles(shared_cluster):
+    def reports_agree():
+        proposer = shared_cluster.proposer()
+        expected_roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower"}
+        expected_roles[proposer] = "proposer"
 
-    # On a busy machine the proposer may change between two questions.
-    until(agree)
-    done = 'unum_consensus_operations_total{outcome="done"}'
-    for node in shared:
-        before, _, after = node.metrics(), node.add(0), node.metrics()
-        assert (after[done] - before[done], after["unum_voters"], after["unum_voters_active"]) == (1, 3, 3)
+        roles = {member["name"]: member["role"] for member in shared_cluster["a"].members()}
+        proposers_in_metrics = [node.name for node in shared_cluster if node.metrics()["unum_is_proposer"]]
+        all_know_proposer = all(node.proposer() == proposer for node in shared_cluster)
+        return roles == expected_roles and proposers_in_metrics == [proposer] and all_know_proposer
 
-
-def test_the_command_line_adds_compares_and_reads(asked):
-    assert outcome(unum(f"set 5 {asked.url}")) == Outcome(0, "5", stderr=ANY)
-    assert outcome(unum(f"add -2 {asked.url}")) == Outcome(0, "3", stderr=ANY)
-    stamp = unum(f"get --linearizable --etag {asked.url}").stdout.strip()
-    assert outcome(unum(f"set {LARGEST} --if {stamp} {asked.url}")) == Outcome(0, str(LARGEST), stderr=ANY)
-    for refused in f"set 1 --if {stamp}", f"add -1 --if {stamp}", "add 1":
-        status, output, complaint = astuple(outcome(unum(f"{refused} {asked.url}")))
-        assert (status, output) == (ExitStatus.CONFLICT, "") and str(LARGEST) in complaint
-    assert outcome(unum(f"get --linearizable {asked.url}")) == Outcome(0, str(LARGEST), stderr=ANY)
+    # Retry, because on a busy machine the proposer may change between two requests.
+    until(reports_agree)
 
 
-def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_was_not(shared):
-    node = shared["a"]
-    stamp = node.ask("POST /set/1").etag
-    status = unum(f"set 2 --if {stamp} --wait 9 --timeout 1s {node.url}").returncode
-    assert (status, node.linearizable_read().json["value"]) == (ExitStatus.NOT_AS_ASKED, 2)
+def test_the_metrics_count_operations_and_voters(shared_cluster):
+    completed_operations = 'unum_consensus_operations_total{outcome="done"}'
+
+    for node in shared_cluster:
+        before = node.metrics()
+        node.add(0)
+        after = node.metrics()
+
+        assert after[completed_operations] == before[completed_operations] + 1
+        assert after["unum_voters"] == 3
+        assert after["unum_voters_active"] == 3
 
 
-def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network, tmp_path):
-    (disks := tmp_path / "disks").mkdir()
-    first = network.host("10.0.0.1/24").start("local", "--voters", 3, TMPDIR=disks)
-    until(lambda: "Ctrl-C" in first.log())
-    assert [first.host.run(f"{PROGRAM} add 1 {address}") for address in ("", "127.0.0.1:8084")] == ["43", "44"]
-    assert list(disks.iterdir()) and first.stop() == 0 and not list(disks.iterdir())
+def test_the_commands_add_write_conditionally_and_report_conflicts(member):
+    assert command(member, "set 5") == "5"
+    assert command(member, "add -2") == "3"
+    etag = command(member, "get --linearizable --etag")
+    assert command(member, f"set {INT64_MAX} --if {etag}") == str(INT64_MAX)
+
+    # Now the ETag is stale, and adding 1 would overflow.
+    for arguments in f"set 1 --if {etag}", f"add -1 --if {etag}", "add 1":
+        result = unum(f"{arguments} {member.url}")
+        assert result.returncode == ExitStatus.CONFLICT
+        assert result.stdout == ""
+        assert str(INT64_MAX) in result.stderr
+    assert command(member, "get --linearizable") == str(INT64_MAX)
 
 
-# Mistakes in the set-up.
+def test_a_conditional_write_with_too_few_copies_is_reported_as_applied(shared_cluster):
+    node = shared_cluster["a"]
+    stamp = node.write(1)
+
+    result = unum(f"set 2 --if {stamp} --wait 9 --timeout 1s {node.url}")
+
+    assert result.returncode == ExitStatus.NOT_AS_ASKED
+    assert node.linearizable_read().json["value"] == 2
+
+
+def test_a_local_cluster_with_voters_creates_and_removes_its_data_directories(network, tmp_path):
+    temporary_directory = tmp_path / "tmp"
+    temporary_directory.mkdir()
+    host = network.host("10.0.0.1/24")
+    local_cluster = host.start("local", "--voters", 3, TMPDIR=temporary_directory)
+    until(lambda: "Ctrl-C" in local_cluster.log())
+
+    assert host.run(f"{PROGRAM} add 1") == "43"
+    assert host.run(f"{PROGRAM} add 1 127.0.0.1:8084") == "44"
+    assert list(temporary_directory.iterdir()) != []
+
+    assert local_cluster.stop() == ExitStatus.SUCCESS
+    assert list(temporary_directory.iterdir()) == []
+
+
+# Configuration mistakes
 
 
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
-    twin = cluster.start("twin", name="c")
-    line = alarms.await_raised(cluster["a"], "duplicate_voter", seen_by=cluster["b"])
-    assert twin.address in line and cluster["c"].address in line
-    assert twin.add().status == 503
-    assert [cluster[name].add().json["value"] for name in "abc"] == [43, 44, 45]
-    assert cluster["a"].log().count("the same voter's name") == 1
-    alarms.await_raised(twin, "no_seat", seen_by=cluster["a"])
-    cluster.kill("c")
-    alarms.await_ended(twin, "no_seat")
-    alarms.await_ended(cluster["a"], "duplicate_voter", seen_by=cluster["b"])
-    # The first node ran beside its namesake, so it does not count as replaced.
-    members = cluster["a"].ask("GET /status", ACCEPT_JSON).json["members"]
-    assert sorted(member["status"] for member in members if member["name"] == "c") == ["alive", "dead"]
-    assert twin.add().json["value"] == 46
+    a, b, c, _ = cluster
+
+    duplicate = cluster.start("duplicate", name="c")
+
+    detail = alarms.await_raised(a, "duplicate_voter", seen_by=b)
+    assert duplicate.address in detail
+    assert c.address in detail
+    assert duplicate.add().status == 503
+    sums = [voter.add().json["value"] for voter in (a, b, c)]
+    assert sums == [43, 44, 45]
+    assert a.log().count("the same voter's name") == 1
+    alarms.await_raised(duplicate, "no_seat", seen_by=a)
+
+    c.kill()
+
+    alarms.await_ended(duplicate, "no_seat")
+    alarms.await_ended(a, "duplicate_voter", seen_by=b)
+    # Both nodes ran at the same time, so the first one is listed as dead rather than as replaced.
+    members = a.cluster_status()["members"]
+    statuses_of_c = [member["status"] for member in members if member["name"] == "c"]
+    assert sorted(statuses_of_c) == ["alive", "dead"]
+    assert duplicate.add().json["value"] == 46
 
 
-# Failures.
+def test_a_voter_cannot_start_on_another_voters_directory(cluster):
+    cluster.kill(["b", "c"])
+    environment_of_b = cluster["b"].variables  # It includes DATA_DIR.
+
+    result = unum(f"--name c --voters a,b,c {ANY_PORTS}", **environment_of_b)
+
+    assert result.returncode == ExitStatus.WRONG_DISK
+    assert "holds the votes of b, and this node is c" in result.stderr
+
+
+# Failures
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "stopped"])
-def test_clients_of_the_other_voters_see_no_error_and_hardly_a_pause_when_the_proposer_fails(cluster, how):
-    proposer, responses = cluster.proposer(), []
-    others = [name for name in "abc" if name != proposer]
+@pytest.mark.parametrize("failure_signal", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "stopped"])
+def test_when_the_proposer_fails_clients_of_the_other_voters_see_only_a_short_delay(cluster, failure_signal):
+    proposer = cluster[cluster.proposer()]
+    survivors = [name for name in VOTERS if name != proposer.name]
+    responses = []
+    latencies = []
 
     def write(name):
-        begun = time.monotonic()
-        responses.append((cluster[name].add(), time.monotonic() - begun))
+        start_time = time.monotonic()
+        responses.append(cluster[name].add())
+        latencies.append(time.monotonic() - start_time)
 
-    with repeating(*(lambda name=name: write(name) for name in others), interval=0.005):
+    clients = [functools.partial(write, name) for name in survivors]
+    with repeating(*clients, interval=0.005):
         until(lambda: len(responses) > 20)
-        cluster[proposer].process.send_signal(how)
-        until(lambda: all(cluster[name].inactive_voters() == {proposer: "away"} for name in others))
-    assert collections.Counter(response.status for response, _ in responses).keys() == {200}
-    assert sorted(response.json["value"] for response, _ in responses) == list(range(43, 43 + len(responses)))
-    # Far more than it takes on a quiet machine, and less than the members need to notice a stopped process.
-    assert max(seconds for _, seconds in responses) < 1
-    cluster.await_voters([*others, "d"])
-    if how == signal.SIGSTOP:
-        # It still takes itself for the proposer.
-        cluster[proposer].process.resume()
-        assert until(lambda: (response := cluster[proposer].linearizable_read()).status == 200 and response).json[
-            "value"
-        ] == 42 + len(responses)
+        proposer.process.send_signal(failure_signal)
+        until(lambda: all(cluster[name].inactive_voters() == {proposer.name: "away"} for name in survivors))
+
+    assert {response.status for response in responses} == {200}
+    final_value = INITIAL_VALUE + len(responses)
+    sums = sorted(response.json["value"] for response in responses)
+    assert sums == list(range(INITIAL_VALUE + 1, final_value + 1))
+    # A second is far more than a failover takes on an idle machine, but less than gossip needs to detect a pause.
+    assert max(latencies) < 1
+    cluster.await_voters([*survivors, "d"])
+
+    if failure_signal == signal.SIGSTOP:
+        # The resumed node still believes that it is the proposer, but must not return its stale value.
+        proposer.process.resume()
+        first_read = until(lambda: proposer.ask("GET /get?linearizable").successful_text)
+        assert first_read == str(final_value)
+
+
+def assert_refused_within_a_second(node, line, cause):
+    start_time = time.monotonic()
+    response = node.ask(line, ACCEPT_JSON)
+    latency = time.monotonic() - start_time
+
+    assert latency < 1
+    assert response.problem == Problem(503, "no_majority")
+    assert "retry-after" in response.headers
+    assert cause in response.text
 
 
 @pytest.mark.slow
-def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster):
-    before = cluster["a"].add().etag
-    until(lambda: cluster["d"].etag() == before)
-    cluster.kill("bc")
-    for node in cluster["a"], cluster["d"]:
+def test_without_a_majority_writes_are_refused_promptly_and_local_reads_continue(cluster):
+    voter = cluster["a"]
+    follower = cluster["d"]
+    before = voter.add().etag
+    until(lambda: follower.etag() == before)
+
+    cluster.kill(["b", "c"])
+
+    for node in voter, follower:
         until(lambda: node.inactive_voters() == {"b": "away", "c": "away"} and node.reports_failing_writes())
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
-            begun, response = time.monotonic(), node.ask(line, ACCEPT_JSON)
-            assert time.monotonic() - begun < 1 and response.problem == Problem(503, "no_majority")
-            assert "retry-after" in response.headers and "(b is away, c is away)" in response.text
-        assert (
-            unum(f"add 1 {node.url}").returncode
-            == unum(f"get --linearizable {node.url}").returncode
-            == ExitStatus.FAILURE
-        )
-        assert (node.etag(), node.ask("GET /readyz").status, node.metrics()["unum_voters_active"]) == (before, 200, 1)
+            assert_refused_within_a_second(node, line, cause="(b is away, c is away)")
+        assert unum(f"add 1 {node.url}").returncode == ExitStatus.FAILURE
+        assert unum(f"get --linearizable {node.url}").returncode == ExitStatus.FAILURE
+        assert node.etag() == before
+        assert node.is_ready()
+        assert node.metrics()["unum_voters_active"] == 1
+
+    # None of the refused writes takes effect when the majority is back.
     cluster.start("b")
-    assert cluster.await_voters("abd")["d"].linearizable_read().etag == before
+    cluster.await_voters(["a", "b", "d"])
+    assert follower.linearizable_read().etag == before
 
 
 @pytest.mark.slow
-def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_turn(cluster):
+def test_clients_of_a_follower_see_no_error_during_a_rolling_restart_of_the_voters(cluster):
+    follower = cluster["d"]
     responses = []
-    with repeating(*[lambda: responses.append(cluster["d"].add().status)] * 4):
-        for name in "abc":
+
+    def write():
+        responses.append(follower.add())
+
+    clients = [write] * 4
+    with repeating(*clients):
+        for name in VOTERS:
             cluster[name].stop()
             cluster.start(name)
             cluster.await_voters()
-    assert (set(responses), cluster["d"].linearizable_read().json["value"]) == ({200}, 42 + len(responses))
+
+    assert {response.status for response in responses} == {200}
+    assert follower.linearizable_read().json["value"] == INITIAL_VALUE + len(responses)
 
 
-def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):
-    cluster.kill("bc")
-    status, _, complaint = astuple(outcome(unum(f"--name c --voters a,b,c {ANY_PORTS}", **cluster["b"].variables)))
-    assert status == ExitStatus.WRONG_DISK and "holds the votes of b, and this node is c" in complaint
+def test_after_a_majority_of_disks_is_lost_nothing_is_written(cluster):
+    survivor = cluster["a"]
+    before = survivor.add().etag
 
-
-def test_after_a_lost_majority_of_disks_nothing_is_written_and_the_old_disk_refuses_another_list(cluster):
-    stamp = cluster["a"].add().etag
-    cluster.kill("bc", wipe=True)
-    for name in "bc":
-        cluster.start(name)
-    cluster["a"].await_problem("disks_lost")
-    until(lambda: cluster["d"].inactive_voters() == {"b": "no_seat", "c": "no_seat"})
-    assert [cluster[name].add().status for name in "bc"] == [503, 503]
-    assert unum(f"get --etag {cluster['a'].url}").stdout.strip() == stamp
-
-    cluster.kill()
-    status, _, complaint = astuple(
-        outcome(unum(f"--voters b,c,d --initial {stamp} {ANY_PORTS}", **cluster["a"].variables))
-    )
-    assert status == ExitStatus.WRONG_DISK and "Runbooks.md" in complaint
-
-
-# Nodes that are not members.
-
-
-def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_is_away(loopback):
-    cluster = loopback.voters(keys=run([PROGRAM, "keygen"])).await_voters()
-    cluster.kill("c")
-    outsiders = [
-        cluster.start(place, name="c", keys=keys)
-        for place, keys in (("plain", None), ("other", run([PROGRAM, "keygen"])))
-    ]
-    refused = lambda: [
-        count
-        for name, count in cluster["a"].metrics().items()
-        if name.startswith("unum_messages_dropped_total") and count
-    ]
-    until(lambda: len(refused()) >= 2 and cluster["a"].inactive_voters() == {"c": "away"})
-    assert [node.add().status for node in outsiders] == [503, 503]
-    assert cluster.await_voters("abd")["d"].add().etag == "1.43"
-    # The old disk still has the seat: it makes a majority with one other voter.
-    cluster.kill("b")
+    cluster.kill(["b", "c"], wipe=True)
+    cluster.start("b")
     cluster.start("c")
-    assert cluster.await_voters("acd")["c"].add().etag == "2.44"
+
+    survivor.await_problem("disks_lost")
+    until(lambda: cluster["d"].inactive_voters() == {"b": "no_seat", "c": "no_seat"})
+    assert cluster["b"].add().status == 503
+    assert cluster["c"].add().status == 503
+    assert command(survivor, "get --etag") == before
+
+    # The surviving disk cannot be reused with another list of voters.
+    cluster.kill()
+    result = unum(f"--voters b,c,d --initial {before} {ANY_PORTS}", **survivor.variables)
+    assert result.returncode == ExitStatus.WRONG_DISK
+    assert "Runbooks.md" in result.stderr
 
 
-def forged(cluster, address, incarnation, body):
-    """A datagram of the kind `consensus`, as `Wire.swift` describes it. Only a member could know the cookie."""
+# Nodes that are not members
+
+
+def count_drop_reasons(node):
+    """For how many different reasons the node has dropped messages."""
+    nonzero_series = [series for series, value in node.metrics().items() if value > 0]
+    return len([series for series in nonzero_series if series.startswith("unum_messages_dropped_total")])
+
+
+def test_a_node_without_the_clusters_key_cannot_take_the_seat_of_a_voter_that_is_down(loopback):
+    cluster_key = run([PROGRAM, "keygen"])
+    wrong_key = run([PROGRAM, "keygen"])
+    cluster = loopback.voters(keys=cluster_key).await_voters()
+    cluster["c"].kill()
+
+    without_key = cluster.start("without_key", name="c", keys=None)
+    with_wrong_key = cluster.start("with_wrong_key", name="c", keys=wrong_key)
+
+    until(lambda: count_drop_reasons(cluster["a"]) >= 2, description="the messages of both impostors are dropped")
+    until(lambda: cluster["a"].inactive_voters() == {"c": "away"})
+    assert without_key.add().status == 503
+    assert with_wrong_key.add().status == 503
+    cluster.await_voters(["a", "b", "d"])
+    assert cluster["d"].add().etag == "1.43"
+
+    # The real voter's disk still holds the seat, so it forms a majority with one other voter.
+    cluster["b"].kill()
+    cluster.start("c")
+    cluster.await_voters(["a", "c", "d"])
+    assert cluster["c"].add().etag == "2.44"
+
+
+# Forged datagrams. Their format is described in Wire.swift and Wire+Consensus.swift.
+
+WIRE_VERSION = 2
+CONSENSUS_KIND = 13
+AUTHORITATIVE_FLAG = 1
+IPV4_FAMILY = 4
+# A ballot, round or generation that is valid, but far ahead of any real one.
+FAR_AHEAD = 10**9
+FORGED_VALUE = 666
+
+
+def uint8(number):
+    return struct.pack(">B", number)
+
+
+def uint16(number):
+    return struct.pack(">H", number)
+
+
+def uint64(number):
+    return struct.pack(">Q", number)
+
+
+def parse_address(address):
     host, port = address.split(":")
-    name = cluster["a"].variables["CLUSTER_NAME"]
-    head = struct.pack(">BBQBBBQQq40x", 2, 0, cluster_hash(f"{name}\n0.42\na\nb\nc"), 2, 13, 1, incarnation, FAR, 666)
-    data = head + struct.pack(">B4sHH", 4, socket.inet_aton(host), int(port), len(body)) + body + b"\0"
-    return data + struct.pack(">I", crc32c(data))
+    return host, int(port)
 
 
-def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared):
-    before = shared["a"].add(0).etag
-    ballot = struct.pack(">QB7x", FAR, 2)
-    state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">QQ24x", holder, 1) for holder in (1, 2, 3))
-    # Prepare, accept, vote and commit.
-    bodies = [b"\1" + ballot, b"\2" + ballot + state, b"\3" + struct.pack(">Q", 3) + 2 * ballot + state, b"\4" + state]
-    (voter,) = (member for member in shared["c"].members() if member["name"] == "c")
-    for node in map(shared.nodes.get, "abd"):
-        host, port = node.address.split(":")
-        with socket.socket(type=socket.SOCK_DGRAM) as outsider:
-            outsider.connect((host, int(port)))
-            count = lambda reason: node.metrics()[f'unum_messages_dropped_total{{reason="{reason}"}}']
-            malformed = count("malformed")
-            for address in voter["address"], f"127.0.0.1:{outsider.getsockname()[1]}":
-                for body in bodies:
-                    outsider.send(forged(shared, address, int(voter["incarnation"]), body))
-            # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
-            outsider.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
-            assert until(lambda: count("malformed") - malformed) == 1
-        assert node.linearizable_read().etag == node.etag() == before and node.metrics()["unum_consensus_ballot"] < FAR
-    assert shared["d"].add(0).status == 200
+def forged_messages():
+    """The consensus messages with which the voter c would write the forged value, by their names."""
+    disk_identities = {"a": 1, "b": 2, "c": 3}
+    seat_of_c = VOTERS.index("c")
+    proposer = uint8(seat_of_c) + bytes(7)
+    ballot = uint64(FAR_AHEAD) + proposer
+
+    round_number = uint64(FAR_AHEAD)
+    stamp = uint64(FAR_AHEAD) + uint64(FORGED_VALUE)
+    state = uint8(len(VOTERS)) + round_number + stamp
+    for name in VOTERS:
+        state += uint64(disk_identities[name])  # The seat's holder.
+        state += uint64(1)  # The seat's round.
+        state += bytes(24)  # The seat's batch and stamp.
+
+    # The first byte is the message's tag. A vote has a promised and an accepted ballot.
+    return {
+        "prepare": uint8(1) + ballot,
+        "accept": uint8(2) + ballot + state,
+        "vote": uint8(3) + uint64(disk_identities["c"]) + ballot + ballot + state,
+        "commit": uint8(4) + state,
+    }
+
+
+def forged_datagram(message, receiver, sender_address, incarnation):
+    """A datagram that is valid except for its cookie, which only a member could know."""
+    initial_stamp = f"0.{INITIAL_VALUE}"
+    cluster_identity = "\n".join([receiver.variables["CLUSTER_NAME"], initial_stamp, *VOTERS])
+    host, port = parse_address(sender_address)
+    fields = [
+        uint8(WIRE_VERSION),
+        uint8(0),  # Not encrypted.
+        uint64(cluster_hash(cluster_identity)),
+        uint8(WIRE_VERSION),  # The sender's highest version.
+        uint8(CONSENSUS_KIND),
+        uint8(AUTHORITATIVE_FLAG),
+        uint64(incarnation),
+        uint64(FAR_AHEAD),  # The generation.
+        uint64(FORGED_VALUE),
+        bytes(40),  # The lineage, the digest, the nonce and the cookie.
+        uint8(IPV4_FAMILY),
+        socket.inet_aton(host),
+        uint16(port),
+        uint16(len(message)),
+        message,
+        uint8(0),  # No member records.
+    ]
+    content = b"".join(fields)
+    return content + struct.pack(">I", crc32c(content))
+
+
+def deliver_forgeries(receiver, voter_address, incarnation):
+    """Sends each forged message under the voter's address and under our own, and waits until all were processed."""
+    messages = forged_messages()
+    malformed_before = dropped_messages(receiver, "malformed")
+
+    with socket.socket(type=socket.SOCK_DGRAM) as attacker:
+        attacker.connect(parse_address(receiver.address))
+        _, own_port = attacker.getsockname()
+        for sender_address in voter_address, f"127.0.0.1:{own_port}":
+            for message in messages.values():
+                attacker.send(forged_datagram(message, receiver, sender_address, incarnation))
+
+        # End with a malformed datagram. If the node counts only that one, it has decoded all the others.
+        truncated_message = messages["prepare"][:-1]
+        attacker.send(forged_datagram(truncated_message, receiver, voter_address, incarnation=1))
+        until(lambda: dropped_messages(receiver, "malformed") > malformed_before)
+        assert dropped_messages(receiver, "malformed") == malformed_before + 1
+
+
+def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared_cluster):
+    a, b, c, follower = shared_cluster
+    before = a.add(0).etag
+    [record_of_c] = [member for member in c.members() if member["name"] == "c"]
+
+    for node in a, b, follower:
+        deliver_forgeries(node, record_of_c["address"], int(record_of_c["incarnation"]))
+
+        assert node.linearizable_read().etag == before
+        assert node.etag() == before
+        assert node.metrics()["unum_consensus_ballot"] < FAR_AHEAD
+    assert follower.add(0).status == 200
