@@ -1,4 +1,4 @@
-"""A node that cannot or must not join says why: a wrong address, cluster name, version or key, or a copied data directory."""
+"""Joining a cluster. A node that cannot or must not join says why: its address, cluster name, version, key or data."""
 
 import contextlib
 import re
@@ -8,185 +8,308 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON, Problem
-from unum_harness.commands import run
+from unum_harness.commands import ExitStatus, run
 from unum_harness.hosts.namespaces import Host
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import repeating, until
 
+INITIAL_STAMP = Stamp(generation=0, value=42)
+# A wrapper under which SIGHUP reloads a node's files. In a terminal, SIGHUP would stop the node.
+WITHOUT_TERMINAL = ["setsid"]
 
-def await_refusal(node, reason):
-    until(lambda: reason in (response := node.ask("GET /readyz")).text and response.status == 503)
-    assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").headers.get("etag") in (None, '"0.42"')
+
+def await_failed_join(node, reason):
+    """Waits until the node is unready for this reason. It must refuse writes, and must not have a written value."""
+
+    def is_unready_for_reason():
+        response = node.ask("GET /readyz")
+        return response.status == 503 and reason in response.text
+
+    until(is_unready_for_reason)
+    assert node.ask("POST /set/1").status == 503
+    read = node.ask("GET /get")
+    if "etag" in read.headers:
+        assert read.stamp == INITIAL_STAMP
+
+
+# Wrong addresses
 
 
 def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
-    one = start()
-    lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
-    await_refusal(lost, f"member {one.address} cannot reach this node")
-    assert "127.0.3.9:9" in alarms.await_raised(lost, "address_unreachable")
-    assert re.search("Alarm address_unreachable: .* Set --advertise", lost.log())
-    assert lost.metrics()["unum_advertised_address_failures_total"] >= 2
-    assert one.statuses() == {"n1": "alive"} and one.is_ready()
+    seed = start()
+
+    unreachable = start("--join", seed.address, "--advertise", "127.0.3.9:9")
+
+    await_failed_join(unreachable, f"member {seed.address} cannot reach this node")
+    detail = alarms.await_raised(unreachable, "address_unreachable")
+    assert "127.0.3.9:9" in detail
+    assert re.search("Alarm address_unreachable: .* Set --advertise", unreachable.log())
+    assert unreachable.metrics()["unum_advertised_address_failures_total"] >= 2
+    assert seed.statuses() == {seed.name: "alive"}
+    assert seed.is_ready()
 
 
 def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
-    lost = start("--advertise", "127.0.3.10:9")
-    until(lost.is_ready)
-    await_refusal(lost, f"member {start('--join', lost.address).address} cannot reach")
+    seed = start("--advertise", "127.0.3.10:9")
+    until(seed.is_ready)
+
+    joiner = start("--join", seed.address)
+
+    await_failed_join(seed, f"member {joiner.address} cannot reach")
 
 
-def test_a_node_whose_only_seed_has_no_address_says_why(network):
+def test_a_node_whose_only_seed_does_not_resolve_logs_the_resolvers_error(network):
     node = network.host("10.0.0.1/24").start("--join", "nowhere.invalid")
+
     until(lambda: re.search(r"no seed has answered \(nowhere\.invalid does not resolve: \w", node.log()))
 
 
-@pytest.mark.parametrize("host", ["127.0.0.1", "127.0.0.2"])
-def test_a_node_with_another_cluster_name_waits_even_if_its_seed_responds_from_another_address(start, host):
+# Other clusters and versions
+
+
+# The seed responds from 127.0.0.1, even to a datagram that was sent to 127.0.0.2.
+@pytest.mark.parametrize("seed_ip", ["127.0.0.1", "127.0.0.2"])
+def test_a_node_with_another_cluster_name_does_not_join(start, seed_ip):
     seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").await_writable()
-    address = f"{host}:{seed.address.rpartition(':')[2]}"
-    node = start("--join", address, "--cluster", "mistyped")
-    await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
+    _, _, seed_port = seed.address.rpartition(":")
+    seed_address = f"{seed_ip}:{seed_port}"
+
+    node = start("--join", seed_address, "--cluster", "mistyped")
+
+    await_failed_join(node, f"seed {seed_address} belongs to a cluster with another name, other voters, ")
     assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
-    assert "cannot join" in alarms.await_raised(node, "seed_incompatible")
-    assert f"error Alarm seed_incompatible: {node.name} cannot join, because the node at {address} " in node.log()
+    detail = alarms.await_raised(node, "seed_incompatible")
+    assert "cannot join" in detail
+    assert f"error Alarm seed_incompatible: {node.name} cannot join, because the node at {seed_address} " in node.log()
     assert len(seed.statuses()) == 1
 
 
-def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_the_value(start):
+@contextlib.contextmanager
+def fake_seed(version):
+    """Yields the address of a seed that responds to each datagram with a bare header of this protocol version."""
     with socket.socket(type=socket.SOCK_DGRAM) as seed:
         seed.bind(("127.0.0.1", 0))
         seed.settimeout(0.1)
-        address = f"127.0.0.1:{seed.getsockname()[1]}"
+        _, port = seed.getsockname()
 
-        def respond_with_a_header_of_version_200():
+        def respond():
             with contextlib.suppress(TimeoutError):
                 datagram, sender = seed.recvfrom(2048)
-                seed.sendto(b"\xc8\0" + datagram[2:10], sender)
+                flags = 0
+                cluster_hash = datagram[2:10]
+                seed.sendto(bytes([version, flags]) + cluster_hash, sender)
 
-        with repeating(respond_with_a_header_of_version_200):
-            node = start("--join", address)
-            await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
-            start("--join", f"{node.address},{address}", "--alone").await_writable()
-            until(
-                lambda: node.ask("GET /get").headers.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200
-            )
+        with repeating(respond):
+            yield f"127.0.0.1:{port}"
 
 
-def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
-    own, other = start("--cluster", "prod & ü+1"), start("--cluster", "staging")
-    start("--cluster", "prod & ü+1", "--notify", f"127.0.0.1:{own.port},127.0.0.1:{other.port}").ask(
-        "GET /notify/777/1"
-    )
-    until(lambda: own.etag() == "1.777" and re.search(r'route="notify",\w+="409"', other.ask("GET /metrics").text))
-    assert other.etag() == "0.42"
+def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_sends_it_the_value(start):
+    with fake_seed(version=200) as seed_address:
+        node = start("--join", seed_address)
+        await_failed_join(node, f"seed {seed_address} speaks version 200 of the protocol, and this node version ")
+
+        member = start("--join", f"{node.address},{seed_address}", "--alone")
+        member.await_writable()
+
+        until(lambda: node.try_stamp() == Stamp(generation=1, value=42))
+        until(lambda: node.write(10))
 
 
-def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_stays_secret(start):
-    node, writer = (
-        start("--cluster", "staging", tokens=f"write {'w' * 24}\nread {'r' * 24}\n"),
-        f"Authorization: Bearer {'w' * 24}",
-    )
-    for target in "/notify/7/7?", "/set/7?", "/get?", "/watch?", "/readyz?", "/get?cluster=staging&":
-        response = node.ask(f"GET {target}cluster=production", ACCEPT_JSON)
-        assert response.problem == Problem(409, "other_cluster") and "staging" not in response.text
+def test_a_notify_is_accepted_only_by_nodes_with_the_same_cluster_name(start):
+    cluster_name = "prod & ü+1"  # It must be escaped in a URL.
+    same_cluster = start("--cluster", cluster_name)
+    other_cluster = start("--cluster", "staging")
+    targets = f"127.0.0.1:{same_cluster.port},127.0.0.1:{other_cluster.port}"
+    sender = start("--cluster", cluster_name, "--notify", targets)
+
+    sender.ask("GET /notify/777/1")
+
+    until(lambda: same_cluster.etag() == "1.777")
+    refusal_counter = re.compile(r'route="notify",\w+="409"')
+    until(lambda: refusal_counter.search(other_cluster.ask("GET /metrics").text))
+    assert other_cluster.stamp() == INITIAL_STAMP
+
+
+def test_a_request_for_another_cluster_is_refused_before_authentication_without_revealing_the_name(start):
+    write_token = "w" * 24
+    read_token = "r" * 24
+    node = start("--cluster", "staging", tokens=f"write {write_token}\nread {read_token}\n")
+    requests_for_production = [
+        "GET /notify/7/7?cluster=production",
+        "GET /set/7?cluster=production",
+        "GET /get?cluster=production",
+        "GET /watch?cluster=production",
+        "GET /readyz?cluster=production",
+        "GET /get?cluster=staging&cluster=production",
+    ]
+
+    for line in requests_for_production:
+        response = node.ask(line, ACCEPT_JSON)
+        assert response.problem == Problem(409, "other_cluster"), line
+        assert "staging" not in response.text, line
+
+    # The right name does not replace a token, and a token does not excuse an empty name.
+    authorization = f"Authorization: Bearer {write_token}"
     assert node.ask("GET /notify/7/7?cluster=staging").status == 401
-    assert [node.ask(f"GET /set/5?cluster={name}", writer).status for name in ("", "staging")] == [409, 200]
+    assert node.ask("GET /set/5?cluster=", authorization).status == 409
+    assert node.ask("GET /set/5?cluster=staging", authorization).status == 200
 
 
-def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_datagram(start):
-    first, second = run([PROGRAM, "keygen"]), run([PROGRAM, "keygen"])
-    one = start(keys=f"{first}\naccept\n", wrapper=["setsid"])
-    nodes = one, start("--join", one.address, keys=f"{first}\naccept\n", wrapper=["setsid"])
+# Keys
 
-    def common_key():
-        uses = [
-            member.get("key", "none")
-            for node in nodes
-            for member in node.ask("GET /status?format=json").json["members"]
-        ]
-        return uses == uses[:1] * 4 and uses[0]
 
-    keys = [until(common_key)]
-    assert keys == ["none"] and "does not encrypt ours yet" in one.log()
-    for step, lines in enumerate([(first, "prefer"), (first,), (first, second), (second, first), (second,)], 1):
-        for node in nodes:
+class KeyRotation:
+    """Two running nodes whose key files are changed step by step."""
+
+    def __init__(self, start, lines):
+        text = "\n".join(lines) + "\n"
+        self.one = start(keys=text, wrapper=WITHOUT_TERMINAL)
+        self.two = start("--join", self.one.address, keys=text, wrapper=WITHOUT_TERMINAL)
+        self.nodes = [self.one, self.two]
+        self.step_count = 0
+        self.active_key = until(self._agreed_key)
+
+    def step(self, lines, switches_key):
+        """Gives both nodes a key file with these lines, and checks the active key, a write, and the alarm."""
+        self.step_count += 1
+        for node in self.nodes:
             node.reload("keys", "\n".join(lines) + "\n")
-            until(lambda: node.log().count("Reloaded the keys") == step)
-        # Only the first and the fourth step begin to use another key.
-        keys.append(until(lambda: (key := common_key()) and (key != keys[-1]) == (step in (1, 4)) and key))
-        assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].etag() == f"{step}.{step}"
-        await_alarm = alarms.await_raised if len(lines) > 1 else alarms.await_ended
-        await_alarm(one, "key_change_unfinished", seen_by=nodes[1])
-    for node in nodes:
+            until(lambda: node.log().count("Reloaded the keys") == self.step_count)
+
+        if switches_key:
+            self.active_key = until(self._agreed_new_key)
+        else:
+            until(lambda: self._agreed_key() == self.active_key)
+
+        assert self.one.ask(f"POST /set/{self.step_count}?wait=all").status == 200
+        assert self.two.stamp() == Stamp(generation=self.step_count, value=self.step_count)
+
+        # A change is finished when the file has nothing but one key.
+        if len(lines) == 1:
+            alarms.await_ended(self.one, "key_change_unfinished", seen_by=self.two)
+        else:
+            alarms.await_raised(self.one, "key_change_unfinished", seen_by=self.two)
+
+    def _agreed_key(self):
+        """The name of the key that both nodes report for both members, or None while the reports differ."""
+        key_names = set()
+        for node in self.nodes:
+            members = node.cluster_status()["members"]
+            if len(members) != len(self.nodes):
+                return None
+            key_names.update(member.get("key", "unencrypted") for member in members)
+        return key_names.pop() if len(key_names) == 1 else None
+
+    def _agreed_new_key(self):
+        key_name = self._agreed_key()
+        return key_name if key_name != self.active_key else None
+
+
+def test_a_running_cluster_turns_on_encryption_and_rotates_its_key_without_dropping_a_datagram(start):
+    first_key = run([PROGRAM, "keygen"])
+    second_key = run([PROGRAM, "keygen"])
+    rotation = KeyRotation(start, [first_key, "accept"])
+    assert rotation.active_key == "unencrypted"
+    assert "does not encrypt ours yet" in rotation.one.log()
+
+    # Start to encrypt, and then stop accepting unencrypted datagrams.
+    rotation.step([first_key, "prefer"], switches_key=True)
+    rotation.step([first_key], switches_key=False)
+    # Add the second key, encrypt with it, and remove the first.
+    rotation.step([first_key, second_key], switches_key=False)
+    rotation.step([second_key, first_key], switches_key=True)
+    rotation.step([second_key], switches_key=False)
+
+    for node in rotation.nodes:
         metrics = node.metrics()
-        reasons = "encrypted", "unencrypted", "forged", "replayed"
-        assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in reasons)
-        assert [
-            count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)
-        ] == [2]
-        assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
+        for reason in "encrypted", "unencrypted", "forged", "replayed":
+            assert metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] == 0
+        [key_series] = [series for series in metrics if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', series)]
+        assert metrics[key_series] == 2, "both members use one key"
+        assert " is dead" not in node.log()
+        assert node.ask("GET /notify/1/99").status == 401
+
+
+# Former members
 
 
 def test_a_killed_process_is_detected_by_its_closed_port(start):
-    one = start()
-    others = one, start("--join", one.address)
+    seed = start()
+    survivors = [seed, start("--join", seed.address)]
 
-    def is_detected():
-        name = f"v{len(one.statuses())}"
-        victim = start("--join", one.address, name=name)
-        until(
-            lambda: all(name in node.statuses() for node in others) and victim.metrics()["unum_http_connections"] >= 3
-        )
+    def kill_new_member():
+        unique_name = f"victim{len(seed.statuses())}"
+        victim = start("--join", seed.address, name=unique_name)
+        until(lambda: all(victim.name in node.statuses() for node in survivors))
+        # Wait for a connection from each survivor. The request for the metrics is one more.
+        until(lambda: victim.metrics()["unum_http_connections"] >= len(survivors) + 1)
         victim.kill()
-        until(lambda: all(node.statuses()[name] == "dead" for node in others))
-        return all(
-            f"{victim.address} is dead (was suspect): its port refuses connections" in node.log() for node in others
-        )
+        until(lambda: all(node.statuses()[victim.name] == "dead" for node in survivors))
+        return victim
 
-    # On a busy machine the missing acks may decide first.
-    until(is_detected, timeout=60)
+    def next_kill_is_detected_by_port():
+        victim = kill_new_member()
+        message = f"{victim.address} is dead (was suspect): its port refuses connections"
+        return all(message in node.log() for node in survivors)
+
+    # Retry, because on a busy machine the missing acks may be noticed first.
+    until(next_kill_is_detected_by_port, timeout=60)
 
 
-def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_original(start, tmp_path):
-    original = start()
-    keeper = start("--join", original.address, "--data", tmp_path / "data")
+def test_a_copied_directory_started_with_join_none_never_rejoins_the_original_cluster(start, tmp_path):
+    seed = start()
+    original = start("--join", seed.address, "--data", tmp_path / "data")
     until((tmp_path / "data/members").exists)
-    run("cp -R data copy; cp -R data moved", cwd=tmp_path)
+    run("cp -R data copy; cp -R data control", cwd=tmp_path)
+
     copy = start("--join", "none", "--data", tmp_path / "copy").await_writable()
     assert "this node ignores the members of its last run (1)" in copy.log()
     copy.kill()
-    again = start("--data", tmp_path / "copy").await_writable()
-    # Without the option the list is used. This node starts last, so the others had more time to find the original.
-    start("--data", tmp_path / "moved", name="moved")
-    until(lambda: "moved" in original.statuses())
-    assert (len(original.statuses()), len(again.statuses()), keeper.etag()) == (3, 1, "0.42")
+    restarted_copy = start("--data", tmp_path / "copy").await_writable()
+
+    # A copy that never had the option does rejoin. It starts last, so the first copy has had more time to do so.
+    start("--data", tmp_path / "control", name="control")
+    until(lambda: "control" in seed.statuses())
+    assert set(seed.statuses()) == {seed.name, original.name, "control"}
+    assert set(restarted_copy.statuses()) == {restarted_copy.name}
+    assert original.stamp() == INITIAL_STAMP
 
 
-def test_a_node_that_waits_for_its_network_stops_when_it_is_told_to(network):
-    node = Host(network, "alone").start("--join", "a.test", wait=False)
-    until(
-        lambda: (
-            "This machine has no address yet at which others could reach it: waiting up to 30 s for one" in node.log()
-        )
-    )
-    assert node.stop() == 0 and node.log().endswith(" Stopped\n")
+# Hosts without a network
 
 
-@pytest.mark.parametrize("options", [(), ("--join", "127.0.0.1:9"), ("--join", "[::1]:9")])
-def test_a_node_that_needs_no_network_does_not_wait_for_one(network, options):
-    node = Host(network, "alone").start(*options, wait=False)
+@pytest.fixture
+def offline_host(network):
+    """A host that has only loopback."""
+    return Host(network, "offline")
+
+
+def test_a_node_can_be_stopped_while_it_waits_for_its_network(offline_host):
+    node = offline_host.start("--join", "a.test", wait=False)
+    message = "This machine has no address yet at which others could reach it: waiting up to 30 s for one"
+    until(lambda: message in node.log())
+
+    exit_status = node.stop()
+
+    assert exit_status == ExitStatus.SUCCESS
+    assert node.log().endswith(" Stopped\n")
+
+
+@pytest.mark.parametrize("options", [[], ["--join", "127.0.0.1:9"], ["--join", "[::1]:9"]])
+def test_a_node_that_needs_no_network_does_not_wait_for_one(offline_host, options):
+    node = offline_host.start(*options, wait=False)
+
     until(lambda: " at 127.0.0.1:" in node.log())
     assert "This machine has no address" not in node.log()
 
 
-def test_a_node_that_cannot_send_a_datagram_to_itself_says_why_and_goes_on(spawn, network):
-    node = spawn("--advertise 10.0.0.9:7946", ["unshare", "--net"])
-    until(lambda: " Ready: " in node.output())
-    assert (
-        len(
-            re.findall(
-                r" error Cannot send a datagram to this node's .* \(Network is unreachable\): check ", node.output()
-            )
-        )
-        == 1
-    )
+@pytest.mark.usefixtures("network")  # It skips the test without root, which `unshare` needs.
+def test_a_node_that_cannot_send_a_datagram_to_itself_logs_one_error_and_becomes_ready(spawn):
+    # In a new network namespace, even loopback is down.
+    process = spawn("--advertise 10.0.0.9:7946", wrapper=["unshare", "--net"])
+
+    until(lambda: " Ready: " in process.output())
+    pattern = r" error Cannot send a datagram to this node's .* \(Network is unreachable\): check "
+    errors = re.findall(pattern, process.output())
+    assert len(errors) == 1
