@@ -16,7 +16,7 @@ struct StampTests {
   /// What a new register holds after it has merged `stamps` in turn.
   private static func merged(_ stamps: Stamp...) -> Stamp {
     var register = Register(at: start)
-    for stamp in stamps { register.hear(stamp) }
+    for stamp in stamps { register.receive(stamp) }
     return register.stamp
   }
 

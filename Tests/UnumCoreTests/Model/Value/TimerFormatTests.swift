@@ -5,12 +5,13 @@ import Testing
 @testable import UnumCore
 
 struct TimerFormatTests {
-  private let stamp = Stamp.timed(7, -1, seconds: 1800, then: .min)
+  private let stamp = Stamp.timed(generation: 7, value: -1, seconds: 1800, then: .min)
 
   @Test func `stamps that differ only in their timers have an order and different hashes`() {
     let ascending = [
-      Stamp(generation: 7, value: 1), .timed(7, 1, seconds: 1, then: 4), .timed(7, 1, seconds: 1, then: 5),
-      .timed(7, 1, seconds: 2, then: 0), Stamp(generation: 7, value: 2),
+      Stamp(generation: 7, value: 1), .timed(generation: 7, value: 1, seconds: 1, then: 4),
+      .timed(generation: 7, value: 1, seconds: 1, then: 5),
+      .timed(generation: 7, value: 1, seconds: 2, then: 0), Stamp(generation: 7, value: 2),
     ]
     for (lower, higher) in zip(ascending, ascending.dropFirst()) {
       #expect(lower < higher)
@@ -88,7 +89,8 @@ struct TimerFormatTests {
 
   private var largestState: ConsensusState {
     let seats = (1...5).map {
-      Seat(holder: UInt64($0), round: 1, batch: 2, before: .timed(3, 4, seconds: $0, then: Int64($0)))
+      Seat(
+        holder: UInt64($0), round: 1, batch: 2, before: .timed(generation: 3, value: 4, seconds: $0, then: Int64($0)))
     }
     return ConsensusState(round: 9, stamp: stamp, seats: seats)
   }

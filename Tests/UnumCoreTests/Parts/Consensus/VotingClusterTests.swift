@@ -274,9 +274,9 @@ struct VotingClusterTests {
     let initials: [Stamp] = [
       .initial,
       Stamp(generation: 7, value: 1),
-      .timed(7, 1, seconds: 1, then: 0),
-      .timed(7, 1, seconds: 2, then: 0),
-      .timed(7, 1, seconds: 1, then: 5),
+      .timed(generation: 7, value: 1, seconds: 1, then: 0),
+      .timed(generation: 7, value: 1, seconds: 2, then: 0),
+      .timed(generation: 7, value: 1, seconds: 1, then: 5),
     ]
     let sets: [VoterSet?] = [nil, VoterSet(["b"])] + initials.map { VoterSet(["a"], initial: $0) }
     let identities = sets.map { voters in

@@ -62,7 +62,7 @@ struct ClocksTests {
 
   @Test func `a member's timed stamp ends on a node that gave up its own for it`() {
     var member = Peer(1)
-    member.stamp = .timed(7, 70, seconds: 10, then: 9)
+    member.stamp = .timed(generation: 7, value: 70, seconds: 10, then: 9)
     var fixture = nodeAhead(years: 3, knowing: [member])
 
     fixture.correctClock()

@@ -122,7 +122,7 @@ struct ForcedWritesTests {
       switch self {
       case .plain(let value): write.next(value)
       case .forced(let value): write.forcing(Stamp(generation: clock, value: value))
-      case .forcedTimed(let value): write.forcing(.timed(clock, value, seconds: 9, then: 1))
+      case .forcedTimed(let value): write.forcing(.timed(generation: clock, value: value, seconds: 9, then: 1))
       }
     }
   }

@@ -26,7 +26,7 @@ struct OwnWriteOutcomesTests {
       let rival = register(writes: rivalCount, of: 2, onTopOf: base)
       // The rival has the greater value, so it wins a tie.
       let expected = rivalCount >= ownCount ? Losses(overwritten: ownWrites) : Losses()
-      let losses = own.hear(rival)
+      let losses = own.receive(rival)
       #expect(losses == expected, "against \(rivalCount)")
     }
   }
@@ -34,7 +34,7 @@ struct OwnWriteOutcomesTests {
   @Test func `a write on top of ours overwrites nothing, even eight generations later`() {
     var own = register(writes: 30, of: 1)
     for _ in 0..<5 {
-      let losses = own.hear(register(writes: 8, of: 9, onTopOf: own))
+      let losses = own.receive(register(writes: 8, of: 9, onTopOf: own))
       #expect(losses == Losses())
     }
   }
@@ -42,7 +42,7 @@ struct OwnWriteOutcomesTests {
   @Test func `a stamp that is nine generations later leaves our writes unknown`() {
     var own = register(writes: 30, of: 1)
 
-    let losses = own.hear(register(writes: 9, of: 9, onTopOf: own))
+    let losses = own.receive(register(writes: 9, of: 9, onTopOf: own))
 
     #expect(losses == Losses(unknown: 30))
   }
@@ -53,19 +53,19 @@ struct OwnWriteOutcomesTests {
     for _ in 0..<Ancestry.reach / 2 {
       var later = own.latest
       for _ in 0..<5 { later = later.next(9) }
-      own.hear(later.stamp, later.lineage)
+      own.receive(later.stamp, later.lineage)
     }
     #expect(own.ownWrites.unknown == 0)
     #expect(own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
 
-    let losses = own.hear(Stamp(generation: own.stamp.generation + 1, value: 9))
+    let losses = own.receive(Stamp(generation: own.stamp.generation + 1, value: 9))
     #expect(losses == Losses(unknown: 30))
   }
 
   @Test func `a lineage names nine of our writes at most, and those before them are unknown`() {
     var own = register(writes: 20, of: 1)
 
-    let losses = own.hear(register(writes: 20, of: 2))
+    let losses = own.receive(register(writes: 20, of: 2))
 
     #expect(losses == Losses(overwritten: stamps(generations: 12...20, value: 1), unknown: 11))
   }
@@ -74,13 +74,13 @@ struct OwnWriteOutcomesTests {
     var own = register(writes: 3, of: 1)
     let branch = register(writes: 2, of: 5, onTopOf: own)
 
-    var losses = own.hear(register(writes: 3, of: 9))
+    var losses = own.receive(register(writes: 3, of: 9))
     #expect(losses == Losses(overwritten: stamps(generations: 1...3, value: 1)))
 
-    losses = own.hear(branch)
+    losses = own.receive(branch)
     #expect(losses == Losses())
 
-    losses = own.hear(register(writes: 50, of: 9))
+    losses = own.receive(register(writes: 50, of: 9))
     #expect(losses == Losses())
     #expect(own.ownWrites.overwritten == 3)
     #expect(own.ownWrites.unknown == 0)
@@ -91,7 +91,7 @@ struct OwnWriteOutcomesTests {
     let rival = Register(after: [7, 2, 5, 8])
 
     // Both wrote 5 in generation 3.
-    let losses = own.hear(rival)
+    let losses = own.receive(rival)
 
     #expect(losses == Losses(overwritten: [Stamp(generation: 4, value: 6)]))
   }
@@ -119,7 +119,7 @@ struct OwnWriteOutcomesTests {
         } else {
           let lineage = forgedLineage(from: seen, using: &generator)
           let generation = own.stamp.generation + UInt64(generator.below(3))
-          own.hear(Stamp(generation: generation, value: value), lineage)
+          own.receive(Stamp(generation: generation, value: value), lineage)
         }
         seen.append(own.stamp)
       }
@@ -144,7 +144,7 @@ struct OwnWriteOutcomesTests {
     /// Merges the other's stamp, and returns whether the reported losses are true and complete.
     mutating func merge(_ other: TrackedRegister) -> Bool {
       guard other.register.stamp > register.stamp else { return true }
-      let losses = register.hear(other.register)
+      let losses = register.receive(other.register)
       history = other.history
 
       let hasFalseLoss = losses.overwritten.contains { history.contains($0) }

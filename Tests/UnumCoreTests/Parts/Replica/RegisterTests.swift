@@ -8,7 +8,7 @@ extension Register {
   /// A register after writes of these values, on top of another one's stamp.
   init(after values: [Int64], onTopOf other: Register? = nil) {
     self.init(at: Instant(microseconds: 0))
-    if let other { hear(other.stamp, other.lineage) }
+    if let other { receive(other.stamp, other.lineage) }
     for value in values { set(value) }
   }
 
@@ -22,13 +22,13 @@ extension Register {
 
   /// Merges a stamp, and returns the verdict on our own writes.
   @discardableResult
-  mutating func hear(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWriteOutcomes.Losses {
+  mutating func receive(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWriteOutcomes.Losses {
     _ = merge(StampWithLineage(stamp, lineage), at: Instant(microseconds: 0))
     return takeLosses()
   }
 
   @discardableResult
-  mutating func hear(_ other: Register) -> OwnWriteOutcomes.Losses { hear(other.stamp, other.lineage) }
+  mutating func receive(_ other: Register) -> OwnWriteOutcomes.Losses { receive(other.stamp, other.lineage) }
 }
 
 struct RegisterTests {
@@ -37,13 +37,13 @@ struct RegisterTests {
     let first = register.stamp
     let stamp = Stamp(generation: 2, value: 0)
 
-    register.hear(stamp)
+    register.receive(stamp)
     #expect(register.lineage == .unknown)
     #expect(register.ancestry.contains(first) == nil)
 
     let lineage = Lineage.unknown.child(of: first)
-    register.hear(stamp, lineage)
-    register.hear(stamp, .unknown)
+    register.receive(stamp, lineage)
+    register.receive(stamp, .unknown)
     #expect(register.lineage == lineage)
     #expect(register.ancestry.contains(first) == true)
   }

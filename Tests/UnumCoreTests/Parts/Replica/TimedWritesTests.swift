@@ -6,7 +6,7 @@ import Testing
 
 extension Stamp {
   /// A stamp whose value holds for some seconds.
-  static func timed(_ generation: UInt64, _ value: Int64, seconds: Int, then: Int64) -> Stamp {
+  static func timed(generation: UInt64, value: Int64, seconds: Int, then: Int64) -> Stamp {
     Stamp(generation: generation, value: value, timer: Timer(duration: .seconds(seconds), then: then))
   }
 }
@@ -34,7 +34,7 @@ extension [Effect] {
 }
 
 struct TimedWritesTests {
-  private let timedStamp = Stamp.timed(1, 5, seconds: 10, then: 9)
+  private let timedStamp = Stamp.timed(generation: 1, value: 5, seconds: 10, then: 9)
 
   @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(peers: 1)
@@ -92,7 +92,7 @@ struct TimedWritesTests {
     fixture.receiveGossip(timedStamp, secondsLeft: 4)
     #expect(fixture.status.timeLeft == .seconds(4))
 
-    fixture.receiveGossip(.timed(1, 4, seconds: 10, then: 9), secondsLeft: 1)
+    fixture.receiveGossip(.timed(generation: 1, value: 4, seconds: 10, then: 9), secondsLeft: 1)
     #expect(fixture.status.timeLeft == .seconds(4), "the time of a lesser stamp says nothing about ours")
   }
 
@@ -159,7 +159,8 @@ struct TimedWritesTests {
   @Test func `a voter stores the time with its votes, although they have not changed`() {
     var voter = VoterFixture.seated()
     voter.advance(by: .seconds(60))
-    voter.receive(.commit(VoterFixture.state(round: 6, stamp: .timed(4, 5, seconds: 100, then: 0))), from: 1)
+    voter.receive(
+      .commit(VoterFixture.state(round: 6, stamp: .timed(generation: 4, value: 5, seconds: 100, then: 0))), from: 1)
 
     voter.advance(by: .seconds(30))
     let times = voter.advance(by: .seconds(31)).compactMap {
@@ -216,7 +217,7 @@ struct TimedWritesTests {
     fixture.write(.set(0b100))
     fixture.write(.setBit(0, to: true))
     fixture.write(.setTimed(1, for: .seconds(10), then: nil))
-    let timed = Stamp.timed(3, 1, seconds: 10, then: 0b101)
+    let timed = Stamp.timed(generation: 3, value: 1, seconds: 10, then: 0b101)
 
     let effects = fixture.write(.setBit(1, to: true))
     #expect(effects.results == [.timerRunning(timed)])

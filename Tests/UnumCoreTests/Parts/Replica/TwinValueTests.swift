@@ -142,7 +142,7 @@ struct TwinValueTests {
       for value in -2...2 {
         var register = register
         var twin = twin
-        register.hear(makeStamp(generation: generation, value: value))
+        register.receive(makeStamp(generation: generation, value: value))
         _ = twin.receiveGossip(generation: generation, value: value, clock: clock)
         differences += countDifferences(depth: depth - 1, register, twin)
       }
