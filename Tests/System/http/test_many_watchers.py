@@ -1,38 +1,52 @@
-"""Many streams and long polls on one node: each gets the last value, and none keeps the node from serving others."""
+"""Many streams and long polls on one node: each gets the last value, and they do not starve other clients."""
 
-import select
+import contextlib
+import selectors
 
 from unum_harness.waiting import repeating
+
+
+@contextlib.contextmanager
+def draining(streams):
+    """Reads and discards in the background whatever arrives on these connections."""
+    with selectors.DefaultSelector() as selector:
+        for stream in streams:
+            selector.register(stream.socket, selectors.EVENT_READ)
+
+        def drain():
+            for readable, _ in selector.select(timeout=0):
+                data = readable.fileobj.recv(65_536)
+                assert data, "the node has closed a stream"
+
+        with repeating(drain, interval=0.1):
+            yield
 
 
 def test_a_node_responds_while_writes_from_another_node_keep_its_streams_busy(start):
     node = start()
     writer = start("--join", node.address).await_writable().connect()
-    streams = {}
+    streams = []
     for _ in range(1000):
-        connection = node.connect().send("GET /watch")
-        assert connection.head().status == 200
-        streams[connection.socket.fileno()] = connection.socket
-    with select.epoll() as readable:
-        for descriptor in streams:
-            readable.register(descriptor, select.EPOLLIN)
+        stream = node.connect().send("GET /watch")
+        assert stream.head().status == 200
+        streams.append(stream)
 
-        def drain():
-            for descriptor, _ in readable.poll(0, len(streams)):
-                assert streams[descriptor].recv(1 << 16)
-
-        # The writes end only after the responses, so a node that is deaf while they go on never responds.
-        with repeating(lambda: writer.ask("POST /set/1"), interval=0.002), repeating(drain, interval=0.1):
-            while node.stamp().generation < 500:
-                assert node.ask("GET /livez").status == 200
+    # The writes continue until the loop ends, so a request that they starve times out.
+    with draining(streams), repeating(lambda: writer.ask("POST /set/1"), interval=0.002):
+        while node.stamp().generation < 500:
+            assert node.ask("GET /livez").status == 200
 
 
 def test_every_watcher_gets_the_write_that_came_just_before_a_stop(start):
     node = start().await_writable()
     streams = [node.watch() for _ in range(300)]
     polls = [node.connect().send("GET /get?after=1.42&wait=300s") for _ in range(300)]
-    node.await_watchers(600)
+    node.await_watchers(len(streams) + len(polls))
+
     node.write(7)
     node.process.terminate()
-    assert all([event["id"] for event in stream] == ["1.42", "2.7"] for stream in streams)
-    assert all(poll.response().successful_text == "7" for poll in polls)
+
+    for stream in streams:
+        assert [event["id"] for event in stream] == ["1.42", "2.7"]
+    for poll in polls:
+        assert poll.response().successful_text == "7"

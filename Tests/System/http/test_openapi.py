@@ -1,8 +1,11 @@
-"""The OpenAPI document against the node's responses, and clients that other people wrote."""
+"""Compares the OpenAPI document with a node's responses, and runs third-party clients against a node."""
 
+import dataclasses
 import importlib
 import itertools
 import re
+import sys
+import urllib.parse
 
 import httpx
 import httpx_sse
@@ -14,6 +17,43 @@ from unum_harness.commands import run
 from unum_harness.waiting import until
 
 METHODS = {"get", "post", "put"}
+INT64_MAX = 2**63 - 1
+
+
+@dataclasses.dataclass
+class Operation:
+    """One method of one path in the document, with its references resolved."""
+
+    method: str
+    path: str
+    parameters: list[dict]
+    responses: dict[str, dict]  # By status, or "default".
+
+    def parameter(self, name):
+        [match] = [parameter for parameter in self.parameters if parameter["name"] == name]
+        return match
+
+    def line(self, query=""):
+        """A request such as "POST /set/1", with valid values in the path's placeholders."""
+        path = self.path.replace("{key}", "on").replace("{state}", "on")
+        return f"{self.method} {fill_placeholders(path)}{query}"
+
+    @property
+    def content_type(self):
+        """The header that an encrypted notify needs; None for other operations."""
+        return "Content-Type: application/octet-stream" if self.path == "/notify" else None
+
+
+def fill_placeholders(path):
+    return re.sub(r"{\w+}", "1", path)
+
+
+def resolve(document, item):
+    """Follows the item's `$ref`, if it has one."""
+    if "$ref" not in item:
+        return item
+    kind, name = item["$ref"].removeprefix("#/components/").split("/")
+    return document["components"][kind][name]
 
 
 @pytest.fixture(scope="module")
@@ -21,154 +61,181 @@ def document(node):
     return node.ask("GET /openapi.json").json
 
 
-def resolved(document, item):
-    """The item itself, or what it refers to."""
-    if "$ref" not in item:
-        return item
-    _, _, kind, name = item["$ref"].split("/")
-    return document["components"][kind][name]
-
-
-def filled(path):
-    return re.sub(r"{\w+}", "1", path.replace("{key}", "on").replace("{state}", "on"))
-
-
-def content_type(path):
-    """An encrypted notify needs its type. Without a body it names no cluster, and gets 409."""
-    return "Content-Type: application/octet-stream" if path == "/notify" else None
-
-
+@pytest.fixture(scope="module")
 def operations(document):
-    for path, item in document["paths"].items():
-        for method in METHODS & item.keys():
-            parameters = [
-                resolved(document, one) for one in item.get("parameters", []) + item[method].get("parameters", [])
-            ]
-            yield method.upper(), path, parameters, item[method]["responses"]
+    found = []
+    for path, path_item in document["paths"].items():
+        for method in METHODS & path_item.keys():
+            definition = path_item[method]
+            parameters = path_item.get("parameters", []) + definition.get("parameters", [])
+            parameters = [resolve(document, parameter) for parameter in parameters]
+            responses = {status: resolve(document, response) for status, response in definition["responses"].items()}
+            found.append(Operation(method.upper(), path, parameters, responses))
+    return found
 
 
-def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, document):
-    for path, item in document["paths"].items():
-        allowed = node.ask("OPTIONS " + re.sub(r"{\w+}", "1", path)).headers["allow"].lower().split(", ")
-        assert METHODS & item.keys() == set(allowed) - {"head", "options"}, path
-    for _, path, _, responses in operations(document):
-        for response in responses.values():
-            kinds = list(resolved(document, response).get("content", []))
-            assert kinds == sorted(kinds, key=lambda kind: "json" not in kind), path
+def test_the_document_lists_the_methods_that_each_path_allows(node, document):
+    for path, path_item in document["paths"].items():
+        response = node.ask(f"OPTIONS {fill_placeholders(path)}")
+
+        allowed = set(response.headers["allow"].lower().split(", "))
+        documented = METHODS & path_item.keys()
+        assert documented == allowed - {"head", "options"}, path
 
 
-def test_each_operation_takes_the_format_that_generated_clients_send(start, document):
+def test_the_document_lists_json_before_other_media_types(operations):
+    for operation in operations:
+        for response in operation.responses.values():
+            media_types = list(response.get("content", {}))
+            json_types = [name for name in media_types if "json" in name]
+            other_types = [name for name in media_types if "json" not in name]
+            assert media_types == json_types + other_types, operation.path
+
+
+def statuses_of_valid_request(path):
+    if path.startswith("/check"):
+        return {200, 503}  # The value need not meet the condition.
+    if path == "/notify":
+        return {200, 409}  # Without a body, an encrypted notify names no cluster.
+    return {200}
+
+
+def test_each_operation_accepts_the_format_parameter_that_generated_clients_send(start, operations):
     node = start("--voters", "a", name="a", disk=True).await_writable()
-    for method, path, parameters, _ in operations(document):
-        assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
-        line = f"{method} {filled(path)}?format=json"
-        status = node.connect().send(line, content_type(path), body="5" * (path in ("/set", "/add"))).head().status
-        assert status == 200 or (status, path[:6]) == (503, "/check") or (status, path) == (409, "/notify"), line
+
+    for operation in operations:
+        assert operation.parameter("format")["schema"]["default"] == "json", operation.path
+        line = operation.line("?format=json")
+        body = "5" if operation.path in ("/set", "/add") else ""
+        head = node.connect().send(line, operation.content_type, body=body).head()
+        assert head.status in statuses_of_valid_request(operation.path), line
 
 
-def test_the_document_describes_the_status_the_fields_and_the_json_of_each_response(node, start, document):
-    timed = start().await_writable()
-    assert timed.ask("POST /set/1?for=1h").status == 200
-    circumstances = [
-        (timed, "?for=1h&then=0", []),
-        (timed, "?for=1h&wait=1", []),
-        (timed, "?for=1h&wait=2&timeout=1ms", []),
-        (node, "", []),
-        (node, "?x=1", []),
-        (node, "?cluster=other", []),
-        (node, "?wait=1", []),
-        (node, "?wait=2&timeout=1ms", []),
-        (node, "?after=99999999.1&wait=1ms", []),
-        (node, "", ["If-None-Match: *"]),
-        (node, "", ["Sec-Fetch-Site: cross-site"]),
-        (node, "?last=1s", ["Via: 1.1 proxy"]),
-        (start(tokens="read " + "r" * 24), "", []),
-        (start("--trace-memory", "0"), "", []),
-    ]
-    for method, path, _, responses in operations(document):
-        for server, query, fields in circumstances if path != "/watch" else []:
-            # The writes on that node keep its timer running, and the other requests meet it.
-            line = f"{method} {filled(path)}" + (
-                "" if server is timed and path not in ("/set", "/set/{value}") else query
-            )
-            response = server.ask(line, ACCEPT_JSON, content_type(path), *fields, body="5" * (path == "/set"))
-            documented = resolved(document, responses.get(str(response.status), responses["default"]))
-            assert str(response.status) in responses or str(response.status) in documented["description"], (
-                line,
-                response,
-            )
-            # The document says once which responses have Unum-State.
-            telling = {name for name in document["components"]["headers"] if name.lower() in response.headers} - {
-                "Unum-State"
-            }
-            assert telling <= documented.get("headers", {}).keys(), (line, response)
-            if "json" in (kind := response.headers.get("content-type", "")) and response.text:
-                schema = documented["content"][kind.split(";")[0]]["schema"]
-                jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(response.json)
+def assert_response_is_documented(document, operation, node, query="", header=None):
+    """Sends a request, and compares the response's status, headers and JSON with the document."""
+    if operation.path == "/watch":
+        return  # A stream never ends.
+    line = operation.line(query)
+    body = "5" if operation.path == "/set" else ""
+    response = node.ask(line, ACCEPT_JSON, operation.content_type, header, body=body)
+
+    status = str(response.status)
+    documented = operation.responses.get(status, operation.responses["default"])
+    if status not in operation.responses:
+        assert status in documented["description"], (line, response)
+
+    # The document describes Unum-State once, not for each response.
+    known_headers = document["components"]["headers"].keys() - {"Unum-State"}
+    sent_headers = {name for name in known_headers if name.lower() in response.headers}
+    documented_headers = set(documented.get("headers", {}))
+    assert sent_headers <= documented_headers, (line, response)
+
+    media_type, _, _charset = response.headers.get("content-type", "").partition(";")
+    if "json" in media_type and response.text:
+        schema = documented["content"][media_type]["schema"]
+        validator = jsonschema.Draft202012Validator(schema | {"components": document["components"]})
+        validator.validate(response.json)
 
 
 @pytest.mark.parametrize(
-    "line, name, texts",
+    "query, header",
     [
-        (
-            "GET /get?",
-            "seen",
-            ["0.-9223372036854775808", "1.9223372036854775807", "01.+5", '"1.5"', 'W/"1.5"', '"1.-5-gzip"'],
-        ),
-        ("GET /get?", "after", ["1.5.1000.-7", 'W/"1.5.2592000000.0"']),
-        ("GET /get?after=0.1&", "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
-        ("POST /set/{value}?wait=1&", "timeout", ["120s", "2m", "1500ms", "3"]),
-        ("POST /set/{value}?timeout=1ms&", "wait", ["all", "01", "100000"]),
-        ("GET /trace?about=nobody&", "last", ["600", "600s", "10m", "1500ms"]),
+        ("", None),
+        ("?x=1", None),
+        ("?cluster=other", None),
+        ("?wait=1", None),
+        ("?wait=2&timeout=1ms", None),
+        ("?after=99999999.1&wait=1ms", None),
+        ("", "If-None-Match: *"),
+        ("", "Sec-Fetch-Site: cross-site"),
+        ("?last=1s", "Via: 1.1 proxy"),
     ],
 )
-def test_the_documents_patterns_allow_what_the_node_takes(node, document, line, name, texts):
-    [parameter] = [
-        one
-        for method, path, parameters, _ in operations(document)
-        if line.startswith(f"{method} {path}?")
-        for one in parameters
-        if one["name"] == name
-    ]
-    for text in texts:
-        assert (
-            node.ask(f"{line.format(value=5)}{name}=" + text.replace("+", "%2B").replace('"', "%22")).status != 400
-        ), text
-        assert re.search(resolved(document, parameter["schema"])["pattern"], text), text
+def test_each_response_is_documented(node, document, operations, query, header):
+    for operation in operations:
+        assert_response_is_documented(document, operation, node, query, header)
 
 
-def test_no_reading_route_changes_the_stamp_whatever_its_parameters(start, document):
+def test_each_response_of_a_restricted_node_is_documented(start, document, operations):
+    with_tokens = start(tokens="read " + "r" * 24)
+    without_traces = start("--trace-memory", "0")
+
+    for operation in operations:
+        assert_response_is_documented(document, operation, with_tokens)
+        assert_response_is_documented(document, operation, without_traces)
+
+
+def test_each_response_is_documented_while_a_timer_runs(start, document, operations):
     node = start().await_writable()
-    names = {
-        parameter["name"]
-        for _, _, parameters, _ in operations(document)
-        for parameter in parameters
-        if parameter["in"] == "query"
-    }
-    assert {"seen", "after", "force", "failing"} <= names
-    for method, path, _, _ in operations(document):
-        if path.startswith(("/set", "/add", "/notify")):
-            continue
-        for name, text in itertools.product(names, ["9.666", ""]):
-            node.connect().send(
-                f"{method} {filled(path)}?{name}={text}", 'If-None-Match: "9.666"', "Last-Event-ID: 9.666"
-            ).head()
+    timed_write = node.ask("POST /set/1?for=1h")
+    assert timed_write.status == 200
+
+    for operation in operations:
+        if operation.path in ("/set", "/set/{value}"):
+            # These writes are timed too, so that the later operations still meet a timer.
+            for query in "?for=1h&then=0", "?for=1h&wait=1", "?for=1h&wait=2&timeout=1ms":
+                assert_response_is_documented(document, operation, node, query)
+        else:
+            assert_response_is_documented(document, operation, node)
+
+
+@pytest.mark.parametrize(
+    "route, other_parameters, name, values",
+    [
+        ("GET /get", {}, "seen", ["0.-9223372036854775808", "1.9223372036854775807", "01.+5"]),
+        ("GET /get", {}, "seen", ['"1.5"', 'W/"1.5"', '"1.-5-gzip"']),
+        ("GET /get", {}, "after", ["1.5.1000.-7", 'W/"1.5.2592000000.0"']),
+        ("GET /get", {"after": "0.1"}, "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
+        ("POST /set/{value}", {"wait": "1"}, "timeout", ["120s", "2m", "1500ms", "3"]),
+        ("POST /set/{value}", {"timeout": "1ms"}, "wait", ["all", "01", "100000"]),
+        ("GET /trace", {"about": "nobody"}, "last", ["600", "600s", "10m", "1500ms"]),
+    ],
+)
+def test_a_parameters_pattern_matches_what_the_node_accepts(
+    node, document, operations, route, other_parameters, name, values
+):
+    by_route = {f"{operation.method} {operation.path}": operation for operation in operations}
+    operation = by_route[route]
+    schema = resolve(document, operation.parameter(name)["schema"])
+
+    for value in values:
+        query = urllib.parse.urlencode({**other_parameters, name: value}, safe="/")
+        response = node.ask(operation.line(f"?{query}"))
+        assert response.status != 400, value
+        assert re.search(schema["pattern"], value), value
+
+
+def test_no_read_changes_the_stamp_whatever_its_parameters(start, operations):
+    node = start().await_writable()
+    query_names = set()
+    for operation in operations:
+        query_names |= {parameter["name"] for parameter in operation.parameters if parameter["in"] == "query"}
+    assert {"seen", "after", "force", "failing"} <= query_names
+    reads = [operation for operation in operations if not operation.path.startswith(("/set", "/add", "/notify"))]
+    newer_stamp = "9.666"
+    headers = [f'If-None-Match: "{newer_stamp}"', f"Last-Event-ID: {newer_stamp}"]
+
+    for read in reads:
+        for name, value in itertools.product(query_names, [newer_stamp, ""]):
+            node.connect().send(read.line(f"?{name}={value}"), *headers).head()
             node.disconnect()
-        assert node.etag() == "1.42", path
+        assert node.etag() == "1.42", read.path
 
 
-def test_httpx_sse_follows_a_stream_through_a_silence_longer_than_its_timeout(start):
+def test_httpx_sse_follows_a_stream_that_is_idle_for_longer_than_its_timeout(start):
     node = start()
-    # The node takes this write only after the poll before it has ended, and httpx gives up after five seconds.
+    # The poll delays the pipelined write by six seconds. httpx times out after five.
     node.connect().send("GET /get?after=0.42&wait=6s").send("POST /set/5")
+
     with httpx.Client(trust_env=False) as client, httpx_sse.connect_sse(client, "GET", f"{node.url}/watch") as source:
-        events = source.iter_sse()
-        for stamp, value in ("0.42", 42), ("1.5", 5):
-            event = next(events)
-            assert (event.event, event.id) == ("value", stamp) and event.json()["value"] == value
+        events = list(itertools.islice(source.iter_sse(), 2))
+
+    assert [event.event for event in events] == ["value", "value"]
+    assert [event.id for event in events] == ["0.42", "1.5"]
+    assert [event.json()["value"] for event in events] == [42, 5]
 
 
-def test_a_client_that_openapi_python_client_generates_reads_writes_and_polls(start, tmp_path, monkeypatch):
+def test_a_generated_python_client_reads_writes_and_polls(start, tmp_path, monkeypatch):
     node = start()
     (tmp_path / "openapi.json").write_text(node.ask("GET /openapi.json").text)
     run("openapi-python-client generate --path openapi.json --meta none --output-path generated", cwd=tmp_path)
@@ -176,14 +243,87 @@ def test_a_client_that_openapi_python_client_generates_reads_writes_and_polls(st
     client = importlib.import_module("generated").Client(node.url, httpx_args={"trust_env": False})
 
     def call(operation, *arguments, **parameters):
-        return importlib.import_module(f"generated.api.default.{operation}").sync_detailed(
-            *arguments, client=client, **parameters
-        )
+        module = importlib.import_module(f"generated.api.default.{operation}")
+        return module.sync_detailed(*arguments, client=client, **parameters)
 
     until(lambda: call("readyz").parsed.ready)
-    assert call("set_", 2**63 - 1).parsed.value == call("get").parsed.value == 2**63 - 1
+    assert call("set_", INT64_MAX).parsed.value == INT64_MAX
+    assert call("get").parsed.value == INT64_MAX
     assert call("set_", 5, wait="1").parsed.copies == 1
-    assert call("get", after=call("get").headers["etag"], wait="10ms").status_code == 204
+    etag = call("get").headers["etag"]
+    assert call("get", after=etag, wait="10ms").status_code == 204
     assert call("set_", 6, wait="2", timeout="10ms").parsed.reason == "too_few_copies"
     assert call("set_", 7, wait="majority").parsed.reason == "no_size"
     assert [member.name for member in call("members").parsed.members] == ["n1"]
+
+
+# Fixes the parameters whose constraints OpenAPI cannot express: some are valid only together with another, `cluster`
+# has one valid value, and stamps and durations have upper limits.
+SCHEMATHESIS_CONFIG = """
+[parameters]
+"query.cluster" = "local"
+"query.seen" = "0.42"
+"query.timeout" = "2s"
+"query.last" = "1s"
+
+# 503 and 504 are correct if there are too many clients, or too few copies.
+[checks]
+not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
+
+[[operations]]
+include-path-regex = "^/add"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
+
+[[operations]]
+include-path-regex = "^/check"
+parameters = { "query.else" = "403" }
+
+[[operations]]
+include-path = "/get"
+parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizable" = "" }
+
+# Other programs send notifies too, so a node ignores parameters that it does not need there.
+[[operations]]
+include-path-regex = "^/notify"
+parameters = { "query.format" = "json" }
+
+[[operations]]
+include-path-regex = "^/set"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" = "1s" }
+"""
+
+
+def run_schemathesis(node, selection, config=SCHEMATHESIS_CONFIG):
+    """Sends requests that are generated from the document. Fails if a response contradicts the document."""
+    (node.directory / "schemathesis.toml").write_text(config)
+    schemathesis = [sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml"]
+    options = f"--url {node.url} --checks all --max-examples 40 --seed 1 --no-color {selection}".split()
+    run([*schemathesis, "run", f"{node.url}/openapi.json", *options], cwd=node.directory)
+
+
+@pytest.fixture
+def voter(start):
+    """The only voter of its cluster. Some requests that the document allows need voters."""
+    return start("--cluster", "local", "--size", "1", "--voters", "n1", disk=True).await_writable()
+
+
+def test_fuzzed_valid_writes_get_the_documented_responses(voter):
+    run_schemathesis(voter, "--mode positive --include-path-regex ^/set")
+
+
+def test_fuzzed_invalid_writes_get_the_documented_responses(voter):
+    # A fixed parameter would replace the invalid one that the node should refuse.
+    run_schemathesis(voter, "--mode negative --include-path-regex ^/set", config="")
+
+
+def test_fuzzed_notifies_get_the_documented_responses(start):
+    # A notify is valid only without voters.
+    node = start("--cluster", "local", "--size", "1").await_writable()
+
+    # The highest valid generation depends on the clock, so the node may refuse a request that the document allows.
+    run_schemathesis(node, "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance")
+
+
+def test_fuzzed_requests_to_the_other_routes_get_the_documented_responses(voter):
+    # A stream never ends, so `/watch` is left to test_waiting.py.
+    run_schemathesis(voter, "--exclude-path-regex ^/(watch|notify|set)")

@@ -1,184 +1,270 @@
-"""The responses of each route: statuses, reasons, fields, JSON and metrics."""
+"""The responses of each route: statuses, reasons, headers, JSON and metrics."""
 
 import json
 import re
 import urllib.parse
+from unittest.mock import ANY
 
 import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import until
 
-LARGEST = 2**63 - 1
+INT64_MIN = -(2**63)
+INT64_MAX = 2**63 - 1
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT"])
 @pytest.mark.parametrize(
-    "text, value", [("5", 5), ("+5", 5), ("%2B5", 5), ("-5", -5), ("007", 7), (LARGEST,) * 2, (~LARGEST,) * 2]
+    "text, value",
+    [
+        ("5", 5),
+        ("+5", 5),
+        ("%2B5", 5),
+        ("-5", -5),
+        ("007", 7),
+        (str(INT64_MAX), INT64_MAX),
+        (str(INT64_MIN), INT64_MIN),
+    ],
 )
 def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
-    generation = node.ask("GET /get", ACCEPT_JSON).json["generation"] + 1
-    for response in node.ask(f"{method} /set/{text}"), node.ask("GET /get"):
-        assert (response.status, response.text, response.headers["etag"]) == (
-            200,
-            str(value),
-            f'"{generation}.{value}"',
-        )
+    generation = node.stamp().generation + 1
+
+    write = node.ask(f"{method} /set/{text}")
+    read = node.ask("GET /get")
+
+    for response in write, read:
+        assert response.status == 200
+        assert response.text == str(value)
+        assert response.headers["etag"] == f'"{generation}.{value}"'
     assert node.ask("GET /get", ACCEPT_JSON).json == {"value": value, "generation": generation, "text": str(value)}
 
 
-def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(start):
+def test_a_notify_is_merged_and_logged_with_its_notifier(start):
     node = start()
-    connection = node.connect()
-    for line, stamp in (
+    reader = node.connect()
+
+    # Within a generation, the greater value wins.
+    for line, expected_etag in [
         ("POST /notify/7/3?notifier=a%20b&any=1", "3.7"),
         ("GET /notify/9/3", "3.9"),
         ("POST /notify/8/3", "3.9"),
-    ):
+    ]:
         response = node.ask(line)
-        assert (response.status, response.text, connection.ask("GET /get").etag) == (200, "", stamp)
-    assert node.ask("POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier=" + "%C3%A9" * 40).status == 200
-    until(
-        lambda: (
-            re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log()
-        )
-    )
+        assert response.status == 200
+        assert response.text == ""
+        assert reader.ask("GET /get").etag == expected_etag
+
+    long_name = urllib.parse.quote("é" * 40)
+    response = node.ask(f"POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier={long_name}")
+    assert response.status == 200
+
+    until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()))
+    name_cut_to_64_bytes = "é" * 32
+    until(lambda: f"Notifier: {name_cut_to_64_bytes} client=" in node.log())
 
 
-def test_only_a_posted_notify_that_succeeds_gets_a_bare_status(node):
-    assert node.ask("POST /notify/42/0").headers.keys() == {"cache-control", "content-length"}
+def test_only_a_successful_post_of_a_notify_gets_minimal_headers(node):
+    accepted = node.ask("POST /notify/42/0")
     refused = node.ask("POST /notify/x/0")
+    with_get = node.ask("GET /notify/42/0")
+    write = node.ask("POST /set/5")
+
+    assert accepted.headers.keys() == {"cache-control", "content-length"}
     assert "invalid value" in refused.text
-    for response in refused, node.ask("GET /notify/42/0"), node.ask("POST /set/5"):
+    for response in refused, with_get, write:
         assert "unum-state" in response.headers
 
 
-def test_a_time_may_have_a_fraction(start):
-    assert start().await_writable().ask("POST /set/1?for=1.5h&then=0").etag == "2.1.5400000.0"
+def test_a_duration_may_have_a_fraction(start):
+    node = start().await_writable()
+
+    response = node.ask("POST /set/1?for=1.5h&then=0")
+
+    assert response.stamp == Stamp(generation=2, value=1, timer=Timer(milliseconds=5_400_000, then=0))
 
 
-def test_a_stream_leaves_out_what_is_switched_off(start):
+def test_a_stream_omits_the_events_that_are_switched_off(start):
     node = start().await_writable()
     stream = node.watch("?members=false&log=no&state=0&flags=off")
+
     start("--join", node.address)
     until(lambda: len(node.members()) == 2)
     node.stop()
+
     assert {event["event"] for event in stream} == {"value"}
 
 
-ERRORS = {
-    (400, "bad_request"): [
-        *(f"POST /set/{value}" for value in ["abc", LARGEST + 1, "1.5", "5/6", "%35%00", "%D9%A3"]),
-        *(
-            f"POST /set/5?{query}"
-            for query in [
-                "wait",
-                "wait=most",
-                "wait=0",
-                "wait=-1",
-                "wait=%2B2",
-                "wait=2&timeout=x",
-                "wait=2&timeout=301s",
-                "seen=x",
-                "seen=1",
-                "seen=",
-                "seen=7.",
-                "seen=.5",
-                "seen=7.5.3",
-                "seen=-7.5",
-                "seen=1.1&seen=1.2",
-            ]
-        ),
+REQUESTS_BY_PROBLEM = {
+    Problem(400, "bad_request"): [
+        "POST /set/abc",
+        f"POST /set/{INT64_MAX + 1}",
+        "POST /set/1.5",
+        "POST /set/5/6",
+        "POST /set/%35%00",  # A 5 and a zero byte.
+        "POST /set/%D9%A3",  # The Arabic-Indic digit three.
+        "POST /set/5?wait",
+        "POST /set/5?wait=most",
+        "POST /set/5?wait=0",
+        "POST /set/5?wait=-1",
+        "POST /set/5?wait=%2B2",
+        "POST /set/5?wait=2&timeout=x",
+        "POST /set/5?wait=2&timeout=301s",
+        "POST /set/5?seen=x",
+        "POST /set/5?seen=1",
+        "POST /set/5?seen=",
+        "POST /set/5?seen=7.",
+        "POST /set/5?seen=.5",
+        "POST /set/5?seen=7.5.3",
+        "POST /set/5?seen=-7.5",
+        "POST /set/5?seen=1.1&seen=1.2",
         "POST /notify",
-        *(
-            f"POST /notify/{rest}"
-            for rest in [
-                "7",
-                "7/3/4",
-                "x/3",
-                "7/x",
-                "7/-1",
-                f"7/{2**64}",
-                f"{LARGEST + 1}/3",
-                "7/3?wait=all",
-                "7/3?lineage=0",
-                "7/3?lineage=" + "g" * 32,
-            ]
-        ),
-        *(
-            f"GET /get?{query}"
-            for query in ["after=x", "after=1.1&wait=x", "after=1.1&wait=301s", "wait=1s", "format=xml"]
-        ),
-        *(f"GET /watch?{switch}=maybe" for switch in ["members", "log", "state", "flags"]),
+        "POST /notify/7",
+        "POST /notify/7/3/4",
+        "POST /notify/x/3",
+        "POST /notify/7/x",
+        "POST /notify/7/-1",
+        f"POST /notify/7/{2**64}",
+        f"POST /notify/{INT64_MAX + 1}/3",
+        "POST /notify/7/3?wait=all",
+        "POST /notify/7/3?lineage=0",
+        "POST /notify/7/3?lineage=" + "g" * 32,
+        "GET /get?after=x",
+        "GET /get?after=1.1&wait=x",
+        "GET /get?after=1.1&wait=301s",
+        "GET /get?wait=1s",
+        "GET /get?format=xml",
+        "GET /watch?members=maybe",
+        "GET /watch?log=maybe",
+        "GET /watch?state=maybe",
+        "GET /watch?flags=maybe",
         "GET /watch?after=x",
         "GET /watch?seen=x",
         "GET /trace?last=x",
         "GET /trace?last=11m",
     ],
-    (400, "unknown_parameter"): [
+    Problem(400, "unknown_parameter"): [
         "GET /get?sen=1.5",
         "POST /set/5?wiat=all",
         "POST /set/5?after=1.1",
-        *(
-            f"GET /{path}?x=1"
-            for path in ["", "watch", "members", "livez", "readyz", "metrics", "trace", "openapi.json"]
-        ),
+        "GET /?x=1",
+        "GET /watch?x=1",
+        "GET /members?x=1",
+        "GET /livez?x=1",
+        "GET /readyz?x=1",
+        "GET /metrics?x=1",
+        "GET /trace?x=1",
+        "GET /openapi.json?x=1",
     ],
-    (400, "no_size"): ["POST /set/5?wait=majority"],
-    (400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
-    (503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
-    (404, "not_found"): [f"GET /{path}" for path in ["nothing", "other", "summary", "openapi", "get/5", "members/x"]],
-    (405, "method_not_allowed"): ["POST /get", "QUERY /get", "DELETE /set/5", "GET /set"],
-    (409, "other_cluster"): [
-        f"{line}?cluster=other" for line in ["GET /get", "POST /set/5", "POST /notify/5/99999", "GET /livez"]
+    Problem(400, "no_size"): ["POST /set/5?wait=majority"],
+    Problem(400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
+    Problem(503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
+    Problem(404, "not_found"): [
+        "GET /nothing",
+        "GET /other",
+        "GET /summary",
+        "GET /openapi",
+        "GET /get/5",
+        "GET /members/x",
+    ],
+    Problem(405, "method_not_allowed"): ["POST /get", "QUERY /get", "DELETE /set/5", "GET /set"],
+    Problem(409, "other_cluster"): [
+        "GET /get?cluster=other",
+        "POST /set/5?cluster=other",
+        "POST /notify/5/99999?cluster=other",
+        "GET /livez?cluster=other",
     ],
 }
-REFUSED = [(line, *problem) for problem, lines in ERRORS.items() for line in lines]
 
 
-@pytest.mark.parametrize("line, status", [row[:2] for row in REFUSED])
-def test_an_error_is_a_sentence_and_changes_nothing(node, line, status):
-    before = node.etag()
+def refused_requests():
+    cases = []
+    for problem, lines in REQUESTS_BY_PROBLEM.items():
+        cases += [pytest.param(line, problem, id=line) for line in lines]
+    return cases
+
+
+def head_of(node, line, *headers):
+    """Sends a request, and reads only the response's head, because the body of a stream never ends."""
+    return node.connect().send(line, *headers).head()
+
+
+@pytest.mark.parametrize("line, problem", refused_requests())
+def test_an_error_is_one_line_of_text_and_changes_nothing(node, line, problem):
+    before = node.stamp()
+
     connection = node.connect().send(line)
-    response = connection.head()
-    assert response.status == status and response.headers["content-type"].startswith("text/plain")
-    assert re.fullmatch(rb".{20,}\n", connection.input.read(int(response.headers["content-length"])))
-    assert node.etag() == before
+
+    # Check the head first, because the body of a wrongly accepted stream would never end.
+    head = connection.head()
+    assert head.status == problem.status
+    assert head.headers["content-type"].startswith("text/plain")
+    body = connection.input.read(int(head.headers["content-length"]))
+    assert re.fullmatch(rb".{20,}\n", body)
+    assert node.stamp() == before
 
 
-@pytest.mark.parametrize("line, status, reason", REFUSED)
-def test_an_error_in_json_is_problem_details_with_a_reason(node, line, status, reason):
-    assert node.connect().send(line, ACCEPT_JSON).head().headers["content-type"] == "application/problem+json"
+@pytest.mark.parametrize("line, problem", refused_requests())
+def test_an_error_in_json_has_problem_details_and_a_reason(node, line, problem):
+    head = head_of(node, line, ACCEPT_JSON)
+    assert head.headers["content-type"] == "application/problem+json"
+
     response = node.ask(line, ACCEPT_JSON)
-    assert response.problem == Problem(status, reason)
-    assert response.json["status"] == status and {"type", "title", "detail"} <= response.json.keys()
+    assert response.problem == problem
+    assert response.json["status"] == problem.status
+    assert {"type", "title", "detail"} <= response.json.keys()
 
 
-def test_an_error_names_the_wrong_value_cut_short_and_harmless_to_terminals(node):
-    assert all(piece in node.ask("POST /set/abc").text for piece in ['"abc"', f"{~LARGEST} to {LARGEST}"])
-    assert r"\u{1B}[2J\u{A}forged" in node.ask("POST /set/%1B%5B2J%0Aforged").text
-    assert len(node.ask("POST /set/" + "x" * 4000).text) < 300
-    assert '"soon"' in node.ask("GET /get?seen=soon").text
+@pytest.mark.parametrize(
+    "line, expected",
+    [
+        ("POST /set/abc", '"abc"'),
+        ("POST /set/abc", f"{INT64_MIN} to {INT64_MAX}"),
+        ("GET /get?seen=soon", '"soon"'),
+        ("GET /get?sen=1.5", "sen"),
+    ],
+)
+def test_an_error_names_what_is_wrong(node, line, expected):
+    assert expected in node.ask(line).text
 
 
-def test_a_mistyped_parameter_is_named(node):
-    assert "sen" in node.ask("GET /get?sen=1.5").text
+def test_an_error_escapes_control_characters(node):
+    response = node.ask("POST /set/" + urllib.parse.quote("\x1b[2J\nforged"))
+
+    assert r"\u{1B}[2J\u{A}forged" in response.text
+
+
+def test_an_error_truncates_a_long_value(node):
+    response = node.ask("POST /set/" + "x" * 4000)
+
+    assert len(response.text) < 300
 
 
 @pytest.mark.parametrize(
     "line", ["GET /get?_=1", "POST /set/5?_t=1", "GET /members?_x", "GET /get?cluster=unum", "GET /get#part"]
 )
-def test_what_means_nothing_to_a_node_is_ignored(node, line):
+def test_underscore_parameters_fragments_and_the_right_cluster_name_are_accepted(node, line):
     assert node.ask(line).status == 200
+
+
+READ_METHODS = "GET, HEAD, OPTIONS"
 
 
 @pytest.mark.parametrize(
     "path, allowed",
     [
-        *(
-            (path, "GET, HEAD, OPTIONS")
-            for path in "/ /get /watch /members /status /livez /readyz /metrics /trace /history /openapi.json".split()
-        ),
+        ("/", READ_METHODS),
+        ("/get", READ_METHODS),
+        ("/watch", READ_METHODS),
+        ("/members", READ_METHODS),
+        ("/status", READ_METHODS),
+        ("/livez", READ_METHODS),
+        ("/readyz", READ_METHODS),
+        ("/metrics", READ_METHODS),
+        ("/trace", READ_METHODS),
+        ("/history", READ_METHODS),
+        ("/openapi.json", READ_METHODS),
         ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"),
         ("/ofrep/v1/evaluate/flags/on", "POST, OPTIONS"),
         ("/set/5", "GET, POST, PUT, OPTIONS"),
@@ -186,159 +272,252 @@ def test_what_means_nothing_to_a_node_is_ignored(node, line):
         ("/notify/7/3", "GET, POST, OPTIONS"),
     ],
 )
-def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
-    before = node.etag()
-    for method in {"OPTIONS"} | {"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} - set(allowed.split(", ")):
+def test_options_and_a_wrong_method_get_the_allowed_methods(node, path, allowed):
+    before = node.stamp()
+    wrong_methods = {"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH"} - set(allowed.split(", "))
+
+    options = node.ask(f"OPTIONS {path}")
+    assert options.status == 200
+    assert options.headers["allow"] == allowed
+
+    for method in wrong_methods:
         response = node.ask(f"{method} {path}")
-        assert (response.status, response.headers["allow"]) == (200 if method == "OPTIONS" else 405, allowed)
-    assert node.etag() == before
+        assert response.status == 405, method
+        assert response.headers["allow"] == allowed, method
+    assert node.stamp() == before
 
 
 @pytest.mark.parametrize(
-    "query, accept, is_json",
+    "query, accept",
     [
-        ("", "application/json", True),
-        ("", "text/html, Application/JSON;q=0.5", True),
-        ("", "application/problem+json", True),
-        ("", "application/json; q=0", False),
-        ("", "application/json;q=0.000, */*", False),
-        ("", "*/*", False),
-        ("", "application/jsonx", False),
-        ("?format=json", "text/plain", True),
-        ("?format=text", "application/json", False),
+        ("", "application/json"),
+        ("", "text/html, Application/JSON;q=0.5"),
+        ("", "application/problem+json"),
+        ("?format=json", "text/plain"),
     ],
 )
-def test_the_form_follows_the_parameter_and_then_accept(node, query, accept, is_json):
+def test_the_format_parameter_or_the_accept_header_selects_json(node, query, accept):
     response = node.ask(f"GET /get{query}", f"Accept: {accept}")
-    assert response.headers["content-type"].startswith("application/json" if is_json else "text/plain")
-    assert response.text.startswith("{") == is_json
+
+    assert response.headers["content-type"].startswith("application/json")
+    assert response.text.startswith("{")
+
+
+@pytest.mark.parametrize(
+    "query, accept",
+    [
+        ("", "application/json; q=0"),
+        ("", "application/json;q=0.000, */*"),
+        ("", "*/*"),
+        ("", "application/jsonx"),
+        ("?format=text", "application/json"),
+    ],
+)
+def test_a_response_is_text_unless_json_is_selected(node, query, accept):
+    response = node.ask(f"GET /get{query}", f"Accept: {accept}")
+
+    assert response.headers["content-type"].startswith("text/plain")
+    assert not response.text.startswith("{")
 
 
 @pytest.mark.parametrize(
     "line", ["GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /members", "GET /readyz", "GET /nothing"]
 )
 def test_json_has_sorted_keys(node, line):
-    def check(pairs):
-        assert [key for key, _ in pairs] == sorted(key for key, _ in pairs)
+    body = node.ask(line, ACCEPT_JSON).json
 
-    json.loads(node.ask(line, ACCEPT_JSON).text, object_pairs_hook=check)
+    assert json.dumps(body) == json.dumps(body, sort_keys=True)
 
 
-def test_probes_and_members_have_their_published_keys(node):
+def test_probes_have_their_published_keys(node):
     assert node.ask("GET /livez", ACCEPT_JSON).json == {"alive": True}
     assert node.ask("GET /readyz", ACCEPT_JSON).json.keys() == {"ready", "reason"}
-    stamp = node.ask(f"POST /set/{LARGEST}", ACCEPT_JSON).json
-    found = node.ask("GET /members", ACCEPT_JSON).json
-    assert found.keys() == set("cluster members stamp count alarms summary voters problems notes node".split())
-    [member] = found["members"]
-    assert member.keys() == set(
-        """name address http_port status version incarnation generation value text last_heard_ms rtt_ms
-        convergence self""".split()
-    )
-    assert found["stamp"] == stamp and "healthy" not in found
-    assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "rtt_ms": None}
+
+
+def test_members_has_its_published_keys(node):
+    stamp = node.ask(f"POST /set/{INT64_MAX}", ACCEPT_JSON).json
+
+    body = node.ask("GET /members", ACCEPT_JSON).json
+
+    assert body.keys() == set("cluster members stamp count alarms summary voters problems notes node".split())
+    assert body["stamp"] == stamp
+    [member] = body["members"]
+    assert member == {
+        "name": "Node1",
+        "address": node.address,
+        "self": True,
+        "generation": stamp["generation"],
+        "value": stamp["value"],
+        "text": stamp["text"],
+        "rtt_ms": None,
+        "http_port": ANY,
+        "status": ANY,
+        "version": ANY,
+        "incarnation": ANY,
+        "last_heard_ms": ANY,
+        "convergence": ANY,
+    }
 
 
 @pytest.mark.parametrize(
     "line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"]
 )
-def test_every_response_says_that_it_is_from_a_ready_node(node, line):
-    assert node.connect().send(line).head().headers.get("unum-state") == "ready"
+def test_every_response_has_the_nodes_state(node, line):
+    assert head_of(node, line).headers["unum-state"] == "ready"
 
 
-def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(start):
+def test_a_stamp_comes_with_its_cluster_name_encoded_for_a_query(start):
     node = start("--cluster", "a b&c+é")
+
     for line in "GET /get", "POST /set/5", "POST /set/5?wait=1", "GET /watch":
-        name = node.connect().send(line).head().headers.get("unum-cluster", "")
-        assert urllib.parse.unquote_plus(name) == "a b&c+é"
-        assert node.ask(f"GET /get?cluster={name}").status == 200
+        encoded_name = head_of(node, line).headers["unum-cluster"]
+        assert urllib.parse.unquote_plus(encoded_name) == "a b&c+é"
+        assert node.ask(f"GET /get?cluster={encoded_name}").status == 200
 
 
-def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):
+def test_the_state_header_changes_when_a_node_is_cut_off_but_not_when_it_drains(start):
     node = start("--drain", "600").await_writable()
     other = start("--join", node.address)
     until(lambda: other.etag() == "1.42" and len(node.alive_addresses()) == 2)
+
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
     assert node.ask("GET /get").headers["unum-state"] == "ready"
+
+    # The header must change although the value stays the same.
     other.kill()
     until(lambda: node.ask("GET /get").headers["unum-state"] == "alone")
 
 
-def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(start):
+def get_page(node):
+    return node.ask("GET /", "Accept: text/html,*/*;q=0.8")
+
+
+def test_the_root_serves_a_small_page_to_a_browser(start):
     node = start(name="Node1").await_writable()
-    node.ask("POST /set/-5")
-    page, again = (node.ask("GET /", "Accept: text/html,*/*;q=0.8") for _ in range(2))
-    assert page.headers["content-type"].startswith("text/html") and len(page.text) < 40_000
-    assert all(piece in page.text for piece in [">-5<", "Node1", node.address]) and "{{" not in page.text
-    policy = page.headers["content-security-policy"]
-    nonce = re.match(r"default-src 'none'; script-src 'nonce-([^']{20,})'", policy)[1]
-    assert page.text.count(f'nonce="{nonce}"') == 2 and nonce not in again.text
-    text = node.ask("GET /?format=text", "Accept: text/html").text
-    assert "one integer: -5 now" in text and all(
-        path in text for path in ["/get", "/set", "/watch", "/members", "/trace"]
-    )
+    node.write(-5)
+
+    page = get_page(node)
+
+    assert page.headers["content-type"].startswith("text/html")
+    assert len(page.text) < 40_000
+    assert ">-5<" in page.text
+    assert "Node1" in page.text
+    assert node.address in page.text
+    assert "{{" not in page.text, "a placeholder of the template is left"
+
+
+def test_each_page_has_a_new_nonce_in_its_content_security_policy(node):
+    first = get_page(node)
+    second = get_page(node)
+
+    policy = first.headers["content-security-policy"]
+    nonce = re.match(r"default-src 'none'; script-src 'nonce-(?P<nonce>[^']{20,})'", policy)["nonce"]
+    assert first.text.count(f'nonce="{nonce}"') == 2  # The style and the script.
+    assert nonce not in second.text
+
+
+def test_the_root_as_text_shows_the_value_and_the_routes(node):
+    node.write(-5)
+
+    response = node.ask("GET /?format=text", "Accept: text/html")
+
+    assert "one integer: -5 now" in response.text
+    for path in "/get", "/set", "/watch", "/members", "/trace":
+        assert path in response.text
+
+
+def test_the_root_as_json_is_the_openapi_document(node):
     assert node.ask("GET /", ACCEPT_JSON).json == node.ask("GET /openapi.json").json
 
 
 def test_untrusted_text_never_becomes_markup_in_the_page(start):
     node = start(name="<script>'&\"")
+
     node.ask("POST /notify/5/5?notifier=%3Cimg%20src=x%3E")
-    page = until(lambda: "img src" in (text := node.ask("GET /", "Accept: text/html").text) and text)
-    assert "<script>" not in page and "<img" not in page and "&lt;script&gt;&#39;&amp;&quot;" in page
+    until(lambda: "img src" in get_page(node).text)
+
+    html = get_page(node).text
+    assert "<script>" not in html
+    assert "<img" not in html
+    assert "&lt;script&gt;&#39;&amp;&quot;" in html
 
 
-def test_metrics_follow_the_conventions_of_prometheus_and_keep_large_integers_exact(node):
-    node.ask(f"POST /set/{LARGEST}")
+def test_metrics_keep_large_integers_exact(node):
+    node.write(INT64_MAX)
+
+    assert f"\nunum_value {INT64_MAX}\n" in node.ask("GET /metrics").text
+
+
+METRIC_FAMILY = re.compile(
+    r"# HELP (?P<name>unum_[a-z_]+) .+\n"
+    r"# TYPE (?P=name) (?P<type>\w+)\n"
+    r"((?P=name).* \S+\n)*"  # The samples.
+)
+
+
+def test_metrics_follow_the_conventions_of_prometheus(node):
     response = node.ask("GET /metrics")
-    assert (
-        response.headers["content-type"].startswith("text/plain; version=0.0.4")
-        and f"\nunum_value {LARGEST}\n" in response.text
-    )
-    families = re.findall(r"# HELP (unum_[a-z_]+) .+\n# TYPE \1 (\w+)\n((?:\1.* \S+\n)*)", response.text)
-    assert len(families) == len({name for name, _, _ in families})
-    assert sum(2 + series.count("\n") for _, _, series in families) == response.text.count("\n")
-    assert all((kind == "counter") == name.endswith("_total") for name, kind, _ in families)
+
+    assert response.headers["content-type"].startswith("text/plain; version=0.0.4")
+    text_outside_families = METRIC_FAMILY.sub("", response.text)
+    assert text_outside_families == ""
+    families = list(METRIC_FAMILY.finditer(response.text))
+    names = [family["name"] for family in families]
+    assert len(names) == len(set(names))
+    counters = [family["name"] for family in families if family["type"] == "counter"]
+    assert counters == [name for name in names if name.endswith("_total")]
+
+
+def request_counts(metrics):
+    """The request counters by route and status, such as {"get 200": 4}, without the requests for the metrics."""
+    counts = {}
+    for series, count in metrics.items():
+        if series.startswith("unum_http_requests_total"):
+            route, status = re.findall(r'"(\w+)"', series)
+            counts[f"{route} {status}"] = count
+    counts.pop("metrics 200", None)
+    return counts
 
 
 def test_requests_are_counted_by_route_and_status(start):
     node = start()
-    lines = [
-        "GET /get",
-        "GET /get",
-        "POST /set/5",
-        "POST /set/x",
-        "POST /get",
-        "GET /nothing",
-        "GET /",
-        "GET /openapi.json",
-        "GET /members",
-        "GET /livez",
-        "GET /readyz",
-        "GET /trace",
-        "POST /notify/1/1",
-        "GET /watch?after=x",
-    ]
-    for line in lines:
-        node.ask(line), node.ask(line)
-    node.ask("G(T /")
-    found = node.metrics()
-    counts = {
-        " ".join(re.findall(r'"(\w+)"', name)): count for name, count in found.items() if "http_requests_total" in name
-    }
-    twice = "set 200,set 400,get 405,other 404,summary 200,openapi 200,members 200,livez 200,readyz 200,trace 200,notify 200,watch 400"
-    counts.pop("metrics 200", None)
-    assert counts == {"get 200": 4, "other 400": 1} | dict.fromkeys(twice.split(","), 2)
-    assert (found["unum_value"], found["unum_generation"], found["unum_sets_total"], found["unum_ready"]) == (
-        5,
-        2,
-        2,
-        1,
-    )
-    assert any(name.startswith("unum_http_request_seconds_count") and count > 0 for name, count in found.items())
+    expected_counts = {}
+
+    for line, counter, count in [
+        ("GET /get", "get 200", 4),
+        ("POST /set/5", "set 200", 2),
+        ("POST /set/x", "set 400", 2),
+        ("POST /get", "get 405", 2),
+        ("GET /nothing", "other 404", 2),
+        ("GET /", "summary 200", 2),
+        ("GET /openapi.json", "openapi 200", 2),
+        ("GET /members", "members 200", 2),
+        ("GET /livez", "livez 200", 2),
+        ("GET /readyz", "readyz 200", 2),
+        ("GET /trace", "trace 200", 2),
+        ("POST /notify/1/1", "notify 200", 2),
+        ("GET /watch?after=x", "watch 400", 2),
+        ("G(T /", "other 400", 1),
+    ]:
+        expected_counts[counter] = count
+        for _ in range(count):
+            node.ask(line)
+
+    metrics = node.metrics()
+    assert request_counts(metrics) == expected_counts
+    assert metrics["unum_value"] == 5
+    assert metrics["unum_generation"] == 2
+    assert metrics["unum_sets_total"] == 2
+    assert metrics["unum_ready"] == 1
+    latency_counts = [metrics[series] for series in metrics if series.startswith("unum_http_request_seconds_count")]
+    assert sum(latency_counts) > 0
+    # Only the connection that asks for the metrics remains.
     until(lambda: node.metrics()["unum_http_connections"] == 1)
 
 
-def test_the_description_fits_a_buffer_of_64_kib(node):
-    """Buffers grow by doubling. One byte more halves the number of slow readers that the node keeps."""
-    assert len(node.ask("GET /openapi.json").text.encode()) <= 65_536
+def test_the_openapi_document_fits_a_buffer_of_64_kib(node):
+    """Buffers grow by doubling, so one byte more would halve the number of slow readers that a node can serve."""
+    body = node.ask("GET /openapi.json").text.encode()
+
+    assert len(body) <= 65_536

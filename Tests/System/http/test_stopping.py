@@ -1,6 +1,5 @@
-"""A node that stops loses no response: alone, and in a rolling restart behind HAProxy and a client with a pool of connections."""
+"""A graceful shutdown loses no response: on a single node, and in a rolling restart behind HAProxy or a client pool."""
 
-import collections
 import contextlib
 import functools
 import http.client
@@ -18,88 +17,127 @@ from unum_harness.commands import require_tool
 from unum_harness.waiting import repeating, until
 
 
-def test_from_the_start_of_a_drain_each_response_closes_its_connection(start):
+def test_during_a_drain_each_response_closes_its_connection(start):
     node = start("--drain", "30").await_writable()
-    kept = node.connect()
-    assert "connection" not in kept.ask("POST /set/1").headers
+    old_connection = node.connect()
+    before_drain = old_connection.ask("POST /set/1")
+    assert "connection" not in before_drain.headers
+
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
-    for connection in kept, node.connect():
+
+    new_connection = node.connect()
+    for connection in old_connection, new_connection:
         response = connection.ask("POST /set/2")
-        assert (response.status, response.headers["connection"], connection.read_to_end()) == (200, "close", b"")
+        assert response.status == 200
+        assert response.headers["connection"] == "close"
+        assert connection.read_to_end() == b""
 
 
-def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_response(start):
-    node = start().await_writable()
-    new, used = node.connect(), node.connect()
-    assert used.ask("GET /get").status == 200
+def open_idle_connection(node):
+    connection = node.connect()
+    assert connection.ask("GET /get").status == 200
+    return connection
+
+
+def begin_shutdown(node, idle_connection):
+    """Sends SIGTERM, and waits until the node closes the idle connection, which shows that the shutdown has begun."""
     node.process.terminate()
-    # This close shows that the node now only finishes what has begun.
-    assert used.read_to_end() == b""
-    assert new.ask("POST /set/5").successful_text == "5"
+    assert idle_connection.read_to_end() == b""
+
+
+@contextlib.contextmanager
+def unable_to_accept(node):
+    """Leaves the node no free file descriptor, so that it accepts no connection, as if it were too busy."""
+    soft_limit, hard_limit = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+    standard_streams = 3
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (standard_streams, hard_limit))
+    yield
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
+
+
+def test_a_connection_that_was_accepted_before_the_shutdown_gets_its_first_response(start):
+    node = start().await_writable()
+    unused = node.connect()
+    idle = open_idle_connection(node)
+
+    begin_shutdown(node, idle)
+    response = unused.ask("POST /set/5")
+
+    assert response.successful_text == "5"
 
 
 def test_a_write_that_still_waits_in_the_accept_queue_gets_its_response(start):
     node = start().await_writable()
-    used = node.connect()
-    assert used.ask("GET /get").status == 200
-    # Without descriptors the node accepts nothing, like one that is too busy.
-    limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-    write = node.connect().send("POST /set/5")
-    node.process.terminate()
-    assert used.read_to_end() == b""
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
-    assert write.response().successful_text == "5"
+    idle = open_idle_connection(node)
+
+    with unable_to_accept(node):
+        writer = node.connect().send("POST /set/5")
+        begin_shutdown(node, idle)
+
+    assert writer.response().successful_text == "5"
 
 
-def test_a_write_gets_its_copies_during_the_stop(start):
+def test_a_write_gets_its_copies_during_the_shutdown(start):
     node = start()
     other = start("--join", node.address).await_writable()
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
     other.process.pause()
-    write, stream = node.connect().send("POST /set/2?wait=2&timeout=60s"), node.connect().send("GET /watch")
+    writer = node.connect().send("POST /set/2?wait=2&timeout=60s")
+    stream = node.connect().send("GET /watch")
     node.await_watchers(1)
     until(lambda: node.value() == "2")
+
     node.process.terminate()
-    # The end of the stream shows that the stop has begun.
+    # The end of the stream shows that the shutdown has begun.
     assert stream.response().status == 200
     other.process.resume()
-    assert write.response().status == 200 and node.process.wait(10) == 0
+
+    assert writer.response().status == 200
+    assert node.process.wait(timeout=10) == 0
 
 
-def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(loopback):
+def test_requests_that_outlast_the_shutdown_are_told_whether_they_may_have_written(loopback):
     node, *others = loopback.voters("abc")
     node.await_writable()
     for other in others:
         other.process.pause()
-    write, read = (
-        node.connect().send("POST /add/1?timeout=60s", ACCEPT_JSON),
-        node.connect().write(request("GET /get") + b"GET /g"),
-    )
-    assert read.response().status == 200
+    writer = node.connect().send("POST /add/1?timeout=60s", ACCEPT_JSON)
+    # The response to the first request shows that the node has also read the unfinished second one.
+    reader = node.connect().write(request("GET /get") + b"GET /g")
+    assert reader.response().status == 200
+
     node.process.terminate()
-    assert write.response().problem == Problem(504, "unknown") and read.response().status == 503
-    assert node.process.wait(10) == 0
+
+    assert writer.response().problem == Problem(504, "unknown")
+    assert reader.response().status == 503
+    assert node.process.wait(timeout=10) == 0
 
 
-def test_clients_that_connect_for_each_write_are_served_or_refused(start):
-    def write(node, refusals):
+# This is a race, so it gets several attempts.
+@pytest.mark.parametrize("attempt", range(3))
+def test_a_new_connection_during_the_shutdown_is_either_served_or_refused(start, attempt):
+    node = start().await_writable()
+    was_refused = threading.Event()
+
+    def write():
         try:
-            assert node.ask("POST /set/5").status == 200
+            response = node.ask("POST /set/5")
+            assert response.status == 200
         except ConnectionRefusedError:
-            refusals.append(1)
+            was_refused.set()
 
-    for _ in range(3):
-        node, refusals = start().await_writable(), []
-        with repeating(*[lambda: write(node, refusals)] * 16):
-            until(lambda: int(node.etag().split(".")[0]) > 200)
-            assert node.stop() == 0
-            until(lambda: refusals)
+    writers = [write] * 16
+    with repeating(*writers):
+        until(lambda: node.stamp().generation > 200)
+        exit_status = node.stop()
+        until(was_refused.is_set)
+
+    assert exit_status == 0
 
 
-ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-HAPROXY = """
+HAPROXY_ENDPOINT = ("127.0.0.1", 8080)
+HAPROXY_CONFIG = """
 defaults
   mode http
   timeout connect 5s
@@ -112,28 +150,42 @@ defaults
 listen unum
   bind 127.0.0.1:8080
   option httpchk /readyz
-""" + "".join(f"  server {address} {address}:8080 check inter 200ms fall 1 rise 1\n" for address in ADDRESSES)
+  server h1 10.0.0.1:8080 check inter 200ms fall 1 rise 1
+  server h2 10.0.0.2:8080 check inter 200ms fall 1 rise 1
+  server h3 10.0.0.3:8080 check inter 200ms fall 1 rise 1
+"""
+CLIENT_COUNT = 32
+# After this many writes, a node or a cluster counts as under load.
+WARM_UP_WRITES = 100
 
 
-def start_balancer(name, host, directory):
-    """The addresses that clients use."""
-    if name == "a pool":
-        return [(address, 8080) for address in ADDRESSES]
-    (directory / "haproxy.cfg").write_text(HAPROXY)
-    host.spawn([require_tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
-    until(lambda: socket.socket().connect_ex(("127.0.0.1", 8080)) == 0)
-    return [("127.0.0.1", 8080)]
+def start_haproxy(host, directory):
+    config = directory / "haproxy.cfg"
+    config.write_text(HAPROXY_CONFIG)
+    host.spawn([require_tool("haproxy"), "-db", "-f", config])
+    until(lambda: socket.socket().connect_ex(HAPROXY_ENDPOINT) == 0, description="HAProxy listens")
 
 
 class PooledClient:
-    """Keeps its connection until it is told otherwise, or sees it closed. A refused connection sends it to the next address."""
+    """Reuses its connection until the server closes it, and then connects to the next endpoint that accepts."""
 
-    def __init__(self, addresses):
-        self.addresses, self.connection = itertools.cycle(random.sample(addresses, len(addresses))), None
+    def __init__(self, endpoints):
+        shuffled = random.sample(endpoints, len(endpoints))
+        self.endpoints = itertools.cycle(shuffled)
+        self.connection = None
+
+    def is_connected(self):
+        if self.connection is None or self.connection.sock is None:
+            return False
+        # An idle connection is readable only if the server has closed it.
+        readable, _, _ = select.select([self.connection.sock], [], [], 0)
+        return not readable
 
     def write(self):
-        while not (self.connection and self.connection.sock) or select.select([self.connection.sock], [], [], 0)[0]:
-            self.connection = http.client.HTTPConnection(*next(self.addresses), timeout=20)
+        """Sends a write, and returns the response's status."""
+        while not self.is_connected():
+            address, port = next(self.endpoints)
+            self.connection = http.client.HTTPConnection(address, port, timeout=20)
             with contextlib.suppress(ConnectionRefusedError):
                 self.connection.connect()
         self.connection.request("POST", "/set/1")
@@ -142,30 +194,54 @@ class PooledClient:
         return response.status
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("balancer", ["haproxy", "a pool"])
-def test_a_rolling_restart_leaves_no_write_without_its_response(network, tmp_path, balancer):
-    nodes = network.cluster(3, "--drain", "1")
-    host = network.join("10.0.0.100/24")
-    addresses, statuses, lock = start_balancer(balancer, host, tmp_path), collections.Counter(), threading.Lock()
+@contextlib.contextmanager
+def writing_to(endpoints):
+    """Runs pooled clients that write in the background. Yields the growing list of their responses' statuses."""
+    until(lambda: PooledClient(endpoints).write() == 200)
+    statuses = []
 
     def write(client):
-        status = client.write()
-        with lock:
-            statuses[status] += 1
+        statuses.append(client.write())
 
-    def are_all_in_use():
-        """A pool takes a restarted node back only when its own node stops."""
-        return (
-            statuses[200] > 100
-            if balancer == "a pool"
-            else all(node.metrics()["unum_sets_total"] > 100 for node in nodes)
-        )
+    writers = [functools.partial(write, PooledClient(endpoints)) for _ in range(CLIENT_COUNT)]
+    with repeating(*writers, interval=0.01):
+        yield statuses
 
-    until(lambda: PooledClient(addresses).write() == 200)
-    with repeating(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], interval=0.01):
+
+def restart_gracefully(node):
+    exit_status = node.stop()
+    assert exit_status == 0
+    node.start()
+    until(node.is_ready)
+
+
+@pytest.mark.slow
+def test_a_rolling_restart_behind_haproxy_fails_no_write(network, tmp_path):
+    nodes = network.cluster(3, "--drain", "1")
+    client_host = network.join("10.0.0.100/24")
+    start_haproxy(client_host, tmp_path)
+
+    def all_nodes_get_writes():
+        return all(node.metrics()["unum_sets_total"] > WARM_UP_WRITES for node in nodes)
+
+    with writing_to([HAPROXY_ENDPOINT]) as statuses:
         for node in nodes:
-            until(are_all_in_use, timeout=60)
-            assert node.stop() == 0
-            until(node.start().is_ready)
-    assert set(statuses) == {200}, statuses
+            until(all_nodes_get_writes, timeout=60)
+            restart_gracefully(node)
+
+    assert set(statuses) == {200}
+
+
+@pytest.mark.slow
+def test_a_rolling_restart_fails_no_write_of_clients_that_connect_directly(network):
+    nodes = network.cluster(3, "--drain", "1")
+    network.join("10.0.0.100/24")
+    endpoints = [(node.address, node.port) for node in nodes]
+
+    with writing_to(endpoints) as statuses:
+        # Wait for load only once: a client returns to a restarted node only when its current node stops.
+        until(lambda: statuses.count(200) > WARM_UP_WRITES, timeout=60)
+        for node in nodes:
+            restart_gracefully(node)
+
+    assert set(statuses) == {200}

@@ -1,4 +1,7 @@
-"""Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
+"""Requests that wait: for a stamp that the client has seen, for a change, or for copies of a write.
+
+Also what those requests get when their node stalls or shuts down.
+"""
 
 import pathlib
 import select
@@ -6,228 +9,365 @@ import socket
 import struct
 import subprocess
 import time
+import urllib.parse
 
 import pytest
 
-from unum_harness.client import ACCEPT_JSON, Problem, request
+from unum_harness.client import ACCEPT_JSON, Connection, Problem, request
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import Stamp
 from unum_harness.tools.strace import strace
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-# How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
-SPELLINGS = ["{}", '"{}"', 'W/"{}"', '"{}-gzip"']
+# How a client may send a stamp back: as the ETag, as an ETag that a proxy has changed, or without quotes.
+ETAG_SPELLINGS = ['"{}"', 'W/"{}"', '"{}-gzip"']
+SPELLINGS = [*ETAG_SPELLINGS, "{}"]
+# On a single new node, these requests wait for longer than any test.
+LONG_POLL = "GET /get?after=99.9&wait=300s"
+WAITING_WRITE = "POST /set/7?wait=2&timeout=300s"
+# An empty comment in an event stream.
+HEARTBEAT = b":\n"
 
 
-def ahead(node, value=9):
+def future_stamp(node, value=9):
     """A stamp that the node does not have yet."""
-    return f"{int(node.etag().split('.')[0]) + 5}.{value}"
+    return Stamp(node.stamp().generation + 5, value)
 
 
 def notify(node, stamp):
-    generation, value = stamp.split(".")
-    assert node.ask(f"POST /notify/{value}/{generation}").status == 200
+    response = node.ask(f"POST /notify/{stamp.value}/{stamp.generation}")
+    assert response.status == 200
 
 
-def in_query(spelling, stamp):
-    return spelling.format(stamp).replace('"', "%22")
+def for_query(spelling, stamp):
+    return urllib.parse.quote(spelling.format(stamp))
+
+
+def open_accepted_connection(node):
+    """Opens a connection, and makes a round trip to ensure that the node has accepted it."""
+    connection = node.connect()
+    assert connection.ask("GET /get").status == 200
+    return connection
+
+
+def deliver(node, data):
+    """Sends the bytes on a new connection, and returns the connection once the node has read them.
+
+    The bytes are pipelined behind a probe, whose response shows that they have arrived.
+    """
+    connection = node.connect().write(request("GET /livez") + data)
+    assert connection.response().status == 200
+    return connection
+
+
+def await_connections_closed(node):
+    # One connection asks for the metrics.
+    until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+# Stamps that a client has seen
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_node_that_is_behind_what_a_client_has_seen_does_nothing(node, spelling):
-    before, seen = node.etag(), ahead(node, -9)
-    query = f"?seen={in_query(spelling, seen)}"
+def test_a_node_refuses_requests_until_it_has_the_stamp_that_the_client_has_seen(node, spelling):
+    before = node.stamp()
+    seen = future_stamp(node, value=-9)
+    query = f"?seen={for_query(spelling, seen)}"
+
     for line in "GET /get", "GET /watch", "POST /set/1":
         assert node.ask(line + query, ACCEPT_JSON).problem == Problem(503, "behind")
-    assert node.etag() == before
+    assert node.stamp() == before
+
     notify(node, seen)
-    assert node.ask("GET /get" + query).etag == next(node.watch(query))["id"] == seen
-    assert node.ask("POST /set/1" + query).etag == f"{int(seen.split('.')[0]) + 1}.1"
+    assert node.ask("GET /get" + query).stamp == seen
+    stream = node.watch(query)
+    assert next(stream)["id"] == str(seen)
+    write = node.ask("POST /set/1" + query)
+    assert write.stamp == Stamp(seen.generation + 1, value=1)
 
 
-def test_any_initial_value_counts_as_seen(start):
-    assert start().ask("GET /get?seen=0.99").etag == "0.42"
+def test_a_node_is_never_behind_a_stamp_of_generation_0(start):
+    node = start()
+
+    assert node.ask("GET /get?seen=0.99").etag == "0.42"
 
 
-@pytest.mark.parametrize("line, value", [("GET /get", "9"), ("POST /set/1", "1")])
-def test_a_request_waits_for_the_stamp_that_its_client_has_seen(node, line, value):
-    def is_served():
-        seen = ahead(node)
-        # The first response shows that the node has read the second request.
+@pytest.mark.parametrize("line, expected", [("GET /get", "9"), ("POST /set/1", "1")])
+def test_a_request_waits_for_the_stamp_that_its_client_has_seen(node, line, expected):
+    def ask_before_stamp_arrives():
+        seen = future_stamp(node, value=9)
         connection = node.connect().write(request("GET /livez") + request(f"{line}?seen={seen}")).half_close()
+        # The first response shows that the node has read the second request too.
         connection.response()
         notify(node, seen)
-        return connection.response().text == value
+        return connection.response()
 
-    # On a busy machine, the notify may take longer than the node waits.
-    until(is_served)
+    # Retry, because on a busy machine the notify may take longer than the node waits.
+    until(lambda: ask_before_stamp_arrives().text == expected)
 
 
-@pytest.mark.parametrize("spelling", [*SPELLINGS[1:], '"0.1", "{}"'])
-def test_a_client_that_has_the_stamp_is_told_so(node, spelling):
-    stamp = node.ask("POST /set/-5").etag
+@pytest.mark.parametrize("spelling", [*ETAG_SPELLINGS, '"0.1", "{}"'])
+def test_if_none_match_with_the_current_stamp_gets_304(node, spelling):
+    stamp = node.write(-5)
+
     response = node.ask("GET /get", f"If-None-Match: {spelling.format(stamp)}")
-    assert (response.status, response.etag) == (304, stamp)
+
+    assert response.status == 304
+    assert response.stamp == stamp
+
+
+# Long polls
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_poll_gets_its_response_at_the_change_and_its_connection_goes_on(start, spelling):
+def test_a_poll_returns_at_the_next_change_and_its_connection_stays_usable(start, spelling):
     node = start()
-    connection = node.connect().send(f"GET /get?after={spelling}&wait=60s".format("0.42").replace('"', "%22"))
-    connection.send("GET /livez")
+    after = for_query(spelling, "0.42")
+    connection = node.connect().send(f"GET /get?after={after}&wait=60s").send("GET /livez")
     until(lambda: node.metrics()["unum_http_watchers"] == 1, timeout=5)
-    notify(node, "3.7")
-    assert connection.response().text == "7" and connection.response().status == 200
+
+    notify(node, Stamp(generation=3, value=7))
+
+    poll = connection.response()
+    livez = connection.response()
+    assert poll.text == "7"
+    assert livez.status == 200
     assert connection.ask("GET /get?after=0.42&wait=60s").etag == "3.7"
 
 
-def test_a_poll_without_news_ends_with_204_and_never_sends_its_client_back(node):
-    for stamp in node.etag(), ahead(node):
-        begun = time.monotonic()
+def test_a_poll_times_out_with_204_and_the_clients_stamp_even_if_the_node_is_behind(node):
+    for stamp in node.stamp(), future_stamp(node):
+        started = time.monotonic()
+
         response = node.ask(f"GET /get?after={stamp}&wait=300ms")
-        assert (response.status, response.etag) == (204, stamp) and time.monotonic() - begun >= 0.29
+
+        assert response.status == 204
+        assert response.stamp == stamp
+        assert time.monotonic() - started >= 0.29
 
 
-def test_a_poll_with_a_condition_ends_with_304(node):
-    begun = time.monotonic()
-    assert node.ask(f"GET /get?after={node.etag()}&wait=1s", f'If-None-Match: "{node.etag()}"').status == 304
-    assert time.monotonic() - begun >= 0.99
+def test_a_poll_with_if_none_match_times_out_with_304(node):
+    etag = node.etag()
+    started = time.monotonic()
+
+    response = node.ask(f"GET /get?after={etag}&wait=1s", f'If-None-Match: "{etag}"')
+
+    assert response.status == 304
+    assert time.monotonic() - started >= 0.99
 
 
 def test_a_prefer_header_does_not_make_a_read_wait(node):
     assert node.ask("GET /get", f'If-None-Match: "{node.etag()}"', "Prefer: wait=300").status == 304
 
 
-def test_a_stream_begins_with_the_present_value_and_has_each_change(node):
+# Event streams
+
+
+def test_a_stream_begins_with_the_current_value_and_has_each_change(node):
     stream = node.watch()
     assert next(stream)["id"] == node.etag()
+
     for value in range(5):
         response = node.ask(f"POST /set/{value}", ACCEPT_JSON)
         assert next(stream) == {"id": response.etag, "event": "value", "data": response.json}
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_client_that_comes_back_gets_only_what_is_new_to_it_even_from_a_node_that_is_behind(node, spelling):
-    last = ahead(node, 5)
-    streams = (
-        node.watch(f"?after={in_query(spelling, last)}"),
-        node.watch("", f"Last-Event-ID: {spelling.format(last)}"),
-    )
-    for stamp in last[:-1] + "4", last, last[:-1] + "6":
+def test_a_resumed_stream_has_only_newer_stamps_even_if_the_node_is_behind(node, spelling):
+    older = future_stamp(node, value=4)
+    last_seen = Stamp(older.generation, value=5)
+    newer = Stamp(older.generation, value=6)
+    resumed_by_query = node.watch(f"?after={for_query(spelling, last_seen)}")
+    resumed_by_header = node.watch("", f"Last-Event-ID: {spelling.format(last_seen)}")
+
+    for stamp in older, last_seen, newer:
         notify(node, stamp)
-    assert [next(stream)["id"] for stream in streams] == [stamp] * 2
+
+    assert next(resumed_by_query)["id"] == str(newer)
+    assert next(resumed_by_header)["id"] == str(newer)
 
 
-def test_a_browser_that_reconnects_goes_on_from_its_last_event_and_not_from_the_target_that_it_repeats(node):
-    last = ahead(node, 5)
-    stream = node.watch("?after=0.1", f"Last-Event-ID: {last}")
-    notify(node, last)
-    notify(node, last[:-1] + "6")
-    assert next(stream)["id"] == last[:-1] + "6"
+def test_last_event_id_overrides_the_after_parameter(node):
+    """A browser that reconnects repeats its original URL."""
+    last_seen = future_stamp(node, value=5)
+    newer = Stamp(last_seen.generation, value=6)
+    stream = node.watch("?after=0.1", f"Last-Event-ID: {last_seen}")
+
+    notify(node, last_seen)
+    notify(node, newer)
+
+    assert next(stream)["id"] == str(newer)
 
 
-@pytest.mark.parametrize("last", ["nonsense", f"{2**64 - 1}.5"])
-def test_an_id_that_no_node_can_have_given_does_not_silence_a_stream(node, last):
-    assert next(node.watch("", f"Last-Event-ID: {last}"))["id"] == node.etag()
+@pytest.mark.parametrize("event_id", ["nonsense", f"{2**64 - 1}.5"])
+def test_an_impossible_last_event_id_is_ignored(node, event_id):
+    stream = node.watch("", f"Last-Event-ID: {event_id}")
+
+    assert next(stream)["id"] == node.etag()
 
 
-def test_a_quiet_stream_shows_a_sign_of_life_every_four_seconds_and_no_block_lacks_data(start):
+def count_heartbeats(received):
+    return received.splitlines(keepends=True).count(HEARTBEAT)
+
+
+def test_an_idle_stream_has_a_heartbeat_every_four_seconds_and_no_empty_event(start):
     node = start()
     connection = node.connect().send("GET /watch")
     assert connection.head().headers["content-type"].startswith("text/event-stream")
-    # Clients such as httpx give up after five seconds.
+    # Clients such as httpx time out after five seconds.
     connection.socket.settimeout(4.9)
-    chunks, text = connection.chunks(), b""
-    # The node's start may cause one heartbeat, so the second is the server's.
-    while text.split(b"\n").count(b":") < 2:
-        text += next(chunks)
-    notify(node, "1.5")
-    while not (b"id: 1.5" in text and text.endswith(b"\n\n")):
-        text += next(chunks)
-    # The page looks for these two lines in this order.
-    assert text.startswith(b"retry: 1000\n") and all(
-        b"\nevent: value\ndata: " in block for block in text.split(b"\n\n")[:-1]
-    )
+    chunks = connection.chunks()
+    end_of_event = b"\n\n"
+
+    # Wait for two heartbeats, because the node's start may cause the first.
+    received = b""
+    while count_heartbeats(received) < 2:
+        received += next(chunks)
+    notify(node, Stamp(generation=1, value=5))
+    while b"id: 1.5" not in received:
+        received += next(chunks)
+    while not received.endswith(end_of_event):
+        received += next(chunks)
+
+    assert received.startswith(b"retry: 1000\n")
+    for event in received.removesuffix(end_of_event).split(end_of_event):
+        # The web page looks for these two lines in this order.
+        assert b"\nevent: value\ndata: " in event
 
 
 def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_connection(start):
     node = start()
     connection = node.connect().send("GET /watch", "Connection: keep-alive", version="1.0")
-    assert not {"transfer-encoding", "content-length"} & connection.head().headers.keys()
-    assert connection.input.readline() == b"retry: 1000\n"
-    lines = []
-    while lines.count(b":\n") < 2:
-        lines.append(connection.input.readline())
-        assert lines[-1].endswith(b"\n")
+    head = connection.head()
+    assert "transfer-encoding" not in head.headers
+    assert "content-length" not in head.headers
+
+    received = b""
+    while count_heartbeats(received) < 2:
+        line = connection.input.readline()
+        assert line.endswith(b"\n"), "the stream has ended early"
+        received += line
     node.process.terminate()
-    assert b"\r" not in b"".join(lines) + connection.read_to_end()
+    received += connection.read_to_end()
+
+    assert received.startswith(b"retry: 1000\n")
+    # Only the framing of chunks has carriage returns.
+    assert b"\r" not in received
 
 
 def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):
     node = start().await_writable()
-    stream, leaving = node.watch(receive_buffer=1024), node.connect(receive_buffer=1024).send("GET /watch")
-    node.write_many(50_000)
-    leaving.close()
+    stream = node.watch(receive_buffer=1024)
+    abandoned_stream = node.connect(receive_buffer=1024).send("GET /watch")
+    write_count = 50_000
+    last_generation = 1 + write_count
+
+    node.write_many(write_count)
+    abandoned_stream.close()
     node.await_watchers(1)
-    values = [next(stream)["data"]["generation"]]
-    while values[-1] < 50_001:
-        values.append(next(stream)["data"]["generation"])
-    assert values == sorted(set(values)) and len(values) < 1000
+
+    generations = []
+    while last_generation not in generations:
+        generations.append(next(stream)["data"]["generation"])
+        assert len(generations) < 1000
+    assert generations == sorted(set(generations)), "the generations must strictly increase"
 
 
-def test_members_and_lines_of_the_log_come_to_those_who_ask(start):
-    one = start()
-    members, lines, plain = one.watch("?members"), one.watch("?log"), one.watch()
-    two = start("--join", one.address)
-    news = ((event["data"]["name"], event["data"]["status"]) for event in members if event["event"] == "member")
-    assert ("n1", "alive") in news and ("n2", "alive") in news
-    two.process.terminate()
-    assert ("n2", "left") in news
-    notify(one, "5.5")
-    line = next(event for event in lines if event["event"] == "log" and "NewVal: 5" in event["data"]["message"])
-    assert line["data"].keys() == {"time", "level", "message"} and "id" not in line
-    assert [next(plain)["id"] for _ in range(2)] == ["0.42", "5.5"]
+def events_of_type(event_type, stream):
+    return (event for event in stream if event["event"] == event_type)
 
 
-def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
-    one = start()
-    two = start("--join", one.address).await_writable()
-    stream = two.watch("?state")
-    first = next(stream)
-    assert (first["event"], first["data"]) == ("state", {"state": "ready"})
-    states = (event["data"]["state"] for event in stream if event["event"] == "state")
-    one.process.pause()
-    assert next(states) == "alone"
-    response = two.ask("GET /readyz")
-    assert (response.status, response.headers["unum-state"]) == (200, "alone")
-    one.process.resume()
-    assert next(states) == "ready"
+def await_member_event(stream, name, status):
+    for event in events_of_type("member", stream):
+        member = event["data"]
+        if member["name"] == name and member["status"] == status:
+            return
+    pytest.fail(f"the stream ended before {name} was {status}")
 
 
-def first_line(watcher):
-    return select.select([watcher.stdout], [], [], 3 * DEFAULT_TIMEOUT)[0] and watcher.stdout.readline()
+def test_member_and_log_events_go_only_to_streams_that_ask_for_them(start):
+    node = start()
+    member_stream = node.watch("?members")
+    log_stream = node.watch("?log")
+    plain_stream = node.watch()
+
+    other = start("--join", node.address)
+    await_member_event(member_stream, node.name, "alive")
+    await_member_event(member_stream, other.name, "alive")
+    other.process.terminate()
+    await_member_event(member_stream, other.name, "left")
+
+    notify(node, Stamp(generation=5, value=5))
+    log_events = events_of_type("log", log_stream)
+    log_event = next(event for event in log_events if "NewVal: 5" in event["data"]["message"])
+    assert log_event["data"].keys() == {"time", "level", "message"}
+    assert "id" not in log_event
+
+    assert next(plain_stream)["id"] == "0.42"
+    assert next(plain_stream)["id"] == "5.5"
 
 
-def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_a_response_may_have(loopback):
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        watcher = loopback.spawn([PROGRAM, "watch", f"127.0.0.1:{server.getsockname()[1]}"], stdout=subprocess.PIPE)
-        server.settimeout(DEFAULT_TIMEOUT)
-        with server.accept()[0] as stream:
-            stream.settimeout(3 * DEFAULT_TIMEOUT)
-            assert stream.recv(4096)
-            stream.sendall(
-                b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300
-            )
+def test_a_stream_reports_when_its_node_is_cut_off_and_when_it_recovers(start):
+    other = start()
+    node = start("--join", other.address).await_writable()
+    stream = node.watch("?state")
+    first_event = next(stream)
+    assert first_event["event"] == "state"
+    assert first_event["data"] == {"state": "ready"}
+    state_events = events_of_type("state", stream)
+
+    other.process.pause()
+    assert next(state_events)["data"]["state"] == "alone"
+    response = node.ask("GET /readyz")
+    assert response.status == 200
+    assert response.headers["unum-state"] == "alone"
+
+    other.process.resume()
+    assert next(state_events)["data"]["state"] == "ready"
+
+
+def test_unum_watch_follows_a_stream_beyond_the_response_limit_of_4_mib(loopback):
+    head = b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n"
+    comment_of_1_kib = b":" * 1023 + b"\n"
+    transfer_timeout = 3 * DEFAULT_TIMEOUT
+
+    with socket.create_server(("127.0.0.1", 0)) as fake_node:
+        fake_node.settimeout(DEFAULT_TIMEOUT)
+        _, port = fake_node.getsockname()
+        watcher = loopback.spawn([PROGRAM, "watch", f"127.0.0.1:{port}"], stdout=subprocess.PIPE)
+        stream, _ = fake_node.accept()
+        with stream:
+            stream.settimeout(transfer_timeout)
+            watch_request = stream.recv(4096)
+            assert watch_request
+            stream.sendall(head + comment_of_1_kib * 4300)
             stream.sendall(b'event: value\ndata: {"generation":1,"value":5}\n\n')
-            assert first_line(watcher) == b"5\n"
+
+            readable, _, _ = select.select([watcher.stdout], [], [], transfer_timeout)
+            assert readable, "the watcher has printed nothing"
+            assert watcher.stdout.readline() == b"5\n"
 
 
-def test_a_write_that_waited_for_copies_gets_its_receipt(start):
-    one = start("--size", "2", disk=True)
-    start("--size", "2", "--join", one.address)
-    until(lambda: one.ask("POST /set/5?wait=2").status == 200)
+# Writes that wait for copies
+
+
+@pytest.fixture
+def node_with_peer(start):
+    """A node with a disk, whose only peer has none."""
+    node = start("--size", "2", disk=True)
+    start("--size", "2", "--join", node.address)
+    until(lambda: node.ask("POST /set/5?wait=2").status == 200)
+    return node
+
+
+def test_a_write_that_waited_for_copies_gets_its_receipt(node_with_peer):
     for wait in "majority", "all", "2":
-        receipt = one.ask(f"POST /set/7?wait={wait}&timeout=20s", ACCEPT_JSON).json
-        assert receipt.pop("waited_ms") >= 0 and f"{receipt.pop('generation')}.7" == one.etag()
+        receipt = node_with_peer.ask(f"POST /set/7?wait={wait}&timeout=20s", ACCEPT_JSON).json
+
+        waited_ms = receipt.pop("waited_ms")
+        generation = receipt.pop("generation")
+        assert waited_ms >= 0
+        assert node_with_peer.stamp() == Stamp(generation, value=7)
         assert receipt == {
             "value": 7,
             "text": "7",
@@ -241,165 +381,229 @@ def test_a_write_that_waited_for_copies_gets_its_receipt(start):
 
 
 @pytest.mark.parametrize("query", ["", "&force", "&for=1h&then=0"])
-def test_each_write_of_one_turn_gets_its_copies(start, query):
-    one = start("--size", "2", disk=True)
-    start("--size", "2", "--join", one.address)
-    until(lambda: one.ask("POST /set/5?wait=2").status == 200)
-    lines = {one.connect(): f"POST /set/{n}?wait=all&timeout=20s{query}" for n in range(30)}
-    assert all(connection.ask("GET /get").status == 200 for connection in lines)
-    one.send_while_paused((connection, request(line)) for connection, line in lines.items())
-    assert [connection.response().text for connection in lines] == [str(n) for n in range(30)]
+def test_simultaneous_writes_all_get_their_copies(node_with_peer, query):
+    values = range(30)
+    connections = [open_accepted_connection(node_with_peer) for _ in values]
+    writes = [request(f"POST /set/{value}?wait=all&timeout=20s{query}") for value in values]
+
+    node_with_peer.send_while_paused(zip(connections, writes))
+
+    for connection, value in zip(connections, values):
+        assert connection.response().text == str(value)
 
 
-def test_a_write_is_applied_although_its_client_resets_the_connection_in_the_same_turn(start):
-    node = start().await_writable()
-
-    def is_applied():
-        connection = node.connect()
-        assert connection.ask("GET /get").status == 200
-        connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        node.process.pause()
-        connection.send("POST /set/7").close()
-        node.process.resume()
-        return node.value() == "7"
-
-    # If a busy machine makes the pause a stall, the node rightly drops that write.
-    until(is_applied)
-
-
-def test_a_write_with_too_few_copies_is_504_and_stays_written(node):
+def test_a_write_with_too_few_copies_gets_504_and_stays_written(node):
     response = node.ask("POST /set/7?wait=2&timeout=100ms", ACCEPT_JSON)
-    assert response.problem == Problem(504, "too_few_copies") and (
-        response.json["copies"],
-        response.json["wanted"],
-    ) == (1, 2)
-    assert response.etag == node.etag() and response.json["value"] == 7
+
+    assert response.problem == Problem(504, "too_few_copies")
+    assert response.json["copies"] == 1
+    assert response.json["wanted"] == 2
+    assert response.json["value"] == 7
+    assert node.stamp() == response.stamp
 
 
-@pytest.mark.parametrize("later, problem", [(0, Problem(409, "overwritten")), (50, Problem(504, "unknown"))])
-def test_a_write_that_is_replaced_while_it_waits_says_so(node, later, problem):
-    # This write cancels any timer of an earlier test, whose end would take a generation.
-    generation = node.ask("POST /set/6", ACCEPT_JSON).json["generation"] + 1
-    connection = node.connect().send("POST /set/7?wait=2&timeout=2s", ACCEPT_JSON)
-    until(lambda: node.etag() == f"{generation}.7")
-    notify(node, f"{generation + later}.8")
-    assert connection.response().problem == problem
+@pytest.mark.parametrize(
+    "generations_later, problem", [(0, Problem(409, "overwritten")), (50, Problem(504, "unknown"))]
+)
+def test_a_write_fails_if_it_is_replaced_while_it_waits(node, generations_later, problem):
+    # This write cancels any timer of an earlier test, whose expiry would use up a generation.
+    previous = node.write(6)
+    generation = previous.generation + 1
+    writer = node.connect().send("POST /set/7?wait=2&timeout=2s", ACCEPT_JSON)
+    until(lambda: node.stamp() == Stamp(generation, value=7))
+
+    notify(node, Stamp(generation + generations_later, value=8))
+
+    assert writer.response().problem == problem
 
 
-WAITS = ["GET /watch", "GET /get?after=99.9&wait=300s", "POST /set/7?wait=2&timeout=300s"]
+# Clients that leave, and the slots for waiting requests
 
 
-@pytest.mark.parametrize("leave", ["close", "half_close"])
-def test_a_watcher_that_leaves_or_closes_its_sending_side_is_not_waited_for(start, leave):
+def reset(connection):
+    """Closes the connection with a TCP reset."""
+    linger_for_zero_seconds = struct.pack("ii", True, 0)
+    connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger_for_zero_seconds)
+    connection.close()
+
+
+def test_a_write_is_applied_even_if_it_arrives_together_with_a_reset(start):
     node = start().await_writable()
-    connections = [node.connect().send(line) for line in WAITS[:2]]
+
+    def value_after_write_and_reset():
+        connection = open_accepted_connection(node)
+        node.process.pause()
+        connection.send("POST /set/7")
+        reset(connection)
+        node.process.resume()
+        return node.value()
+
+    # Retry, because on a busy machine the pause may become a stall, after which the node rightly drops the write.
+    until(lambda: value_after_write_and_reset() == "7")
+
+
+@pytest.mark.parametrize("close", [Connection.close, Connection.half_close])
+def test_a_watcher_is_released_when_its_client_closes_or_half_closes(start, close):
+    node = start().await_writable()
+    stream = node.connect().send("GET /watch")
+    poll = node.connect().send(LONG_POLL)
     node.await_watchers(2)
-    for connection in connections:
-        getattr(connection, leave)()
+
+    close(stream)
+    close(poll)
+
     node.await_watchers(0)
-    until(lambda: node.metrics()["unum_http_connections"] == 1)
+    await_connections_closed(node)
 
 
-def test_a_writer_that_closes_its_sending_side_gets_its_copies_unless_another_needs_its_slot(start):
-    # So few files leave room for 15 writes.
-    node = start("--watchers", "1", file_limit=96).await_writable()
-    writers = []
-    for generation in range(2, 18):
-        writers.append(node.connect().send(WAITS[2], ACCEPT_JSON).half_close())
-        until(lambda: node.etag() == f"{generation}.7")
+WRITE_SLOTS = 15
+
+
+@pytest.fixture
+def small_node(start):
+    """A node with room for one watcher. Its file limit leaves room for `WRITE_SLOTS` waiting writes."""
+    return start("--watchers", "1", file_limit=96).await_writable()
+
+
+def test_a_half_closed_writer_keeps_waiting_until_another_write_needs_its_slot(start, small_node):
+    def send_waiting_write():
+        expected = Stamp(small_node.stamp().generation + 1, value=7)
+        writer = small_node.connect().send(WAITING_WRITE, ACCEPT_JSON).half_close()
+        until(lambda: small_node.stamp() == expected)
+        return writer
+
+    writers = [send_waiting_write() for _ in range(WRITE_SLOTS)]
+
+    # One more write evicts the oldest.
+    send_waiting_write()
     assert writers[0].response().problem == Problem(504, "too_few_copies")
-    start("--join", node.address)
-    assert writers[-2].response().status == 200
+
+    # A later write still gets its second copy.
+    start("--join", small_node.address)
+    assert writers[-1].response().status == 200
 
 
-def test_neither_watchers_nor_waiting_reads_keep_a_write_from_waiting(start):
-    node = start("--watchers", "1", file_limit=96).await_writable()
-    node.watch()
-    assert node.ask("GET /watch", ACCEPT_JSON).problem == Problem(503, "overloaded")
-    readers = [node.connect().send(f"GET /get?seen={2**52}.5", ACCEPT_JSON) for _ in range(20)]
-    assert node.ask("POST /set/1?force&wait=all").status == 200
-    assert {reader.response().problem for reader in readers} == {Problem(503, "behind")}
+def test_watchers_and_waiting_reads_leave_a_slot_for_a_waiting_write(small_node):
+    small_node.watch()
+    assert small_node.ask("GET /watch", ACCEPT_JSON).problem == Problem(503, "overloaded")
+    unreachable_stamp = Stamp(generation=2**52, value=5)
+    readers = [small_node.connect().send(f"GET /get?seen={unreachable_stamp}", ACCEPT_JSON) for _ in range(20)]
+
+    write = small_node.ask("POST /set/1?force&wait=all")
+
+    assert write.status == 200
+    for reader in readers:
+        assert reader.response().problem == Problem(503, "behind")
 
 
-def test_waiting_reads_leave_a_write_its_half_second_for_the_stamp_that_it_has_seen(start):
-    node = start("--watchers", "1", file_limit=96).await_writable()
-    query = f"?seen={ahead(node)}"
-    readers = [node.connect().send("GET /get" + query) for _ in range(10)]
-    # There is no room for the last reader, so it is refused at once.
+def test_a_write_waits_half_a_second_for_a_seen_stamp_even_if_reads_have_no_slot_left(small_node):
+    query = f"?seen={future_stamp(small_node)}"
+    readers = [small_node.connect().send("GET /get" + query) for _ in range(10)]
+    # There is no slot for the last reader, so it is refused at once.
     assert readers[-1].response().status == 503
-    began = time.monotonic()
-    assert node.ask("POST /set/1" + query, ACCEPT_JSON).problem == Problem(503, "behind")
-    assert time.monotonic() - began > 0.4
+    started = time.monotonic()
+
+    write = small_node.ask("POST /set/1" + query, ACCEPT_JSON)
+
+    assert write.problem == Problem(503, "behind")
+    assert time.monotonic() - started > 0.4
 
 
-def test_a_node_that_stops_ends_streams_and_responds_to_those_who_wait(start):
+# Shutdowns and stalls
+
+
+def test_a_shutdown_ends_streams_and_responds_to_waiting_requests(start):
     node = start().await_writable()
-    stream, poll, write = (node.connect().send(line, ACCEPT_JSON) for line in WAITS)
+    stream = node.connect().send("GET /watch", ACCEPT_JSON)
+    poll = node.connect().send(LONG_POLL, ACCEPT_JSON)
+    writer = node.connect().send(WAITING_WRITE, ACCEPT_JSON)
     node.await_watchers(2)
     until(lambda: node.etag() == "2.7")
+
     node.process.terminate()
-    assert stream.response().status == 200 and poll.response().status == 204
-    assert write.response().problem == Problem(504, "too_few_copies")
-    assert node.process.wait(10) == 0
+
+    assert stream.response().status == 200
+    assert poll.response().status == 204
+    assert writer.response().problem == Problem(504, "too_few_copies")
+    assert node.process.wait(timeout=10) == 0
 
 
-def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what_clients_began(start):
-    one = start()
-    two = start("--join", one.address).await_writable()
-    idle, monitor, writer, silent = (two.connect() for _ in range(4))
-    # The response to the first request shows that the beginning of the second has arrived too.
-    for connection, begun in (
-        (idle, b""),
-        (monitor, b"GET /readyz HTTP/1.1\r\n"),
-        (writer, b"POST /set/77 HTTP/1.1\r\n"),
-        (silent, b"G"),
-    ):
-        assert connection.write(request("GET /get") + begun).response().status == 200
-    two.process.terminate()
+def test_a_shutdown_closes_idle_connections_and_serves_requests_that_have_begun(start):
+    other = start()
+    node = start("--join", other.address).await_writable()
+    idle = open_accepted_connection(node)
+    probe = deliver(node, b"GET /readyz HTTP/1.1\r\n")
+    writer = deliver(node, b"POST /set/77 HTTP/1.1\r\n")
+    rest_of_head = b"Host: a\r\n\r\n"
+    # This request is never finished, and must not keep the node from exiting.
+    deliver(node, b"G")
+
+    node.process.terminate()
     assert idle.read_to_end() == b""
-    assert [connection.write(b"Host: a\r\n\r\n").response().status for connection in (monitor, writer)] == [503, 200]
+
+    probe.write(rest_of_head)
+    assert probe.response().status == 503
+
+    writer.write(rest_of_head)
+    assert writer.response().status == 200
     assert writer.read_to_end() == b""
-    until(lambda: one.ask("GET /get").text == "77")
-    # It does not wait for the request that never ends.
-    assert two.process.wait(8) == 0
+    until(lambda: other.value() == "77")
+
+    assert node.process.wait(timeout=8) == 0
 
 
-def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start):
+def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still_waits(start):
     node = start().await_writable()
-    kept, patient = node.connect(), node.connect()
-    assert kept.ask("GET /get").status == patient.ask("GET /get").status == 200
+    leaving = open_accepted_connection(node)
+    waiting = open_accepted_connection(node)
+
     node.process.pause()
-    kept.send("POST /set/5").close()
+    leaving.send("POST /set/5").close()
     node.connect().send("POST /set/6").close()
-    finished = node.connect().send("POST /set/7").half_close()
-    patient.send("POST /set/8")
-    # This is the stall. A node takes two seconds or more for one.
+    half_closed = node.connect().send("POST /set/7").half_close()
+    waiting.send("POST /set/8")
+    # A pause of two seconds or more counts as a stall.
     time.sleep(3.5)
     node.process.resume()
-    assert finished.response().status == 503 and patient.response().status == 200
-    patient.close(), finished.close()
-    until(lambda: node.metrics()["unum_http_connections"] == 1)
-    assert node.etag() == "2.8"
+
+    assert half_closed.response().status == 503
+    assert waiting.response().status == 200
+    node.disconnect()
+    await_connections_closed(node)
+    assert node.stamp() == Stamp(generation=2, value=8)
 
 
-def test_a_write_does_not_begin_if_the_stamp_that_it_has_seen_arrives_only_after_a_stall(loopback, start):
-    node = start().await_writable()
-    # After a stall the stamp races with the timer that ends the wait. To let it win, hold up the timers outside the event loops.
-    threads = [
-        name.parent
-        for name in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm")
-        if "NIO" not in name.read_text()
-    ]
-    command = [word for word in strace("/^epoll_p?wait", "delay_enter=3s") if word != "-f"]
-    tracer = loopback.spawn(command + [f"--attach={thread.name}" for thread in threads])
-    until(lambda: tracer.poll() is not None or "TracerPid:\t0\n" not in (threads[0] / "status").read_text())
-    if tracer.poll() is not None:
+def delay_timers(node):
+    """Delays the timers outside the node's event loops by three seconds. The event loops keep running."""
+    threads = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
+    delayed_threads = [thread for thread in threads if "NIO" not in (thread / "comm").read_text()]
+    command = strace(calls="/^epoll_p?wait", fault="delay_enter=3s")
+    # With -f, strace would attach to all threads.
+    command.remove("-f")
+    command += [f"--attach={thread.name}" for thread in delayed_threads]
+    tracer = node.host.spawn(command)
+
+    def is_attached():
+        no_tracer = "TracerPid:\t0\n"
+        return no_tracer not in (delayed_threads[0] / "status").read_text()
+
+    until(lambda: tracer.has_exited() or is_attached())
+    if tracer.has_exited():
         pytest.skip("strace may not attach to other processes")
-    writer = node.connect()
-    # These two responses show that the write has begun to wait.
-    writer.write(request("GET /livez") + request("POST /set/1?seen=9.9")).response()
+
+
+def test_a_write_is_refused_if_its_seen_stamp_arrives_only_after_a_stall(start):
+    node = start().await_writable()
+    seen = Stamp(generation=9, value=9)
+    # After a stall, the stamp races with the timer that ends the wait. Let the stamp win.
+    delay_timers(node)
+    writer = deliver(node, request(f"POST /set/1?seen={seen}"))
+    # After one more round trip, the write has begun to wait.
     node.ask("GET /livez")
-    # This is the stall: more than twice the time that a write may wait.
+
+    # The stall lasts more than twice as long as a write may wait.
     time.sleep(1.1)
-    notify(node, "9.9")
-    assert (writer.response().status, node.etag()) == (503, "9.9")
+    notify(node, seen)
+
+    assert writer.response().status == 503
+    assert node.stamp() == seen
