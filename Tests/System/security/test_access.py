@@ -1,19 +1,23 @@
-"""Who may ask what: tokens and their scopes, and browsers."""
+"""Access control: tokens and their scopes, revoked tokens, and the checks of requests from browsers."""
 
 import re
 
 import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem, request
-from unum_harness.commands import run
+from unum_harness.commands import ExitStatus, assert_fails, run, unum
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
 
 TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
-READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.values())
+READER = f"Authorization: Bearer {TOKENS['read']}"
+WRITER = f"Authorization: Bearer {TOKENS['write']}"
+ADMIN = f"Authorization: Bearer {TOKENS['admin']}"
 UNKNOWN_TOKEN = "Authorization: Bearer " + "z" * 24
+# A line of a token file. It keeps reads protected when READER's token is revoked.
+OTHER_READ_TOKEN = f"read {'y' * 24}\n"
 
-FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
+PUBLIC_REQUESTS = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
 READS = [
     "GET /get",
     "HEAD /get",
@@ -28,21 +32,32 @@ SETS = ["GET /set/5", "POST /set/5", "PUT /set/5"]
 NOTIFIES = ["GET /notify/5/1", "POST /notify/5/1?notifier=a"]
 
 
-def file(*scopes):
+def tokens_for(*scopes):
+    """The text of a token file with a token for each of these scopes."""
     return "".join(f"{scope} {TOKENS[scope]}\n" for scope in scopes)
 
 
-def statuses(node, lines, *fields, **options):
-    return {node.ask(line, *fields, **options).status for line in lines}
+def statuses(node, lines, *headers, **options):
+    """Sends each request, and returns the set of the responses' statuses."""
+    return {node.ask(line, *headers, **options).status for line in lines}
+
+
+def remaining_values(stream):
+    """Reads a stream to its end."""
+    return [event["data"]["value"] for event in stream]
 
 
 @pytest.fixture(scope="module")
-def guarded(start_shared):
-    return start_shared(tokens=file(*TOKENS)).await_writable(WRITER)
+def protected(start_shared):
+    """A node with a token for each scope."""
+    return start_shared(tokens=tokens_for("read", "write", "admin")).await_writable(WRITER)
+
+
+# Scopes
 
 
 @pytest.mark.parametrize(
-    "token, read, write, trace",
+    "token, read_status, write_status, trace_status",
     [
         (None, 401, 401, 401),
         (UNKNOWN_TOKEN, 401, 401, 401),
@@ -51,272 +66,356 @@ def guarded(start_shared):
         (ADMIN, 200, 200, 200),
     ],
 )
-def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
-    before = guarded.etag(READER)
-    for lines, status in (
-        (FREE, 200),
-        (READS + ["GET /get?seen=0.42"], read),
-        (SETS + NOTIFIES, write),
-        (["GET /trace"], trace),
-    ):
-        assert statuses(guarded, lines, token) == {status}, lines
-    assert guarded.ask("POST /set", token, body="5").status == write
-    assert (guarded.etag(READER) == before) == (write != 200)
+def test_a_token_grants_its_own_scope_and_all_lower_ones(protected, token, read_status, write_status, trace_status):
+    before = protected.stamp(READER)
+
+    assert statuses(protected, PUBLIC_REQUESTS, token) == {200}
+    assert statuses(protected, READS, token) == {read_status}
+    assert protected.ask("GET /get?seen=0.42", token).status == read_status
+    assert statuses(protected, SETS + NOTIFIES, token) == {write_status}
+    assert protected.ask("POST /set", token, body="5").status == write_status
+    assert protected.ask("GET /trace", token).status == trace_status
+
+    if write_status == 200:
+        assert protected.stamp(READER) > before
+    else:
+        assert protected.stamp(READER) == before
 
 
 @pytest.mark.parametrize(
     "path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"]
 )
-def test_no_spelling_of_a_path_gets_around_the_tokens(guarded, path):
-    before = guarded.etag(READER)
-    assert guarded.ask(f"POST {path}").status in (400, 401, 404) and guarded.etag(READER) == before
+def test_no_spelling_of_a_path_bypasses_the_tokens(protected, path):
+    before = protected.stamp(READER)
+
+    response = protected.ask(f"POST {path}")
+
+    assert response.status in (400, 401, 404)
+    assert protected.stamp(READER) == before
 
 
-@pytest.mark.parametrize("options, notify", [([], 401), (["--open-notify"], 200)])
-def test_reads_need_a_token_only_if_there_is_one_for_reading(start, options, notify):
-    node = start(*options, tokens=file("write"))
-    assert [statuses(node, lines) for lines in (READS, SETS + ["GET /trace"], NOTIFIES)] == [{200}, {401}, {notify}]
+@pytest.mark.parametrize("options, notify_status", [([], 401), (["--open-notify"], 200)])
+def test_reads_are_public_if_there_is_no_read_token(start, options, notify_status):
+    node = start(*options, tokens=tokens_for("write"))
+
+    assert statuses(node, READS) == {200}
+    assert statuses(node, SETS) == {401}
+    assert node.ask("GET /trace").status == 401
+    assert statuses(node, NOTIFIES) == {notify_status}
 
 
-def test_a_node_without_tokens_ignores_them(node):
+def test_a_node_without_tokens_ignores_the_authorization_header(node):
     assert statuses(node, READS + SETS + NOTIFIES, UNKNOWN_TOKEN) == {200}
 
 
-def test_a_refusal_says_how_to_send_a_token(guarded):
-    assert "Authorization: Bearer <token>" in guarded.ask("POST /set/5").text
-    for token, piece in (
-        (None, 'Bearer realm="unum"'),
-        (UNKNOWN_TOKEN, 'error="invalid_token"'),
-        (READER, 'scope="write"'),
-    ):
-        assert piece in guarded.ask("POST /set/5", token).headers["www-authenticate"]
-    assert guarded.ask("POST /set/5", WRITER.replace("Bearer", "bearer")).status == 200
-    for fields in (
-        [WRITER, WRITER],
-        [WRITER[:-1]],
-        [WRITER + "x"],
-        [WRITER.replace("Bearer", "Basic")],
-        ["Authorization: Bearer"],
-    ):
-        assert guarded.ask("POST /set/5", *fields).status == 401, fields
-
-
-def test_refusals_have_their_reasons(guarded):
-    assert guarded.ask("POST /set/5", ACCEPT_JSON).problem == Problem(401, "token_needed")
-    assert guarded.ask("POST /set/5", ACCEPT_JSON, READER).problem == Problem(403, "forbidden")
-    assert guarded.ask("POST /set/5?cluster=other", ACCEPT_JSON).problem == Problem(409, "other_cluster")
-    assert guarded.ask("GET /get", ACCEPT_JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == Problem(
-        421,
-        "other_host",
-    )
-
-
-def test_each_request_on_a_connection_is_judged_by_its_own_token(guarded):
-    steps = [
-        ("GET /get", READER, 200),
-        ("GET /set/5", READER, 403),
-        ("GET /set/5", WRITER, 200),
-        ("GET /get", None, 401),
-    ] * 2
-    connection = guarded.connect()
-    assert [connection.ask(line, token).status for line, token, _ in steps] == [status for _, _, status in steps]
-
-
-def test_a_browser_without_a_token_gets_the_page_but_none_of_its_data(guarded):
-    guarded.ask("POST /set/918273", WRITER)
-    page = guarded.ask("GET /", "Accept: text/html")
-    assert page.status == 200 and "918273" not in page.text and guarded.address not in page.text
-
-
-def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request_arrives(start):
-    node = start(tokens=file("read", "write")).await_writable(WRITER)
-    kept, stream = node.connect(), node.watch("", READER)
-    before = kept.ask("POST /set/5", WRITER).etag
-    poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
-    late_head = node.connect().write(request("POST /set/6", WRITER)[:-2])
-    late_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
-    assert late_body.response().status == 100
-    node.await_watchers(2, READER)
-    node.reload("tokens", f"read {'y' * 24}\n" + file("admin"))
-    until(lambda: node.ask("GET /get", ADMIN).status == 200)
-    assert kept.ask("POST /set/6", WRITER).status == kept.ask("GET /get", READER).status == 401
-    assert late_head.write(b"\r\n").response().status == 401
-    assert late_body.write(b"7").response().status in (401, 503)
-    assert node.etag(ADMIN) == before
-    # Watchers have to ask again, and hear nothing of a later write.
-    assert poll.response().status == 401
-    node.ask("POST /set/8", ADMIN)
-    assert 8 not in [event["data"]["value"] for event in stream]
-
-
-def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_change(start):
-    one = start(tokens=file("write")).await_writable(WRITER)
-    write, stream = one.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, ACCEPT_JSON), one.watch()
-    until(lambda: one.ask("GET /get").text == "7")
-    one.reload("tokens", file("admin"))
-    # The stream's end shows that the node has sent away those who must ask again.
-    list(stream)
-    start("--join", one.address)
-    response = write.response()
-    assert (response.status, response.json["copies"]) == (200, 2)
-
-
-def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_revoked(start):
-    node = start(tokens=file("read", "write")).await_writable(WRITER)
-    stream, writer = node.watch("", READER, receive_buffer=1024), node.connect()
-    for value in range(1500):
-        writer.ask(f"POST /set/{value}", WRITER)
-    node.reload("tokens", f"read {'y' * 24}\n" + file("write"))
-    until(lambda: node.ask("GET /get", READER).status == 401)
-    writer.ask("POST /set/-1", WRITER)
-    assert -1 not in [event["data"]["value"] for event in stream]
+def test_a_refusal_says_how_to_send_a_token(protected):
+    assert "Authorization: Bearer <token>" in protected.ask("POST /set/5").text
 
 
 @pytest.mark.parametrize(
-    "query, status, shortfalls",
+    "token, challenge",
+    [(None, 'Bearer realm="unum"'), (UNKNOWN_TOKEN, 'error="invalid_token"'), (READER, 'scope="write"')],
+)
+def test_a_refusal_has_a_bearer_challenge(protected, token, challenge):
+    response = protected.ask("POST /set/5", token)
+
+    assert challenge in response.headers["www-authenticate"]
+
+
+@pytest.mark.parametrize(
+    "headers, status",
     [
-        ("timeout=300s", 200, None),
-        ("timeout=3s", 504, ["too_few_copies"]),
-        ("timeout=300s&force", 200, ["not_forced"]),
-        ("timeout=3s&force", 504, ["not_forced", "too_few_copies"]),
+        pytest.param([WRITER.replace("Bearer", "bearer")], 200, id="the scheme in lower case"),
+        pytest.param([WRITER.replace("Bearer", "Basic")], 401, id="another scheme"),
+        pytest.param([WRITER, WRITER], 401, id="two headers"),
+        pytest.param([WRITER[:-1]], 401, id="a truncated token"),
+        pytest.param([WRITER + "x"], 401, id="an extended token"),
+        pytest.param(["Authorization: Bearer"], 401, id="no token"),
     ],
 )
-def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(
-    start, query, status, shortfalls
-):
-    node = start(tokens=file("read", "write")).await_writable(WRITER)
-    # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
-    assert node.ask(f"POST /notify/42/{10**13}", WRITER).status == 200
-    write = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, ACCEPT_JSON)
-    until(lambda: node.ask("GET /get", READER).text == "43")
-    node.reload("tokens", file("read"))
-    until(lambda: node.ask("GET /get", WRITER).status == 401)
-    if status == 200:
-        start("--join", node.address)
-    response = write.response()
-    assert response.status == status and "43" not in response.text and "etag" not in response.headers
-    assert (response.json["shortfalls"] if response.text else None) == shortfalls
+def test_a_request_needs_exactly_one_correct_bearer_token(protected, headers, status):
+    assert protected.ask("POST /set/5", *headers).status == status
 
 
-def test_an_open_notify_tells_nothing_of_the_voters_value(start):
-    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=file("read", "write")).await_writable(
-        WRITER
-    )
-    assert node.ask("POST /notify/43/1", ACCEPT_JSON, READER).json["value"] == 42
-    responses = [node.ask(f"POST /notify/{guess}/1", ACCEPT_JSON) for guess in (41, 43)]
-    assert {(response.status, response.text) for response in responses} == {(200, "")}
+def test_each_kind_of_refusal_has_its_reason(protected):
+    no_token = protected.ask("POST /set/5", ACCEPT_JSON)
+    wrong_scope = protected.ask("POST /set/5", ACCEPT_JSON, READER)
+    wrong_cluster = protected.ask("POST /set/5?cluster=other", ACCEPT_JSON)
+    wrong_host = protected.ask("GET /get", ACCEPT_JSON, READER, "Sec-Fetch-Site: none", host="evil.example")
+
+    assert no_token.problem == Problem(401, "token_needed")
+    assert wrong_scope.problem == Problem(403, "forbidden")
+    assert wrong_cluster.problem == Problem(409, "other_cluster")
+    assert wrong_host.problem == Problem(421, "other_host")
 
 
-def warns_of_opening(node):
-    return re.search(r" warning .*open", node.log())
+def test_each_request_on_a_connection_is_authorized_by_its_own_token(protected):
+    connection = protected.connect()
+
+    for _ in range(2):
+        assert connection.ask("GET /get", READER).status == 200
+        assert connection.ask("GET /set/5", READER).status == 403
+        assert connection.ask("GET /set/5", WRITER).status == 200
+        assert connection.ask("GET /get").status == 401
 
 
-def test_a_reload_of_tokens_warns_only_if_it_opens_what_was_closed(start):
-    node = start(tokens=file("read", "write"))
-    node.reload("tokens", file("read", "admin"))
-    until(lambda: node.ask("GET /get", ADMIN).status == 200)
-    assert not warns_of_opening(node)
-    node.reload("tokens", file("admin"))
-    until(lambda: node.ask("GET /get").status == 200)
-    until(lambda: warns_of_opening(node), timeout=5)
+def test_a_browser_without_a_token_gets_the_page_but_none_of_its_data(protected):
+    protected.write(918273, WRITER)
+
+    page = protected.ask("GET /", "Accept: text/html")
+
+    assert page.status == 200
+    assert "918273" not in page.text
+    assert protected.address not in page.text
 
 
-def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
-    key = run([PROGRAM, "keygen"]) + "\n"
-    node = start(keys=key)
-    assert node.ask("POST /notify/5/1").status == 401 and not warns_of_opening(node)
-    node.reload("keys", key + "accept\n")
-    until(lambda: warns_of_opening(node), timeout=5)
+def test_an_open_notify_reveals_the_voters_value_only_to_a_reader(start):
+    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=tokens_for("read", "write"))
+    node.await_writable(WRITER)
 
+    with_token = node.ask("POST /notify/43/1", ACCEPT_JSON, READER)
+    guess_too_low = node.ask("POST /notify/41/1", ACCEPT_JSON)
+    guess_too_high = node.ask("POST /notify/43/1", ACCEPT_JSON)
 
-FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
-OWN = "Sec-Fetch-Site: same-origin"
-# The host in the URL, what the browser says, and the statuses of a read and of a write.
-BROWSERS = [
-    *(
-        ("10.0.0.1", fields, 200, 200)
-        for fields in [
-            [OWN],
-            ["Sec-Fetch-Site: none"],
-            ["Origin: http://10.0.0.1"],
-            ["Origin: https://10.0.0.1:443"],
-            [OWN, "Origin: http://10.0.0.1"],
-            [FIREFOX, "Origin: http://10.0.0.1"],
-            ["Accept-Language: en"],
-        ]
-    ),
-    *(
-        ("10.0.0.1", fields, 200, 403)
-        for fields in [
-            ["Sec-Fetch-Site: same-site"],
-            ["Sec-Fetch-Site: cross-site"],
-            ["Sec-Fetch-Site: x"],
-            ["sec-fetch-site:  cross-site  "],
-            ["Origin: http://evil.example"],
-            ["Origin: null"],
-            ["Origin: http://10.0.0.1.evil.example"],
-            ["Origin: http://user@10.0.0.1"],
-            [OWN, "Origin: http://evil.example"],
-            ["Sec-Fetch-Site: none", "Sec-Purpose: prefetch;prerender"],
-            ["Purpose: prefetch"],
-            ["X-Purpose: preview"],
-            ["X-Moz: prefetch"],
-            [FIREFOX],
-        ]
-    ),
-    ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8080"], 200, 200),
-    ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8081"], 200, 403),
-    ("10.0.0.1:8080", ["Origin: http://10.0.0.1"], 200, 403),
-    ("10.0.0.1:80", ["Origin: http://10.0.0.1"], 200, 200),
-    *(
-        (host, [OWN], 200, 200)
-        for host in ["[::1]:8080", "LOCALHOST:8080", "a.localhost", "node1", "NODE1:8080", "unum.example"]
-    ),
-    *(
-        (host, [OWN], 421, 421)
-        for host in ["evil.example", "node1.evil.example", "localhost.evil.example", "", "unum.example."]
-    ),
-    # A page may choose its User-Agent and the value of Accept-Language, but cannot leave out the latter.
-    *(
-        ("evil.example", fields, 421, 421)
-        for fields in [
-            [FIREFOX],
-            [FIREFOX, "Origin: http://evil.example"],
-            ["User-Agent: curl/8", "Accept-Language: *"],
-            ["Accept-Language:"],
-        ]
-    ),
-    # These are no browsers: curl, Node.js and PowerShell.
-    *(
-        ("node7", fields, 200, 200)
-        for fields in [
-            ["User-Agent: curl/8", "Accept: */*"],
-            ["Accept-Language: *", "Sec-Fetch-Mode: cors"],
-            ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"],
-        ]
-    ),
-]
-
-
-@pytest.mark.parametrize("host, fields, read, write", BROWSERS, ids=str)
-def test_a_browser_asks_only_under_the_nodes_names_and_writes_only_for_its_user(node, host, fields, read, write):
-    before = node.etag()
-    assert statuses(node, READS, *fields, host=host) == {read}
-    assert statuses(node, SETS + NOTIFIES, *fields, host=host) == {write}
-    assert (node.etag() == before) == (write != 200)
-
-
-def test_a_browser_is_judged_by_the_host_of_an_absolute_target(node):
-    assert node.ask("GET http://evil.example/get", OWN, host="localhost").status == 421
-    assert node.ask("GET http://localhost/get", OWN, host="evil.example").status == 200
-
-
-def test_a_monitor_that_passes_for_a_browser_may_probe_under_any_name(node):
-    assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}
-    assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text
+    assert with_token.json["value"] == 42
+    for response in guess_too_low, guess_too_high:
+        assert response.status == 200
+        assert response.text == ""
 
 
 def test_a_node_that_cannot_read_its_options_does_not_start_without_them(network):
     host = network.host("10.0.0.1/24")
-    said = host.run(f"mount -t tmpfs none /proc; timeout 20 {PROGRAM} --version 2>&1 || echo $?")
-    assert said.splitlines() == ["unum: cannot read the command line; mount /proc", "1"]
+    # The program reads its command line from /proc.
+    host.run("mount -t tmpfs none /proc")
+
+    result = unum("--version", wrapper=[*host.nsenter, "timeout", "20"])
+
+    assert assert_fails(result, ExitStatus.FAILURE) == "unum: cannot read the command line; mount /proc\n"
+
+
+# Reloads
+
+
+def test_a_revoked_token_stops_working_on_open_connections_and_in_unfinished_requests(start):
+    node = start(tokens=tokens_for("read", "write")).await_writable(WRITER)
+    idle = node.connect()
+    stream = node.watch("", READER)
+    before = idle.ask("POST /set/5", WRITER).stamp
+    poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
+    unfinished_head = node.connect().write(request("POST /set/6", WRITER).removesuffix(b"\r\n"))
+    unfinished_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
+    assert unfinished_body.response().status == 100
+    node.await_watchers(2, READER)
+
+    node.reload("tokens", OTHER_READ_TOKEN + tokens_for("admin"))
+    until(lambda: node.ask("GET /get", ADMIN).status == 200)
+
+    assert idle.ask("POST /set/6", WRITER).status == 401
+    assert idle.ask("GET /get", READER).status == 401
+    unfinished_head.write(b"\r\n")
+    assert unfinished_head.response().status == 401
+    unfinished_body.write(b"7")
+    assert unfinished_body.response().status in (401, 503)
+    assert node.stamp(ADMIN) == before
+
+    # Watchers are ended, and do not get a later write.
+    assert poll.response().status == 401
+    node.write(8, ADMIN)
+    assert 8 not in remaining_values(stream)
+
+
+def test_an_applied_write_keeps_waiting_for_copies_when_the_tokens_change(start):
+    node = start(tokens=tokens_for("write")).await_writable(WRITER)
+    writer = node.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, ACCEPT_JSON)
+    stream = node.watch()
+    until(lambda: node.value() == "7")
+
+    node.reload("tokens", tokens_for("admin"))
+    # The end of the stream shows that the node has applied the new tokens to its open requests.
+    remaining_values(stream)
+    start("--join", node.address)
+
+    response = writer.response()
+    assert response.status == 200
+    assert response.json["copies"] == 2
+
+
+def test_a_lagging_stream_gets_nothing_that_is_written_after_its_token_was_revoked(start):
+    node = start(tokens=tokens_for("read", "write")).await_writable(WRITER)
+    stream = node.watch("", READER, receive_buffer=1024)
+    writer = node.connect()
+    # The stream is not read yet, so these values fill its buffers.
+    for value in range(1500):
+        writer.ask(f"POST /set/{value}", WRITER)
+
+    node.reload("tokens", OTHER_READ_TOKEN + tokens_for("write"))
+    until(lambda: node.ask("GET /get", READER).status == 401)
+    writer.ask("POST /set/-1", WRITER)
+
+    assert -1 not in remaining_values(stream)
+
+
+@pytest.mark.parametrize(
+    "query, peer_joins, status, shortfalls",
+    [
+        ("timeout=300s", True, 200, None),
+        ("timeout=3s", False, 504, ["too_few_copies"]),
+        ("timeout=300s&force", True, 200, ["not_forced"]),
+        ("timeout=3s&force", False, 504, ["not_forced", "too_few_copies"]),
+    ],
+)
+def test_a_waiting_write_whose_token_is_revoked_gets_its_outcome_but_not_the_value(
+    start, query, peer_joins, status, shortfalls
+):
+    node = start(tokens=tokens_for("read", "write")).await_writable(WRITER)
+    # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
+    notify = node.ask(f"POST /notify/42/{10**13}", WRITER)
+    assert notify.status == 200
+    writer = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, ACCEPT_JSON)
+    until(lambda: node.value(READER) == "43")
+
+    node.reload("tokens", tokens_for("read"))
+    until(lambda: node.ask("GET /get", WRITER).status == 401)
+    if peer_joins:
+        start("--join", node.address)
+
+    response = writer.response()
+    assert response.status == status
+    assert "43" not in response.text
+    assert "etag" not in response.headers
+    if shortfalls:
+        assert response.json["shortfalls"] == shortfalls
+    else:
+        assert response.text == ""
+
+
+def has_warned_of_open_access(node):
+    return re.search(r" warning .*open", node.log())
+
+
+def test_a_reload_of_tokens_warns_only_if_it_makes_reads_public(start):
+    node = start(tokens=tokens_for("read", "write"))
+
+    node.reload("tokens", tokens_for("read", "admin"))
+    until(lambda: node.ask("GET /get", ADMIN).status == 200)
+    assert not has_warned_of_open_access(node)
+
+    node.reload("tokens", tokens_for("admin"))
+    until(lambda: node.ask("GET /get").status == 200)
+    until(lambda: has_warned_of_open_access(node), timeout=5)
+
+
+def test_a_reload_of_keys_warns_if_it_allows_unencrypted_datagrams(start):
+    key = run([PROGRAM, "keygen"])
+    node = start(keys=f"{key}\n")
+    assert node.ask("POST /notify/5/1").status == 401
+    assert not has_warned_of_open_access(node)
+
+    node.reload("keys", f"{key}\naccept\n")
+
+    until(lambda: has_warned_of_open_access(node), timeout=5)
+
+
+# Browsers. The shared node is named Node1, and also allows the host unum.example.
+
+FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
+SAME_ORIGIN = "Sec-Fetch-Site: same-origin"
+
+
+@pytest.mark.parametrize(
+    "host, headers",
+    [
+        ("10.0.0.1", [SAME_ORIGIN]),
+        ("10.0.0.1", ["Sec-Fetch-Site: none"]),
+        ("10.0.0.1", ["Origin: http://10.0.0.1"]),
+        ("10.0.0.1", ["Origin: https://10.0.0.1:443"]),
+        ("10.0.0.1", [SAME_ORIGIN, "Origin: http://10.0.0.1"]),
+        ("10.0.0.1", [FIREFOX, "Origin: http://10.0.0.1"]),
+        ("10.0.0.1", ["Accept-Language: en"]),
+        ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8080"]),
+        ("10.0.0.1:80", ["Origin: http://10.0.0.1"]),
+        ("[::1]:8080", [SAME_ORIGIN]),
+        ("LOCALHOST:8080", [SAME_ORIGIN]),
+        ("a.localhost", [SAME_ORIGIN]),
+        ("node1", [SAME_ORIGIN]),
+        ("NODE1:8080", [SAME_ORIGIN]),
+        ("unum.example", [SAME_ORIGIN]),
+        # curl, Node.js and PowerShell are not browsers, so they may use any host name.
+        ("node7", ["User-Agent: curl/8", "Accept: */*"]),
+        ("node7", ["Accept-Language: *", "Sec-Fetch-Mode: cors"]),
+        ("node7", ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"]),
+    ],
+    ids=str,
+)
+def test_the_nodes_own_page_and_clients_that_are_not_browsers_may_read_and_write(node, host, headers):
+    before = node.stamp()
+
+    assert statuses(node, READS, *headers, host=host) == {200}
+    assert statuses(node, SETS + NOTIFIES, *headers, host=host) == {200}
+    assert node.stamp() > before
+
+
+@pytest.mark.parametrize(
+    "host, headers",
+    [
+        ("10.0.0.1", ["Sec-Fetch-Site: same-site"]),
+        ("10.0.0.1", ["Sec-Fetch-Site: cross-site"]),
+        ("10.0.0.1", ["Sec-Fetch-Site: x"]),
+        ("10.0.0.1", ["sec-fetch-site:  cross-site  "]),
+        ("10.0.0.1", ["Origin: http://evil.example"]),
+        ("10.0.0.1", ["Origin: null"]),
+        ("10.0.0.1", ["Origin: http://10.0.0.1.evil.example"]),
+        ("10.0.0.1", ["Origin: http://user@10.0.0.1"]),
+        ("10.0.0.1", [SAME_ORIGIN, "Origin: http://evil.example"]),
+        ("10.0.0.1", ["Sec-Fetch-Site: none", "Sec-Purpose: prefetch;prerender"]),
+        ("10.0.0.1", ["Purpose: prefetch"]),
+        ("10.0.0.1", ["X-Purpose: preview"]),
+        ("10.0.0.1", ["X-Moz: prefetch"]),
+        ("10.0.0.1", [FIREFOX]),
+        ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8081"]),
+        ("10.0.0.1:8080", ["Origin: http://10.0.0.1"]),
+    ],
+    ids=str,
+)
+def test_a_prefetch_or_a_request_that_may_be_cross_origin_cannot_write(node, host, headers):
+    before = node.stamp()
+
+    assert statuses(node, READS, *headers, host=host) == {200}
+    assert statuses(node, SETS + NOTIFIES, *headers, host=host) == {403}
+    assert node.stamp() == before
+
+
+@pytest.mark.parametrize(
+    "host, headers",
+    [
+        ("evil.example", [SAME_ORIGIN]),
+        ("node1.evil.example", [SAME_ORIGIN]),
+        ("localhost.evil.example", [SAME_ORIGIN]),
+        ("", [SAME_ORIGIN]),
+        ("unum.example.", [SAME_ORIGIN]),
+        ("evil.example", [FIREFOX]),
+        ("evil.example", [FIREFOX, "Origin: http://evil.example"]),
+        # A page can change its User-Agent and its Accept-Language, but it cannot omit Accept-Language.
+        ("evil.example", ["User-Agent: curl/8", "Accept-Language: *"]),
+        ("evil.example", ["Accept-Language:"]),
+    ],
+    ids=str,
+)
+def test_a_browser_that_uses_an_unknown_host_name_can_neither_read_nor_write(node, host, headers):
+    before = node.stamp()
+
+    assert statuses(node, READS + SETS + NOTIFIES, *headers, host=host) == {421}
+    assert node.stamp() == before
+
+
+def test_the_refusal_of_a_host_name_says_how_to_allow_it(node):
+    assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text
+
+
+def test_the_host_of_an_absolute_target_overrides_the_host_header(node):
+    assert node.ask("GET http://evil.example/get", SAME_ORIGIN, host="localhost").status == 421
+    assert node.ask("GET http://localhost/get", SAME_ORIGIN, host="evil.example").status == 200
+
+
+def test_a_monitor_that_looks_like_a_browser_may_probe_with_any_host_name(node):
+    assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}

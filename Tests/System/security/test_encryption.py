@@ -1,12 +1,12 @@
-"""Records the datagrams of real nodes, decrypts them in another language and with another library, and sends them again.
+"""Records the datagrams of real nodes, decrypts them with an independent implementation, and replays them.
 
-A test that used the program's own code for both sides would accept any format. `EncryptedDatagram.swift` describes the format, and
-`ClusterKey.swift` what keys are derived for.
+A test that used the program's own code for both sides would accept any format. `EncryptedDatagram.swift` describes
+the format, and `ClusterKey.swift` describes how keys are derived.
 """
 
 import base64
 import collections
-import contextlib
+import dataclasses
 import random
 import re
 import secrets
@@ -26,287 +26,466 @@ from unum_harness.cluster import Cluster, is_formed
 from unum_harness.commands import write_secret
 from unum_harness.project import ROOT
 from unum_harness.stamp import Stamp
+from unum_harness.tools.packet_sockets import ETH_P_IP, MAXIMUM_PACKET_SIZE, dropped_packet_count, enlarge_buffer
 from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash
 
-# Version, flags, cluster; name of the key, boot id, counter, salt.
-CLEAR = struct.Struct(">BBQ8s16sQI")
-NONCE = slice(34, 46)
-# The highest version, kind, sender's flags, incarnation; generation and value of the stamp.
-BODY = struct.Struct(">BBBQQq")
-VERSION, ENCRYPTED, NOTICE = 2, 1, 11
-# All are on one machine, so that its loopback interface has every datagram once.
-FIRST, TARGET, THIRD = NODES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-NEIGHBOUR, ATTACKER = "10.0.0.8", "10.0.0.9"
-# The hop limit tells the attacker's packets from those of the nodes, whose addresses it may use.
-HOPS = 7
-# As many datagrams as a node's socket has room for at once.
-MAXIMUM_DATAGRAMS = 60
-# Numbers of Linux that Python has no names for.
-ETH_P_IP, SO_RCVBUFFORCE, SOL_PACKET, PACKET_STATISTICS = 0x0800, 33, 263, 6
+# All addresses belong to one host, so every datagram crosses that host's loopback interface once.
+FIRST = "10.0.0.1"
+TARGET = "10.0.0.2"  # The node that is attacked.
+THIRD = "10.0.0.3"
+NODES = [FIRST, TARGET, THIRD]
+OTHER_CLUSTER_NODE = "10.0.0.8"
+ATTACKER = "10.0.0.9"
+GOSSIP_PORT = 7946
 
-Datagram = collections.namedtuple("Datagram", "source target bytes")
+WIRE_VERSION = 2
+ENCRYPTED_FLAG = 1
+NOTICE_KIND = 11
+MAXIMUM_DATAGRAM_SIZE = 1232
+# At its start, a node tests its socket by sending itself this many random bytes.
+SELF_TEST_SIZE = 8
+
+# The attacker may spoof a node's address, so its packets are recognised by their time to live.
+ATTACKER_TTL = 7
+# How many datagrams an attack sends at once. More would overflow the buffer of a node's socket.
+MAXIMUM_BATCH = 60
+MINIMUM_BATCH = 10
+
+
+@dataclasses.dataclass
+class Header:
+    """The unencrypted header of an encrypted datagram."""
+
+    LAYOUT = struct.Struct(">B B Q 8s 16s Q I")
+
+    version: int
+    flags: int
+    cluster_hash: int
+    key_id: bytes
+    boot_id: bytes
+    counter: int
+    salt: int
+
+    @classmethod
+    def parse(cls, datagram):
+        return cls(*cls.LAYOUT.unpack_from(datagram))
+
+    @property
+    def nonce(self):
+        return struct.pack(">Q I", self.counter, self.salt)
+
+
+@dataclasses.dataclass
+class Body:
+    """The first fields of a datagram's plaintext."""
+
+    LAYOUT = struct.Struct(">B B B Q Q q")
+
+    highest_version: int
+    kind: int
+    sender_flags: int
+    incarnation: int
+    generation: int
+    value: int
+
+    @classmethod
+    def parse(cls, plaintext):
+        return cls(*cls.LAYOUT.unpack_from(plaintext))
+
+    @property
+    def stamp(self):
+        return Stamp(self.generation, self.value)
 
 
 class Key:
+    """A cluster key, by default a random one."""
+
     def __init__(self, secret=None):
         self.secret = secret or secrets.token_bytes(32)
-        self.name = HKDF(SHA256(), 32, b"", b"unum key id").derive(self.secret)[:8]
+        self.text = base64.b64encode(self.secret).decode()
+        self.id = self.derive(length=8, salt=b"", info="unum key id")
 
-    def of_process(self, datagram):
-        """The key of the process that encrypted this."""
-        _, _, cluster, _, boot, _, _ = CLEAR.unpack_from(datagram)
-        return HKDF(SHA256(), 32, boot, f"unum datagram 1 {cluster}".encode()).derive(self.secret)
+    def derive(self, length, salt, info):
+        return HKDF(SHA256(), length, salt, info.encode()).derive(self.secret)
+
+    def process_key(self, header):
+        """The AES key of the process that has sent this header."""
+        return self.derive(length=32, salt=header.boot_id, info=f"unum datagram 1 {header.cluster_hash}")
 
     def decrypt(self, datagram):
-        """What follows the clear header; None if this key does not decrypt it."""
-        with contextlib.suppress(InvalidTag):
-            return AESGCM(self.of_process(datagram)).decrypt(
-                datagram[NONCE], datagram[CLEAR.size :], datagram[: CLEAR.size]
-            )
+        """The plaintext; None if this key does not decrypt the datagram."""
+        header = Header.parse(datagram)
+        associated_data = datagram[: Header.LAYOUT.size]
+        ciphertext = datagram[Header.LAYOUT.size :]
+        cipher = AESGCM(self.process_key(header))
+        try:
+            return cipher.decrypt(header.nonce, ciphertext, associated_data)
+        except InvalidTag:
+            return None
+
+
+@dataclasses.dataclass
+class Packet:
+    """An IPv4 packet that carries a UDP datagram."""
+
+    # The layouts skip (`x`) the IP fields that the kernel fills in or that stay zero, and UDP's optional checksum.
+    IP_HEADER = struct.Struct(">B 7x B B 2x 4s 4s")
+    UDP_HEADER = struct.Struct(">H H H 2x")
+    IPV4_WITHOUT_OPTIONS = 0x45
+
+    source: str
+    target: str
+    ttl: int
+    datagram: bytes
+
+    @classmethod
+    def parse(cls, data):
+        """Returns None for other protocols than UDP."""
+        version_and_length, ttl, protocol, source, target = cls.IP_HEADER.unpack_from(data)
+        if protocol != socket.IPPROTO_UDP:
+            return None
+        assert version_and_length == cls.IPV4_WITHOUT_OPTIONS
+        headers_size = cls.IP_HEADER.size + cls.UDP_HEADER.size
+        return cls(socket.inet_ntoa(source), socket.inet_ntoa(target), ttl, datagram=data[headers_size:])
+
+    def to_bytes(self):
+        source = socket.inet_aton(self.source)
+        target = socket.inet_aton(self.target)
+        ip_header = self.IP_HEADER.pack(self.IPV4_WITHOUT_OPTIONS, self.ttl, socket.IPPROTO_UDP, source, target)
+        udp_length = self.UDP_HEADER.size + len(self.datagram)
+        udp_header = self.UDP_HEADER.pack(GOSSIP_PORT, GOSSIP_PORT, udp_length)
+        return ip_header + udp_header + self.datagram
+
+
+def is_readable(receiver, timeout=0):
+    readable, _, _ = select.select([receiver], [], [], timeout)
+    return bool(readable)
 
 
 class RecordedCluster(Cluster):
-    """Three nodes that share a file of keys, and all that they have sent."""
+    """Nodes that share a key file, and all the packets that they have sent. A node's name is its address."""
 
     def __init__(self, network):
-        super().__init__(RecordedCluster.start_at, names=[])
-        self.host, self.file = (
-            network.join(*(f"{it}/24" for it in (*NODES, NEIGHBOUR, ATTACKER))),
-            network.directory / "keys",
-        )
-        # With all protocols, each packet would come twice: as it leaves, and as it arrives.
+        super().__init__(launch=RecordedCluster.start_node, names=[])
+        addresses = [f"{address}/24" for address in (*NODES, OTHER_CLUSTER_NODE, ATTACKER)]
+        self.host = network.join(*addresses)
+
+        # With ETH_P_ALL, each packet would be captured twice: as it leaves, and as it arrives.
         self.tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ETH_P_IP))
-        self.tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 26)
-        self.key, self.sent = Key(), []
-        self.use(self.key)
+        enlarge_buffer(self.tap)
+        self.packets = []
 
-    def record(self):
-        if select.select([self.tap], [], [], 0.1)[0]:
-            packet = self.tap.recv(65536)
-            datagram = Datagram(
-                socket.inet_ntoa(packet[12:16]), socket.inet_ntoa(packet[16:20]), packet[(packet[0] & 15) * 4 + 8 :]
-            )
-            # At its start, a node sends itself eight random bytes, to see whether its socket works.
-            is_trial = datagram.source == datagram.target and len(datagram.bytes) == 8
-            if packet[9] == socket.IPPROTO_UDP and packet[8] != HOPS and not is_trial:
-                self.sent.append(datagram)
+        # The key with which the nodes encrypt.
+        self.key = Key()
+        self.key_file = write_secret(network.directory / "keys", self.key.text)
 
-    def recorded(self, key=None, **ends):
-        """The last datagrams that a key encrypted, from a `source` or to a `target`. Waits until there are some."""
+    def start_node(self, address, *options):
+        http_port = 8080 + len(self)
+        addresses = ["--advertise", address, "--bind", f"{address}:{GOSSIP_PORT}", "--http", f"0.0.0.0:{http_port}"]
+        return self.host.start(*addresses, "--key-file", self.key_file, *options, name=address, port=http_port)
 
-        def some():
-            found = [
-                it.bytes
-                for it in self.sent
-                if CLEAR.unpack_from(it.bytes)[3] == (key or self.key).name and ends.items() <= it._asdict().items()
-            ]
-            return len(found) > 9 and found[-MAXIMUM_DATAGRAMS:]
-
-        return until(some, timeout=60)
-
-    def start_at(self, address, *options):
-        port = 8080 + len(self)
-        addresses = "--advertise", address, "--bind", f"{address}:7946", "--http", f"0.0.0.0:{port}"
-        return self.host.start(*addresses, "--key-file", self.file, *options, name=address, port=port)
+    def running_nodes(self):
+        return [node for node in self if node.is_running()]
 
     def restart(self, address):
         self[address].start()
-        until(lambda: is_formed(self.running()))
+        until(lambda: is_formed(self.running_nodes()))
 
-    def running(self):
-        return [node for node in self if node.is_running()]
+    def record_next_packet(self):
+        if not is_readable(self.tap, timeout=0.1):
+            return
+        packet = Packet.parse(self.tap.recv(MAXIMUM_PACKET_SIZE))
+        if packet is None or packet.ttl == ATTACKER_TTL:
+            return
+        is_self_test = packet.source == packet.target and len(packet.datagram) == SELF_TEST_SIZE
+        if not is_self_test:
+            self.packets.append(packet)
 
-    def use(self, *keys):
-        """Gives all nodes these keys, and waits until each hears the first one from all."""
+    def recent_datagrams(self, source=None, target=None):
+        """Waits for a batch of datagrams that are encrypted with the current key. The arguments filter them."""
+
+        def matches(packet):
+            if source and packet.source != source:
+                return False
+            if target and packet.target != target:
+                return False
+            return Header.parse(packet.datagram).key_id == self.key.id
+
+        def matching_datagrams():
+            return [packet.datagram for packet in self.packets if matches(packet)]
+
+        until(lambda: len(matching_datagrams()) >= MINIMUM_BATCH, timeout=60)
+        return matching_datagrams()[-MAXIMUM_BATCH:]
+
+    def install_keys(self, *keys):
+        """Gives all nodes these keys, and waits until every node sees that all members encrypt with the first key."""
+
+        def load_count(node):
+            return node.log().count("Keys: ")
+
         self.key = keys[0]
-        said = {node: node.log().count("Keys: ") for node in self.running()}
-        write_secret(self.file, "".join(f"{base64.b64encode(key.secret).decode()}\n" for key in keys))
-        for node, count in said.items():
+        loads_before = {node: load_count(node) for node in self}
+        write_secret(self.key_file, "".join(f"{key.text}\n" for key in keys))
+        for node in self:
             node.process.send_signal(signal.SIGHUP)
-            until(lambda: node.log().count("Keys: ") > count)
-        until(lambda: all(member["key"] == self.key.name.hex() for node in self.running() for member in node.members()))
+            until(lambda: load_count(node) > loads_before[node])
+        for node in self:
+            until(lambda: all(member["key"] == self.key.id.hex() for member in node.members()))
 
-    def rotate(self):
-        """Returns the old key."""
-        old, new = self.key, Key()
-        for keys in (old, new), (new, old), (new,):
-            self.use(*keys)
-        return old
+    def rotate_key(self):
+        old = self.key
+        new = Key()
+        self.install_keys(old, new)
+        self.install_keys(new, old)
+        self.install_keys(new)
 
     def write(self, value):
-        """Waits until every node has sent the value in a datagram that we can decrypt."""
+        """Writes the value, and waits until every node has sent it in a datagram that the current key decrypts."""
         stamp = self[FIRST].write(value)
-        until(
-            lambda: (
-                set(NODES)
-                == {
-                    it.source
-                    for it in self.sent
-                    if (body := self.key.decrypt(it.bytes)) and Stamp(*BODY.unpack_from(body)[-2:]) == stamp
-                }
-            )
-        )
+
+        def carries_stamp(packet):
+            plaintext = self.key.decrypt(packet.datagram)
+            return plaintext is not None and Body.parse(plaintext).stamp == stamp
+
+        def senders():
+            return {packet.source for packet in self.packets if carries_stamp(packet)}
+
+        until(lambda: senders() == set(NODES))
 
 
 @pytest.fixture
 def cluster(network):
-    made = RecordedCluster(network)
-    with made.tap, repeating(made.record):
+    cluster = RecordedCluster(network)
+    with cluster.tap, repeating(cluster.record_next_packet):
         for address in NODES:
-            made.start(address, "--join", ",".join(NODES))
-        yield made.await_formed()
+            cluster.start(address, "--join", ",".join(NODES))
+        yield cluster.await_formed()
 
 
-def test_the_known_datagram_of_the_swift_tests_can_be_decrypted():
-    (file,) = (ROOT / "Tests").glob("**/EncryptionTests.swift")
-    golden = bytes.fromhex(
-        "".join(re.findall("[0-9a-f]+", re.search(r'let golden =((?:[\s+]*"[0-9a-f]+")+)', file.read_text())[1]))
-    )
-    key = Key(bytes(range(1, 33)))
-    assert CLEAR.unpack_from(golden)[:4] == (VERSION, ENCRYPTED, cluster_hash("unum"), key.name)
-    assert BODY.unpack_from(key.decrypt(golden))[-2:] == (3, 5)
+def assert_header_is_valid(datagram, key):
+    header = Header.parse(datagram)
+    assert header.version == WIRE_VERSION
+    assert header.flags == ENCRYPTED_FLAG
+    assert header.cluster_hash == cluster_hash("unum")
+    assert header.key_id == key.id
 
 
-def test_each_datagram_decrypts_with_the_key_that_it_names_and_shows_nothing_without_it(cluster):
-    # Long numbers, so that random bytes do not contain them.
+def golden_datagram():
+    """Reads the bytes of `let golden = "0201…" + "…"` from the Swift tests."""
+    source = (ROOT / "Tests/UnumTests/EncryptionTests.swift").read_text()
+    declaration = re.search(r'let golden =([\s+]*"[0-9a-f]+")+', source).group()
+    hex_strings = re.findall(r'"([0-9a-f]+)"', declaration)
+    return bytes.fromhex("".join(hex_strings))
+
+
+def test_the_golden_datagram_of_the_swift_tests_can_be_decrypted():
+    datagram = golden_datagram()
+    key = Key(secret=bytes(range(1, 33)))
+
+    plaintext = key.decrypt(datagram)
+
+    assert_header_is_valid(datagram, key)
+    assert Body.parse(plaintext).stamp == Stamp(generation=3, value=5)
+
+
+def assert_counters_are_unique(datagrams):
+    """Each process has its own key, and its counter is part of the nonce. So no key is used twice with one nonce."""
+    counters_by_process = collections.defaultdict(set)
+    for datagram in datagrams:
+        header = Header.parse(datagram)
+        used_counters = counters_by_process[header.boot_id]
+        assert header.counter not in used_counters
+        used_counters.add(header.counter)
+
+
+def test_all_datagrams_are_encrypted_across_a_key_rotation_and_a_restart(cluster):
+    # The numbers are long, so that random bytes do not contain them by chance.
     values = [0x5EA1_0000_DA7A_0001, -0x5EA1_0000_DA7A_0002, 0x5EA1_0000_DA7A_0003]
+    old_key = cluster.key
+    unrelated_key = Key()
+
     cluster.write(values[0])
-    keys = [cluster.rotate(), cluster.key, Key()]
+    cluster.rotate_key()
     cluster.write(values[1])
     cluster.restart(THIRD)
     cluster.write(values[2])
 
-    hidden = {value.to_bytes(8, "big", signed=True) for value in values} | {name.encode() for name in NODES}
-    found, used = set(), []
-    for _, _, datagram in list(cluster.sent):
-        version, flags, cluster_id, name, boot, counter, _ = CLEAR.unpack_from(datagram)
-        assert (version, flags, cluster_id) == (VERSION, ENCRYPTED, cluster_hash("unum"))
-        assert not any(piece in datagram for piece in hidden)
-        (key,) = [key for key in keys if key.decrypt(datagram)]
-        assert key.name == name
-        found |= {piece for piece in hidden if piece in key.decrypt(datagram)}
-        used += [(boot, counter), (key.of_process(datagram), datagram[NONCE])]
-    assert len(used) == len(set(used))
-    # Otherwise it would prove nothing that they are not in the clear.
-    assert found == hidden
-    _, missed = struct.unpack("II", cluster.tap.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))
-    assert missed == 0
+    datagrams = [packet.datagram for packet in cluster.packets]
+    assert dropped_packet_count(cluster.tap) == 0
+    assert_counters_are_unique(datagrams)
+
+    # Exactly one key decrypts each datagram: the key that its header names.
+    plaintexts = []
+    for datagram in datagrams:
+        [matching_key] = [key for key in (old_key, cluster.key, unrelated_key) if key.decrypt(datagram)]
+        assert_header_is_valid(datagram, matching_key)
+        plaintexts.append(matching_key.decrypt(datagram))
+
+    # The values and the names are sent, but never in cleartext.
+    encoded_values = [value.to_bytes(8, "big", signed=True) for value in values]
+    encoded_names = [name.encode() for name in NODES]
+    for secret in encoded_values + encoded_names:
+        assert any(secret in plaintext for plaintext in plaintexts)
+        assert not any(secret in datagram for datagram in datagrams)
+
+
+# The reasons for which decryption drops a datagram. The other reasons, such as a late response, also occur without
+# an attack.
+DROP_REASONS = ["oversized", "malformed", "encrypted", "unencrypted", "forged", "replayed"]
+OVERSIZED_DATAGRAM = bytes([WIRE_VERSION, ENCRYPTED_FLAG]) + bytes(1400)
+
+
+def drop_counts(node):
+    metrics = node.metrics()
+    counts = {reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in DROP_REASONS}
+    return collections.Counter(counts)
+
+
+def protected_state(node):
+    """What no attack may change."""
+    members = []
+    for member in node.members():
+        members.append({field: member[field] for field in ("name", "address", "status", "incarnation")})
+    return {"stamp": node.stamp(), "is_ready": node.is_ready(), "members": members}
+
+
+def total_size(datagrams):
+    return sum(len(datagram) for datagram in datagrams)
+
+
+@dataclasses.dataclass
+class AttackResult:
+    drops: collections.Counter  # By reason.
+    responses: list[bytes]
 
 
 class Attacker:
-    """It has no key, and sends recorded datagrams again. No value, member or readiness may change.
-
-    Usually nothing comes back. The exception is a datagram that the node has not seen, because it was for another node or for an
-    earlier process. The node decrypts it, and the attacker may get what every unverified peer gets: an encrypted response, no longer
-    than the request.
-    """
-
-    # Why decryption refuses datagrams. Nodes refuse some of each other's for other reasons, such as responses that come too late.
-    REASONS = "oversized", "malformed", "encrypted", "unencrypted", "forged", "replayed"
+    """Replays recorded datagrams. It has no key; only its assertions use one."""
 
     def __init__(self, cluster):
-        self.cluster, self.liar = cluster, socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
-        self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.bind((ATTACKER, 7946))
-
-    def refused(self, target):
-        metrics = self.cluster[target].metrics()
-        return collections.Counter(
-            {reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in self.REASONS}
-        )
-
-    def states(self):
-        fields = "name", "address", "status", "incarnation"
-        return [
-            (node.etag(), node.is_ready(), [[member[field] for field in fields] for member in node.members()])
-            for node in self.cluster.running()
-        ]
+        self.cluster = cluster
+        self.raw_socket = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+        self.receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.receiver.bind((ATTACKER, GOSSIP_PORT))
 
     def send(self, datagrams, target, source=ATTACKER):
-        """Returns how many the node refused for which reason, and what came back."""
-        before, states, responses = self.refused(target), self.states(), []
-        # The kernel fills in the length and the checksum of IPv4; UDP needs none.
-        header = struct.pack(
-            ">B7xBB2x4s4s", 0x45, HOPS, socket.IPPROTO_UDP, socket.inet_aton(source), socket.inet_aton(target)
-        )
-        # The last one is too long. Once the node has counted it, it has handled all before it.
-        for datagram in [*datagrams, bytes([VERSION, ENCRYPTED]) + bytes(1400)]:
-            self.liar.sendto(header + struct.pack(">HHH2x", 7946, 7946, len(datagram) + 8) + datagram, (target, 0))
-        before["oversized"] += 1
-        until(lambda: self.refused(target)["oversized"] >= before["oversized"])
-        assert self.states() == states
-        while select.select([self.socket], [], [], 0)[0]:
-            responses.append(self.socket.recv(65536))
-        return self.refused(target) - before, responses
+        """Sends the datagrams, waits until the target has handled them, and asserts that no node has changed."""
+        target_node = self.cluster[target]
+        drops_before = drop_counts(target_node)
+        states_before = [protected_state(node) for node in self.cluster.running_nodes()]
 
-    def meets_silence(self, datagrams, *reasons, target=TARGET):
-        counts, responses = self.send(datagrams, target)
-        assert counts.keys() <= set(reasons) and counts.total() == len(datagrams)
-        # Half a second after an earlier `join`, the node says that the newcomer's address does not respond.
-        assert all(self.cluster.key.decrypt(response)[1] == NOTICE for response in responses)
+        # The oversized datagram marks the end. When the node has counted it, the node has handled all the others.
+        for datagram in [*datagrams, OVERSIZED_DATAGRAM]:
+            packet = Packet(source, target, ATTACKER_TTL, datagram)
+            self.raw_socket.sendto(packet.to_bytes(), (target, GOSSIP_PORT))
+        until(lambda: drop_counts(target_node)["oversized"] > drops_before["oversized"])
 
-    def gains_nothing(self, datagrams, target=TARGET):
-        """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the responses."""
-        _, responses = self.send(datagrams[::2], target)
-        assert all(map(self.cluster.key.decrypt, responses)) and sum(map(len, responses)) <= sum(
-            map(len, datagrams[::2])
-        )
-        self.send(datagrams[1::2], target, source=FIRST)
-        self.meets_silence(datagrams, "replayed", target=target)
+        states_after = [protected_state(node) for node in self.cluster.running_nodes()]
+        assert states_after == states_before
+        responses = []
+        while is_readable(self.receiver):
+            responses.append(self.receiver.recv(MAXIMUM_PACKET_SIZE))
+        end_marker = collections.Counter(oversized=1)
+        drops = drop_counts(target_node) - drops_before - end_marker
+        return AttackResult(drops, responses)
+
+    def assert_dropped(self, datagrams, reasons, target=TARGET):
+        """Sends the datagrams. The target must drop each for one of these reasons, and must not respond."""
+        result = self.send(datagrams, target)
+
+        assert result.drops.total() == len(datagrams)
+        assert set(result.drops) <= reasons
+        # A notice may be left from an earlier attack: half a second after a `join`, a node tells the sender that
+        # its address does not respond.
+        for response in result.responses:
+            plaintext = self.cluster.key.decrypt(response)
+            assert Body.parse(plaintext).kind == NOTICE_KIND
+
+    def assert_harmless(self, datagrams, target=TARGET):
+        """Sends datagrams that the target has not seen, because they were for another node or an earlier process.
+
+        The target can decrypt them, so it may respond as it does to any unverified peer: encrypted, and with no
+        more bytes than it has received. Returns those responses.
+        """
+        from_own_address = datagrams[::2]
+        from_spoofed_address = datagrams[1::2]
+
+        responses = self.send(from_own_address, target).responses
+        assert all(self.cluster.key.decrypt(response) for response in responses)
+        assert total_size(responses) <= total_size(from_own_address)
+        self.send(from_spoofed_address, target, source=FIRST)
+
+        # Now the target has seen them all.
+        self.assert_dropped(datagrams, reasons={"replayed"}, target=target)
         return responses
 
 
+def truncations(datagram):
+    """One batch of the datagram's prefixes, with evenly spaced sizes."""
+    step = len(datagram) // MAXIMUM_BATCH + 1
+    return [datagram[:size] for size in range(0, len(datagram), step)]
+
+
+def random_datagrams(seed):
+    generator = random.Random(seed)
+    datagrams = []
+    for _ in range(MAXIMUM_BATCH):
+        size = generator.randrange(MAXIMUM_DATAGRAM_SIZE)
+        datagrams.append(generator.randbytes(size))
+    return datagrams
+
+
 @pytest.mark.slow
-def test_datagrams_that_are_sent_again_change_nothing(cluster):
-    attacker, recorded = Attacker(cluster), cluster.recorded
-    old = recorded(source=FIRST, target=TARGET)
-    cluster.rotate()
-    attacker.meets_silence(old, "encrypted")
-    latest = recorded(target=TARGET)
-    attacker.meets_silence(latest, "replayed")
-    # The node must still know them when it has had newer ones.
+def test_replayed_truncated_and_random_datagrams_change_nothing(cluster):
+    attacker = Attacker(cluster)
+
+    # "encrypted" means that the node lacks the datagram's key.
+    with_old_key = cluster.recent_datagrams(source=FIRST, target=TARGET)
+    cluster.rotate_key()
+    attacker.assert_dropped(with_old_key, reasons={"encrypted"})
+
+    already_received = cluster.recent_datagrams(target=TARGET)
+    attacker.assert_dropped(already_received, reasons={"replayed"})
+    # The node must still recognise them after it has received newer datagrams.
     time.sleep(1)
-    attacker.meets_silence(latest, "replayed")
-    # The attacker is on the machine of the nodes, and a node takes its own datagrams for its own if they come from there.
-    attacker.gains_nothing(recorded(source=TARGET))
-    attacker.gains_nothing(recorded(source=FIRST, target=THIRD))
-    whole, chance = latest[-1], random.Random(1)
-    attacker.meets_silence(
-        [whole[:size] for size in range(0, len(whole), len(whole) // MAXIMUM_DATAGRAMS + 1)],
-        "unencrypted",
-        "malformed",
-        "forged",
-    )
-    attacker.meets_silence(
-        [chance.randbytes(chance.randrange(1232)) for _ in range(MAXIMUM_DATAGRAMS)],
-        "unencrypted",
-        "malformed",
-        "encrypted",
-    )
+    attacker.assert_dropped(already_received, reasons={"replayed"})
+
+    # These come from the target's own host, so the target believes that it has sent them to itself.
+    reflected = cluster.recent_datagrams(source=TARGET)
+    attacker.assert_harmless(reflected)
+
+    for_another_node = cluster.recent_datagrams(source=FIRST, target=THIRD)
+    attacker.assert_harmless(for_another_node)
+
+    attacker.assert_dropped(truncations(already_received[-1]), reasons={"unencrypted", "malformed", "forged"})
+    attacker.assert_dropped(random_datagrams(seed=1), reasons={"unencrypted", "malformed", "encrypted"})
 
 
 @pytest.mark.slow
-def test_datagrams_change_nothing_after_a_restart_in_another_cluster_or_when_their_sender_is_gone(cluster):
-    attacker, recorded = Attacker(cluster), cluster.recorded
-    before, own = recorded(source=FIRST, target=TARGET), recorded(source=TARGET)
+def test_a_replay_changes_nothing_in_a_process_that_has_not_seen_the_original(cluster):
+    attacker = Attacker(cluster)
+    to_target = cluster.recent_datagrams(source=FIRST, target=TARGET)
+    from_target = cluster.recent_datagrams(source=TARGET)
+
+    # Replay to a restarted node.
     cluster.restart(TARGET)
-    attacker.meets_silence(before, "replayed")
-    attacker.gains_nothing(own)
+    attacker.assert_dropped(to_target, reasons={"replayed"})
+    attacker.assert_harmless(from_target)
 
-    neighbour = cluster.start(NEIGHBOUR, "--cluster", "other", "--join", "none")
-    until(neighbour.is_ready)
-    attacker.gains_nothing(before, NEIGHBOUR)
-    neighbour.kill()
+    # Replay to another cluster that has the same key.
+    other_cluster_node = cluster.start(OTHER_CLUSTER_NODE, "--cluster", "other", "--join", "none")
+    until(other_cluster_node.is_ready)
+    attacker.assert_harmless(to_target, target=OTHER_CLUSTER_NODE)
+    other_cluster_node.kill()
 
-    gone = recorded(source=THIRD, target=TARGET)
+    # Replay a dead member's datagrams to a process that has never known that member.
+    from_dead_member = cluster.recent_datagrams(source=THIRD, target=TARGET)
     cluster[THIRD].kill()
     cluster.restart(TARGET)
-    until(
-        lambda: (
-            [[member["status"] for member in node.members()] for node in cluster.running()]
-            == [["alive", "alive", "dead"], ["alive", "alive"]]
-        )
-    )
-    # If no response came, the earlier silence could mean that the attacker cannot receive at all.
-    assert attacker.gains_nothing(gone)
+    until(lambda: cluster[FIRST].statuses() == {FIRST: "alive", TARGET: "alive", THIRD: "dead"})
+    until(lambda: cluster[TARGET].statuses() == {FIRST: "alive", TARGET: "alive"})
+    responses = attacker.assert_harmless(from_dead_member)
+
+    # This shows that the attacker can receive at all. Otherwise, the earlier lack of responses would prove nothing.
+    assert responses

@@ -6,13 +6,14 @@ import stat
 import pytest
 
 from unum_harness.certificates import AUTHORITY, GOOD
-from unum_harness.commands import assert_fails, bash_wrapper, unum, write_secret
+from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, unum, write_secret
 from unum_harness.waiting import until
 
 
 @pytest.fixture
-def secrets(tmp_path):
-    assert unum("keygen secrets", tmp_path).returncode == 0
+def secrets_dir(tmp_path):
+    result = unum("keygen secrets", directory=tmp_path)
+    assert result.returncode == 0
     return tmp_path / "secrets"
 
 
@@ -20,95 +21,158 @@ def contents(directory):
     return {file.name: file.read_text() for file in directory.iterdir()}
 
 
-def test_the_files_are_private_and_random_and_the_output_shows_no_secret(tmp_path, secrets):
-    done = unum("keygen a/b", tmp_path, bash_wrapper('umask 0; exec "$@"'))
-    made = tmp_path / "a/b"
-    assert [stat.S_IMODE(path.stat().st_mode) for path in (made, made / "keys", made / "tokens")] == [
-        0o700,
-        0o600,
-        0o600,
-    ]
-    words = re.findall(r"\S{32,}", "".join([*contents(made).values(), *contents(secrets).values()]))
-    assert len(set(words)) == 8 and not any(word in done.stdout for word in words)
-    assert len(re.findall(r" unum_[A-Za-z0-9]{32} ", (made / "tokens").read_text())) == 3
-    assert done.stdout.startswith("Wrote a key to a/b/keys, ") and len(done.stdout.splitlines()) == 2
+def permissions(path):
+    return stat.S_IMODE(path.stat().st_mode)
 
 
-@pytest.mark.parametrize("missing", [[], ["keys"], ["tokens"]])
-def test_nothing_is_overwritten_or_added_if_a_file_exists(secrets, missing):
-    for name in missing:
-        (secrets / name).unlink()
-    before = contents(secrets)
-    assert "it exists, and a cluster may be using it" in assert_fails(unum(["keygen", secrets]), 1)
-    assert contents(secrets) == before
+def keys_and_tokens(directory):
+    text = "".join(contents(directory).values())
+    return set(re.findall(r"\S{32,}", text))
 
 
-def test_a_path_that_cannot_be_a_directory_is_refused(secrets):
-    assert "keys is not a directory" in assert_fails(unum("keygen keys/more", secrets), 1)
-    assert "names no directory" in assert_fails(unum(["keygen", ""], secrets), 64)
+def test_the_files_are_private_whatever_the_umask(tmp_path):
+    directory = tmp_path / "a/b"
+
+    unum(["keygen", directory], wrapper=bash_wrapper('umask 0; exec "$@"'))
+
+    assert permissions(directory) == 0o700
+    assert permissions(directory / "keys") == 0o600
+    assert permissions(directory / "tokens") == 0o600
 
 
-@pytest.mark.parametrize("missing, options", [("keys", ""), ("tokens", ""), ("tls.crt", "--https :0")])
-def test_a_node_does_not_start_without_one_of_its_files(secrets, missing, options):
-    (secrets / missing).unlink(missing_ok=True)
-    line = assert_fails(unum(f"--secrets-dir secrets {options}", secrets.parent), 64)
-    assert f"--secrets-dir secrets: secrets/{missing}: cannot be read" in line
+def test_each_run_makes_a_new_key_and_three_new_tokens_and_prints_none_of_them(tmp_path, secrets_dir):
+    earlier_secrets = keys_and_tokens(secrets_dir)
+
+    result = unum("keygen a/b", directory=tmp_path)
+
+    new_secrets = keys_and_tokens(tmp_path / "a/b")
+    assert len(new_secrets) == len(earlier_secrets) == 4
+    assert new_secrets.isdisjoint(earlier_secrets)
+    tokens = re.findall(r" unum_[A-Za-z0-9]{32} ", (tmp_path / "a/b/tokens").read_text())
+    assert len(tokens) == 3
+
+    assert result.stdout.startswith("Wrote a key to a/b/keys, ")
+    assert len(result.stdout.splitlines()) == 2
+    for secret in new_secrets | earlier_secrets:
+        assert secret not in result.stdout
 
 
-def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets):
-    node = start("--secrets-dir", secrets)
-    until(lambda: unum(["set", "5", node.url], UNUM_SECRETS_DIR=str(secrets)).stdout == "5\n")
-    fields = [None, *(f"Authorization: Bearer {line.split()[1]}" for line in contents(secrets)["tokens"].splitlines())]
-    allowed = [
-        [node.ask(line, field).status == 200 for line in ("GET /get", "POST /set/6", "GET /history")]
-        for field in fields
-    ]
-    assert allowed == [[False] * 3, [True, False, False], [True, True, False], [True] * 3]
-    start("--secrets-dir", secrets, "--join", node.address)
-    until(lambda: "2 active members use" in unum(["members", node.url, "--secrets-dir", secrets]).stdout)
+@pytest.mark.parametrize("missing_files", [[], ["keys"], ["tokens"]])
+def test_nothing_is_overwritten_or_added_if_a_file_exists(secrets_dir, missing_files):
+    for name in missing_files:
+        (secrets_dir / name).unlink()
+    before = contents(secrets_dir)
+
+    result = unum(["keygen", secrets_dir])
+
+    assert "it exists, and a cluster may be using it" in assert_fails(result, ExitStatus.FAILURE)
+    assert contents(secrets_dir) == before
 
 
-def test_an_option_for_one_file_wins_and_a_variable_does_not_win_over_the_option(start, secrets, tmp_path):
-    wrong = str(write_secret(tmp_path / "wrong", "admin abcdefghijklmnopqrstuvwxyz\n"))
-    node = start("--secrets-dir", secrets, TOKEN_FILE=wrong)
-    assert unum(["members", node.url, "--secrets-dir", secrets], UNUM_TOKEN_FILE=wrong).returncode == 0
-    assert unum(["members", node.url, "--secrets-dir", secrets, "--token-file", wrong]).returncode == 1
-    assert unum(["members", node.url], UNUM_SECRETS_DIR=str(secrets), UNUM_TOKEN_FILE=wrong).returncode == 1
+@pytest.mark.parametrize(
+    "path, status, message",
+    [("keys/more", ExitStatus.FAILURE, "keys is not a directory"), ("", ExitStatus.USAGE, "names no directory")],
+)
+def test_a_path_that_cannot_be_a_directory_is_refused(secrets_dir, path, status, message):
+    result = unum(["keygen", path], directory=secrets_dir)
+
+    assert message in assert_fails(result, status)
 
 
-def test_a_client_trusts_the_authority(start, secrets):
-    for name, text in ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()), ("ca.crt", AUTHORITY.chain):
-        write_secret(secrets / name, text)
-    node = start("--secrets-dir", secrets, "--https", "127.0.0.1:0")
-    assert unum(["members", f"https://localhost:{node.https_port}", "--secrets-dir", secrets]).returncode == 0
-    until(
-        lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0
-    )
+@pytest.mark.parametrize("missing_file, options", [("keys", ""), ("tokens", ""), ("tls.crt", "--https :0")])
+def test_a_node_does_not_start_if_one_of_its_files_is_missing(secrets_dir, missing_file, options):
+    (secrets_dir / missing_file).unlink(missing_ok=True)
+
+    result = unum(f"--secrets-dir secrets {options}", directory=secrets_dir.parent)
+
+    error = assert_fails(result, ExitStatus.USAGE)
+    assert f"--secrets-dir secrets: secrets/{missing_file}: cannot be read" in error
 
 
-def test_a_node_says_that_it_does_not_use_its_certificate(start, secrets):
-    assert "is not used" not in start("--secrets-dir", secrets).log()
-    write_secret(secrets / "tls.crt", GOOD.chain)
-    assert "tls.crt is not used, so tokens travel in cleartext" in start("--secrets-dir", secrets).log()
+def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets_dir):
+    node = start("--secrets-dir", secrets_dir)
+    until(lambda: unum(["set", "5", node.url], UNUM_SECRETS_DIR=secrets_dir).stdout == "5\n")
+    read_token, write_token, admin_token = re.findall(r"unum_\w+", (secrets_dir / "tokens").read_text())
+
+    def allowed_requests(token):
+        header = f"Authorization: Bearer {token}" if token else None
+        return [line for line in ("GET /get", "POST /set/6", "GET /history") if node.ask(line, header).status == 200]
+
+    assert allowed_requests(token=None) == []
+    assert allowed_requests(read_token) == ["GET /get"]
+    assert allowed_requests(write_token) == ["GET /get", "POST /set/6"]
+    assert allowed_requests(admin_token) == ["GET /get", "POST /set/6", "GET /history"]
+
+    # `unum members` says how many members use each key.
+    start("--secrets-dir", secrets_dir, "--join", node.address)
+    until(lambda: "2 active members use" in unum(["members", node.url, "--secrets-dir", secrets_dir]).stdout)
 
 
-def test_the_check_of_a_voter_sends_the_token_only_to_the_addresses_that_it_was_given(start, secrets):
-    voter = start("--secrets-dir", secrets, "--voters", "a", name="a", disk=True)
-    other = start("--secrets-dir", secrets, "--voters", "a", "--join", voter.address)
-    check = lambda node: unum(["health", "--voter", "a", node.url, "--token-file", secrets / "tokens"]).stdout
-    until(lambda: check(voter) == "voting: a holds its seat\n")
-    until(lambda: "a itself must be asked; add its address" in check(other))
+def test_the_precedence_of_a_token_file_and_a_secrets_directory(start, secrets_dir, tmp_path):
+    wrong_tokens = write_secret(tmp_path / "wrong", "admin abcdefghijklmnopqrstuvwxyz\n")
+
+    # An option overrides a variable, for both the node and the client.
+    node = start("--secrets-dir", secrets_dir, TOKEN_FILE=wrong_tokens)
+    option_and_variable = unum(["members", node.url, "--secrets-dir", secrets_dir], UNUM_TOKEN_FILE=wrong_tokens)
+    assert option_and_variable.returncode == ExitStatus.SUCCESS
+
+    # Otherwise, the file overrides the directory.
+    two_options = unum(["members", node.url, "--secrets-dir", secrets_dir, "--token-file", wrong_tokens])
+    two_variables = unum(["members", node.url], UNUM_SECRETS_DIR=secrets_dir, UNUM_TOKEN_FILE=wrong_tokens)
+    assert two_options.returncode == ExitStatus.FAILURE
+    assert two_variables.returncode == ExitStatus.FAILURE
 
 
-def test_messages_show_the_names_of_files_and_of_this_host_and_no_token(tmp_path):
-    name, token = "RotateAllTLSCertificates", "q7RkT2mWz9Lp/Xc4VbN8sJd1HfY6gAe3"
-    assert name not in unum(["get", "--ca-file", name], tmp_path).stderr
-    assert (
-        name
-        in unum(
-            ["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *bash_wrapper(f'hostname {name}; exec "$@"')]
-        ).stderr
-    )
-    (tmp_path / name).touch()
-    assert name in unum(["get", "--ca-file", name], tmp_path).stderr
-    assert token[-8:] not in assert_fails(unum(["get", token], tmp_path, ["unshare", "--net"]), 2)
+def test_a_client_trusts_the_certificate_authority_in_the_directory(start, secrets_dir):
+    write_secret(secrets_dir / "tls.crt", GOOD.chain)
+    write_secret(secrets_dir / "tls.key", GOOD.key_text())
+    write_secret(secrets_dir / "ca.crt", AUTHORITY.chain)
+    node = start("--secrets-dir", secrets_dir, "--https", "127.0.0.1:0")
+
+    result = unum(["members", f"https://localhost:{node.https_port}", "--secrets-dir", secrets_dir])
+
+    assert result.returncode == 0
+    # The same directory still works for a health check without TLS.
+    until(lambda: unum(["health", "--http", f"127.0.0.1:{node.port}", "--secrets-dir", secrets_dir]).returncode == 0)
+
+
+def test_a_node_warns_if_it_has_a_certificate_but_no_https_port(start, secrets_dir):
+    without_certificate = start("--secrets-dir", secrets_dir)
+    assert "is not used" not in without_certificate.log()
+
+    write_secret(secrets_dir / "tls.crt", GOOD.chain)
+    with_certificate = start("--secrets-dir", secrets_dir)
+    assert "tls.crt is not used, so tokens travel in cleartext" in with_certificate.log()
+
+
+def test_a_voters_health_check_sends_the_token_only_to_the_given_addresses(start, secrets_dir):
+    voter = start("--secrets-dir", secrets_dir, "--voters", "a", name="a", disk=True)
+    other = start("--secrets-dir", secrets_dir, "--voters", "a", "--join", voter.address)
+
+    def check_voter_through(node):
+        return unum(["health", "--voter", "a", node.url, "--token-file", secrets_dir / "tokens"]).stdout
+
+    until(lambda: check_voter_through(voter) == "voting: a holds its seat\n")
+    until(lambda: "a itself must be asked; add its address" in check_voter_through(other))
+
+
+def test_an_error_hides_a_word_that_looks_like_a_token_unless_it_names_this_host_or_a_file(tmp_path):
+    word = "RotateAllTLSCertificates"
+    command = ["get", "--ca-file", word]
+
+    assert word not in unum(command, directory=tmp_path).stderr
+
+    as_host_name = ["unshare", "--uts", *bash_wrapper(f'hostname {word}; exec "$@"')]
+    assert word in unum(command, directory=tmp_path, wrapper=as_host_name).stderr
+
+    (tmp_path / word).touch()
+    assert word in unum(command, directory=tmp_path).stderr
+
+
+def test_an_error_hides_a_token_that_was_given_as_an_address(tmp_path):
+    token = "q7RkT2mWz9Lp/Xc4VbN8sJd1HfY6gAe3"
+    end_of_token = token[-8:]
+
+    result = unum(["get", token], directory=tmp_path, wrapper=["unshare", "--net"])
+
+    assert end_of_token not in assert_fails(result, ExitStatus.NO_RESPONSE)

@@ -1,4 +1,4 @@
-"""What members send each other over HTTP, and where commands send tokens. `NotifyBody.swift` describes an encrypted notify."""
+"""With a key, members encrypt the notifies that they send over HTTP. Commands send tokens only to their cluster."""
 
 import base64
 import contextlib
@@ -15,189 +15,285 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from unum_harness.certificates import tls_options
-from unum_harness.commands import unum, write_secret
+from unum_harness.cluster import is_formed
+from unum_harness.commands import ExitStatus, unum, write_secret
+from unum_harness.stamp import Stamp
+from unum_harness.tools.packet_sockets import ETH_P_ALL, MAXIMUM_PACKET_SIZE, dropped_packet_count, enlarge_buffer
 from unum_harness.waiting import repeating, until
 from unum_harness.wire import cluster_hash
 
-OLD, NEW = (base64.b64encode(secrets.token_bytes(32)).decode() for _ in range(2))
-TOKEN = "x" * 24
-TOKENS, ADMIN = f"read {'r' * 24}\nadmin {TOKEN}\n", f"Authorization: Bearer {TOKEN}"
-# Numbers of Linux that Python has no names for.
-ETH_P_ALL, SO_RCVBUFFORCE, SOL_PACKET, PACKET_STATISTICS = 3, 33, 263, 6
+KEY = base64.b64encode(secrets.token_bytes(32)).decode()
+NEW_KEY = base64.b64encode(secrets.token_bytes(32)).decode()
+ADMIN_TOKEN = "x" * 24
+ADMIN = f"Authorization: Bearer {ADMIN_TOKEN}"
+TOKENS = f"read {'r' * 24}\nadmin {ADMIN_TOKEN}\n"
+ENCRYPTED_NOTIFY_SIZE = 165
+
+# The captured traffic must show none of these. They are long, so that random bytes do not contain them by chance.
+CLUSTER_NAME = "payments"
+NODE_NAMES = ["frankfurt", "singapore", "vancouver"]
+VALUES = [7355608123, 7355608124, 7355608125]
 
 
 class Capture:
-    """All frames that enter or leave these hosts. The kernel keeps them until they are read."""
+    """Captures all frames that enter or leave these hosts. The kernel buffers them until `finish`."""
 
     def __init__(self, hosts):
         self.taps = [host.socket(socket.AF_PACKET, socket.SOCK_RAW) for host in hosts]
         for tap in self.taps:
-            tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 26)
+            enlarge_buffer(tap)
             tap.bind(("eth0", ETH_P_ALL))
 
     def finish(self):
+        """Returns the bytes of all frames."""
         frames = []
         for tap in self.taps:
-            with tap, contextlib.suppress(BlockingIOError):
-                _, missed = struct.unpack("II", tap.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))
-                assert missed == 0
+            assert dropped_packet_count(tap) == 0
+            # Read until the buffer is empty.
+            with contextlib.suppress(BlockingIOError):
                 while True:
-                    frames.append(tap.recv(65536, socket.MSG_DONTWAIT))
+                    frames.append(tap.recv(MAXIMUM_PACKET_SIZE, socket.MSG_DONTWAIT))
+            tap.close()
         return b"".join(frames)
 
 
-def notifies_delivered(node):
-    return sum(
-        count
-        for name, count in node.metrics(ADMIN).items()
-        if name.startswith('unum_http_requests_total{route="notify"')
-    )
+def block_gossip(node):
+    """Drops the datagrams for this node, so that only notifies reach it."""
+    node.host.drop("iif eth0 meta l4proto udp")
 
 
-@pytest.mark.parametrize("has_voters", [False, True], ids=["tokens and TLS", "voters and only a key"])
-def test_all_traffic_between_members_shows_no_value_and_no_name(network, tmp_path, has_voters):
-    # All are long, so that random bytes do not contain them.
-    names, cluster, values = ["frankfurt", "singapore", "vancouver"], "payments", [7355608123, 7355608124, 7355608125]
-    hosts = [network.host(f"10.0.0.{number}/24") for number in (1, 2, 3)]
-    capture = Capture(hosts)
-    options = ["--voters", ",".join(names)] if has_voters else ["--https", ":8443", *tls_options(tmp_path)]
-    first, _, last = nodes = [
-        host.start(
-            "--cluster",
-            cluster,
-            "--size",
-            3,
-            "--join",
-            "10.0.0.1,10.0.0.2",
-            *options,
-            name=name,
-            keys=OLD,
-            disk=has_voters,
-            tokens=None if has_voters else TOKENS,
-        )
-        for host, name in zip(hosts, names)
-    ]
-    until(lambda: first.write(f"{values[0]}?wait=3", ADMIN))
-
-    # Now only notifies reach the last node. With voters it stays behind, which a plain notify is told with the old value.
-    last.host.drop("iif eth0 meta l4proto udp")
-    until(lambda: first.write(f"{values[1]}?for=1h&then={values[2]}", ADMIN))
-    before = notifies_delivered(last)
-    until(
-        lambda: notifies_delivered(last) >= before + 3 and (has_voters or last.etag(ADMIN) == first.etag(ADMIN)),
-        interval=0.3,
-    )
-    assert all(node.stop() == 0 for node in nodes)
-
-    traffic = capture.finish()
-    hidden = [str(word).encode() for word in (*names, cluster, *values, TOKEN, "Unum-")] + [
-        value.to_bytes(8, "big") for value in values
-    ]
-    assert [word for word in hidden if word in traffic] == []
-    assert b"POST /notify HTTP" in traffic and b"HTTP/1.1 200" in traffic and b"HTTP/1.1 409" not in traffic
-    assert set(re.findall(rb"Content-Length: (\d+)", traffic)) == {b"0", b"165"}
+def received_notify_count(node):
+    prefix = 'unum_http_requests_total{route="notify"'
+    return sum(count for series, count in node.metrics(ADMIN).items() if series.startswith(prefix))
 
 
-def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_changed(network):
-    one, two = nodes = [
-        network.host(f"10.0.0.{number}/24").start("--join", "10.0.0.1", keys=f"{OLD}\naccept\n") for number in (1, 2)
-    ]
-    until(lambda: len(one.alive_addresses()) == len(two.alive_addresses()) == 2 and one.is_ready() and two.is_ready())
+@pytest.fixture
+def hosts(network):
+    return [network.host(f"10.0.0.{number}/24") for number in (1, 2, 3)]
+
+
+def start_cluster(hosts, *extra_options, **settings):
+    options = ["--cluster", CLUSTER_NAME, "--size", "3", "--join", "10.0.0.1,10.0.0.2", *extra_options]
+    return [host.start(*options, name=name, keys=KEY, **settings) for host, name in zip(hosts, NODE_NAMES)]
+
+
+def send_values_by_gossip_and_notify(writer, receiver):
+    plain_value, timed_value, value_after_timer = VALUES
+    until(lambda: writer.write(f"{plain_value}?wait=3", ADMIN))
+
+    block_gossip(receiver)
+    until(lambda: writer.write(f"{timed_value}?for=1h&then={value_after_timer}", ADMIN))
+    count_before = received_notify_count(receiver)
+    until(lambda: received_notify_count(receiver) >= count_before + 3, interval=0.3)
+
+
+def stop_all(nodes):
     for node in nodes:
-        node.host.drop("iif eth0 meta l4proto udp")
+        exit_status = node.stop()
+        assert exit_status == 0
 
-    def take(node, lines):
-        before = node.log().count("Reloaded the keys")
-        node.reload("keys", "\n".join(lines) + "\n")
-        until(lambda: node.log().count("Reloaded the keys") > before)
 
-    for step, lines in enumerate([(OLD, "prefer"), (OLD,), (OLD, NEW), (NEW, OLD), (NEW,)], 1):
-        # One node is a step ahead, and values cross in both directions.
-        take(one, lines)
-        for writer, reader, value in (one, two, step), (two, one, -step):
-            assert writer.write(value)
-            until(lambda: reader.value() == str(value), interval=0.2)
-        take(two, lines)
+def assert_reveals_nothing(traffic):
+    header_prefix = "Unum-"
+    for text in [*NODE_NAMES, CLUSTER_NAME, ADMIN_TOKEN, header_prefix]:
+        assert text.encode() not in traffic
+    for value in VALUES:
+        assert str(value).encode() not in traffic
+        assert value.to_bytes(8, "big") not in traffic
+
+    # The capture has notifies, but neither their statuses nor their sizes depend on the value.
+    assert b"POST /notify HTTP" in traffic
+    assert b"HTTP/1.1 200" in traffic
+    assert b"HTTP/1.1 409" not in traffic
+    body_sizes = {int(size) for size in re.findall(rb"Content-Length: (\d+)", traffic)}
+    assert body_sizes == {0, ENCRYPTED_NOTIFY_SIZE}
+
+
+def test_traffic_between_members_with_tokens_and_tls_shows_no_value_and_no_name(hosts, tmp_path):
+    capture = Capture(hosts)
+    nodes = start_cluster(hosts, "--https", ":8443", *tls_options(tmp_path), tokens=TOKENS)
+    writer, _, receiver = nodes
+
+    send_values_by_gossip_and_notify(writer, receiver)
+    until(lambda: receiver.stamp(ADMIN) == writer.stamp(ADMIN), interval=0.3)
+    stop_all(nodes)
+
+    assert_reveals_nothing(capture.finish())
+
+
+def test_traffic_between_voters_with_only_a_key_shows_no_value_and_no_name(hosts):
+    capture = Capture(hosts)
+    nodes = start_cluster(hosts, "--voters", ",".join(NODE_NAMES), disk=True)
+    writer, _, receiver = nodes
+
+    # With voters, the receiver stays behind. Its response to an unencrypted notify would show its old value.
+    send_values_by_gossip_and_notify(writer, receiver)
+    stop_all(nodes)
+
+    assert_reveals_nothing(capture.finish())
+
+
+def reload_keys(node, text):
+    reloads_before = node.log().count("Reloaded the keys")
+    node.reload("keys", text)
+    until(lambda: node.log().count("Reloaded the keys") > reloads_before)
+
+
+def assert_value_spreads(value, writer, reader):
+    stamp = writer.write(value)
+    assert stamp is not None
+    until(lambda: reader.value() == str(value), interval=0.2)
+
+
+def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_rotated(network):
+    first = network.host("10.0.0.1/24").start("--join", "10.0.0.1", keys=f"{KEY}\naccept\n")
+    second = network.host("10.0.0.2/24").start("--join", "10.0.0.1", keys=f"{KEY}\naccept\n")
+    until(lambda: is_formed([first, second]))
+    block_gossip(first)
+    block_gossip(second)
+    key_files = [
+        f"{KEY}\nprefer\n",
+        f"{KEY}\n",
+        f"{KEY}\n{NEW_KEY}\n",
+        f"{NEW_KEY}\n{KEY}\n",
+        f"{NEW_KEY}\n",
+    ]
+
+    for step, key_file in enumerate(key_files, start=1):
+        # Values must spread in both directions while one node is a step ahead.
+        reload_keys(first, key_file)
+        assert_value_spreads(value=step, writer=first, reader=second)
+        assert_value_spreads(value=-step, writer=second, reader=first)
+        reload_keys(second, key_file)
 
 
 def test_a_node_that_only_accepts_encryption_still_notifies_a_member_without_a_key(start):
-    plain = start()
-    node = start("--join", plain.address, keys=f"{OLD}\naccept\n")
-    until(lambda: node.metrics()['unum_notifies_sent_total{outcome="delivered"}'], interval=0.2)
+    keyless = start()
+
+    node = start("--join", keyless.address, keys=f"{KEY}\naccept\n")
+
+    until(lambda: node.metrics()['unum_notifies_sent_total{outcome="delivered"}'] > 0, interval=0.2)
 
 
-def test_extra_peers_get_a_plain_and_signed_notify(start):
-    peers = start(), start(keys=OLD)
-    start("--notify", ",".join(f"127.0.0.1:{peer.port}" for peer in peers), keys=OLD).await_writable().write(7)
-    until(lambda: [peer.value() for peer in peers] == ["7", "7"])
+def test_extra_peers_get_a_signed_but_unencrypted_notify(start):
+    keyless_peer = start()
+    peer_with_key = start(keys=KEY)
+    node = start("--notify", f"127.0.0.1:{keyless_peer.port},127.0.0.1:{peer_with_key.port}", keys=KEY)
+
+    node.await_writable().write(7)
+
+    until(lambda: keyless_peer.value() == "7" and peer_with_key.value() == "7")
 
 
-def encrypted(
-    value, key=OLD, cluster="unum", generation=9, milliseconds=0, purpose="unum encrypted notify 1", more=b""
+def encrypted_notify(
+    value=7, generation=9, timer_ms=0, extra_plaintext=b"", key=KEY, cluster="unum", purpose="unum encrypted notify 1"
 ):
-    salt, nonce, number = secrets.token_bytes(16), secrets.token_bytes(12), cluster_hash(cluster)
-    cipher = AESGCM(HKDF(SHA256(), 32, salt, f"{purpose} {number}".encode()).derive(base64.b64decode(key)))
-    plaintext = struct.pack(">Qq16xQ8x65p", generation, value, milliseconds, b"far") + more
-    return number.to_bytes(8, "big") + salt + nonce + cipher.encrypt(nonce, plaintext, None)
+    """The body of an encrypted notify, as `NotifyBody.swift` describes it."""
+    lineage = bytes(16)
+    value_after_timer = 0
+    notifier = b"far"
+    plaintext = struct.pack(">Q q 16s Q q 65p", generation, value, lineage, timer_ms, value_after_timer, notifier)
+
+    salt = secrets.token_bytes(16)
+    nonce = secrets.token_bytes(12)
+    info = f"{purpose} {cluster_hash(cluster)}".encode()
+    message_key = HKDF(SHA256(), length=32, salt=salt, info=info).derive(base64.b64decode(key))
+    ciphertext = AESGCM(message_key).encrypt(nonce, plaintext + extra_plaintext, associated_data=None)
+    return cluster_hash(cluster).to_bytes(8, "big") + salt + nonce + ciphertext
 
 
-def post(node, body):
-    """The status of the response, which must have nothing else."""
-    head = "POST /notify", "Content-Type: application/octet-stream", f"Content-Length: {len(body)}"
-    response = node.connect().send(*head).write(body).response()
+def post_notify(node, body):
+    """Returns the response's status, and asserts that the response reveals nothing else."""
+    headers = ["Content-Type: application/octet-stream", f"Content-Length: {len(body)}"]
+    response = node.connect().send("POST /notify", *headers).write(body).response()
     assert response.headers == {"cache-control": "no-store", "content-length": "0"}
     return response.status
 
 
-def test_an_encrypted_notify_counts_only_with_the_key_and_gets_only_a_status(start):
-    node, keyless = start("--open-notify", keys=OLD).await_writable(), start()
-    good = encrypted(7)
-    wrong = [
-        encrypted(7, key=NEW),
-        encrypted(7, purpose="unum datagram 1"),
-        encrypted(7, milliseconds=1),
-        good[:-1],
-        good[:8],
-        good + b"x",
-    ]
-    assert {post(node, body) for body in wrong} == {post(keyless, good)} == {401}
-    assert {post(one, encrypted(7, cluster="other")) for one in (node, keyless)} == {409}
-    assert post(node, encrypted(7, generation=2**64 - 1, milliseconds=1000)) == 400
-    assert node.etag() == "1.42"
-    assert [post(node, body) for body in (good, encrypted(8, more=b"of a later version"), good)] == [200] * 3
-    assert node.etag() == "9.8"
+def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
+    node = start("--open-notify", keys=KEY).await_writable()
+    valid = encrypted_notify(value=7, generation=9)
+
+    for case, body, status in [
+        ("another key", encrypted_notify(key=NEW_KEY), 401),
+        ("a key derived for datagrams", encrypted_notify(purpose="unum datagram 1"), 401),
+        ("a timer that is too short", encrypted_notify(timer_ms=1), 401),
+        ("one byte missing", valid[:-1], 401),
+        ("only the cluster's hash", valid[:8], 401),
+        ("one byte too many", valid + b"x", 401),
+        ("another cluster", encrypted_notify(cluster="other"), 409),
+        ("a generation that is too high", encrypted_notify(generation=2**64 - 1, timer_ms=1000), 400),
+    ]:
+        assert post_notify(node, body) == status, case
+    assert node.stamp() == Stamp(generation=1, value=42)
+
+    # A later version may append fields. A replay is accepted, but changes nothing.
+    newer = encrypted_notify(value=8, generation=9, extra_plaintext=b"of a later version")
+    for body in valid, newer, valid:
+        assert post_notify(node, body) == 200
+    assert node.stamp() == Stamp(generation=9, value=8)
     until(lambda: "NewVal: 8 Gen: 9 Notifier: far" in node.log())
 
 
-@pytest.mark.parametrize("status, state", [(404, None), (401, None), (200, None), (409, "ready")])
-def test_no_command_gives_the_token_to_another_service_at_the_port_of_a_member(network, tmp_path, status, state):
-    """The last kind of service is a node of another cluster."""
-    seen = []
+def test_a_node_without_a_key_refuses_an_encrypted_notify(start):
+    node = start()
 
-    class Service(http.server.BaseHTTPRequestHandler):
+    assert post_notify(node, encrypted_notify()) == 401
+    assert post_notify(node, encrypted_notify(cluster="other")) == 409
+
+
+@contextlib.contextmanager
+def other_service_at_http_port(host, status, headers):
+    """Redirects port 8080 of the test's own host to a server with a fixed response. Yields its requests."""
+    requests = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
-            seen.append(f"{self.path} {self.headers}")
+            requests.append(f"{self.path} {self.headers}")
             self.send_response(status)
-            if state:
-                self.send_header("Unum-State", state)
+            for name, value in headers.items():
+                self.send_header(name, value)
             self.end_headers()
 
-    hosts = network.host("10.0.0.1/24"), network.join("10.0.0.2/24")
-    node, _ = (host.start("--join", "10.0.0.1", "--voters", "h2", tokens=TOKENS, disk=True) for host in hosts)
-    until(lambda: node.statuses(ADMIN).get("h2") == "alive")
-    hosts[1].set_firewall(
-        "table ip nat { chain in { type nat hook prerouting priority -100; tcp dport 8080 redirect to 9000; }; }"
-    )
-    service = socketserver.TCPServer(("", 9000), Service)
-    service.timeout = 0.1
-    with service, repeating(service.handle_request):
-        results = {
-            command: unum(
-                command, wrapper=hosts[0].nsenter, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "tokens", TOKENS))
-            )
-            for command in ("history", "health --voter h2", "status", "members")
+    host.set_firewall("""
+        table ip nat {
+          chain in {
+            type nat hook prerouting priority -100
+            tcp dport 8080 redirect to 9000
+          }
         }
-    assert (
-        results["history"].returncode == 1 and "the history is incomplete: cannot ask h2" in results["history"].stderr
-    )
-    assert seen and all("cluster=unum" in request and TOKEN not in request for request in seen)
+    """)
+    with socketserver.TCPServer(("", 9000), Handler) as server:
+        server.timeout = 0.1
+        with repeating(server.handle_request):
+            yield requests
+
+
+@pytest.mark.parametrize(
+    "status, headers",
+    [(404, {}), (401, {}), (200, {}), pytest.param(409, {"Unum-State": "ready"}, id="a node of another cluster")],
+)
+def test_no_command_sends_the_token_to_another_service_at_a_members_port(network, tmp_path, status, headers):
+    client_host = network.host("10.0.0.1/24")
+    member_host = network.join("10.0.0.2/24")
+    options = ["--join", "10.0.0.1", "--voters", "h2"]
+    node = client_host.start(*options, name="h1", tokens=TOKENS, disk=True)
+    member_host.start(*options, name="h2", tokens=TOKENS, disk=True)
+    until(lambda: node.statuses(ADMIN).get("h2") == "alive")
+    token_file = write_secret(tmp_path / "tokens", TOKENS)
+
+    def run_command(command):
+        return unum(command, wrapper=client_host.nsenter, UNUM_TOKEN_FILE=token_file)
+
+    with other_service_at_http_port(member_host, status, headers) as requests:
+        history = run_command("history")
+        run_command("health --voter h2")
+        run_command("status")
+        run_command("members")
+
+    assert history.returncode == ExitStatus.FAILURE
+    assert "the history is incomplete: cannot ask h2" in history.stderr
+    assert requests
+    for request in requests:
+        assert "cluster=unum" in request
+        assert ADMIN_TOKEN not in request

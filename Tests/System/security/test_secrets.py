@@ -1,31 +1,33 @@
-"""No token and no key is in a log, a response, a trace, a metric, a file or what the system tells about a process.
+"""No token and no key leaks into a log, a response, a trace, a metric, a data file or /proc.
 
-The nodes log everything. The search is for the middle of each token and for every piece of a key, so one that was cut or misspelt
-counts, too.
+The nodes log at the most verbose level. The tests search for the middle of each token and for every fragment of each
+key, so they also find a secret that was truncated or mistyped.
 """
 
 import base64
+import contextlib
+import itertools
 import pathlib
 import re
 import secrets
 
 import pytest
 
-from unum_harness.commands import unum, write_secret
+from unum_harness.client import request
+from unum_harness.commands import ExitStatus, unum, write_secret
 from unum_harness.waiting import until
 
+# The middle of every token.
 CANARY = "canary-7d1fe0c2b9"
-WRITE, ADMIN = (f"{scope}-{CANARY}-{scope}" for scope in ("write", "admin"))
-TOKENS = f"write {WRITE}\nadmin {ADMIN}\n"
-# The first one encrypts, and both decrypt.
-RAW_KEYS = [secrets.token_bytes(32) for _ in range(2)]
-KEY, OTHER = (base64.b64encode(key).decode() for key in RAW_KEYS)
-FORMS = [
-    form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.hex().encode(), key.hex().upper().encode())
-]
-# Shorter pieces of a key could be somewhere by chance.
-PIECES = [CANARY.encode(), *(form[start : start + 12] for form in FORMS for start in range(len(form) - 11))]
-SECRET = re.compile(b"|".join(map(re.escape, PIECES)))
+WRITE_TOKEN = f"write-{CANARY}-write"
+ADMIN_TOKEN = f"admin-{CANARY}-admin"
+TOKENS = f"write {WRITE_TOKEN}\nadmin {ADMIN_TOKEN}\n"
+# The nodes encrypt with the first key, and decrypt with both.
+KEY = base64.b64encode(secrets.token_bytes(32)).decode()
+SECOND_KEY = base64.b64encode(secrets.token_bytes(32)).decode()
+KEY_IN_HEX = base64.b64decode(KEY).hex()
+# A shorter fragment of a key could appear somewhere by chance.
+FRAGMENT_SIZE = 12
 PATHS = [
     "/",
     "/get",
@@ -38,156 +40,220 @@ PATHS = [
     "/openapi.json",
     "/trace",
     "/nowhere",
+    "/history",
+    "/status",
 ]
-PATHS += ["/history", "/status"]
 
 
-def assert_clean(place, content):
+def encoded_keys():
+    """Both keys as raw bytes, in Base64, and in lower-case and upper-case hexadecimal."""
+    encodings = []
+    for key in KEY, SECOND_KEY:
+        raw = base64.b64decode(key)
+        hexadecimal = raw.hex().encode()
+        encodings += [raw, key.encode(), hexadecimal, hexadecimal.upper()]
+    return encodings
+
+
+def fragments(data):
+    last_start = len(data) - FRAGMENT_SIZE
+    return [data[start : start + FRAGMENT_SIZE] for start in range(last_start + 1)]
+
+
+def compile_secret_pattern():
+    alternatives = [CANARY.encode()]
+    for key in encoded_keys():
+        alternatives += fragments(key)
+    return re.compile(b"|".join(re.escape(alternative) for alternative in alternatives))
+
+
+SECRET_PATTERN = compile_secret_pattern()
+
+
+def assert_no_secret(content, source):
+    """`content` is bytes, or anything that converts to text. `source` says in a failure where it has come from."""
     __tracebackhide__ = True
-    content = content if isinstance(content, bytes) else str(content).encode()
-    if found := SECRET.search(content):
-        pytest.fail(f"a secret is in {place}: {content[max(found.start() - 80, 0) : found.end() + 40]}")
+    if not isinstance(content, bytes):
+        content = str(content).encode()
+    match = SECRET_PATTERN.search(content)
+    if match:
+        excerpt_start = max(0, match.start() - 80)
+        excerpt_end = match.end() + 40
+        pytest.fail(f"a secret is in {source}: {content[excerpt_start:excerpt_end]}")
 
 
-def assert_process_is_clean(process):
-    for name in ("cmdline", "environ", "comm", "status"):
-        assert_clean(name, pathlib.Path(f"/proc/{process.pid}/{name}").read_bytes())
+def assert_process_leaks_nothing(process):
+    for name in "cmdline", "environ", "comm", "status":
+        file = pathlib.Path(f"/proc/{process.pid}/{name}")
+        assert_no_secret(file.read_bytes(), source=file)
 
 
-def assert_nodes_are_clean(nodes):
+def assert_nodes_leak_nothing(nodes):
     for node in nodes:
-        for path in PATHS:
-            for kind in ("text/plain", "application/json", "text/html"):
-                assert_clean(path, node.ask(f"GET {path}", f"Authorization: Bearer {ADMIN}", f"Accept: {kind}"))
-        assert_process_is_clean(node.process)
-        for file in [node.directory / "log", *(node.directory / "data").iterdir()]:
-            assert_clean(file, file.read_bytes())
+        for path, media_type in itertools.product(PATHS, ["text/plain", "application/json", "text/html"]):
+            response = node.ask(f"GET {path}", f"Authorization: Bearer {ADMIN_TOKEN}", f"Accept: {media_type}")
+            assert_no_secret(response, source=path)
+        assert_process_leaks_nothing(node.process)
+        data_files = (node.directory / "data").iterdir()
+        for file in [node.directory / "log", *data_files]:
+            assert_no_secret(file.read_bytes(), source=file)
 
 
-def clean_status(*words, **variables):
-    """The status of a command whose output is clean."""
-    done = unum(words, **variables)
-    assert_clean(f"the output of {words}", done.stdout + done.stderr)
-    return done.returncode
+def run_without_leak(arguments, **variables):
+    """Runs `unum`, asserts that it prints no secret, and returns the result."""
+    result = unum(arguments, **variables)
+    assert_no_secret(result.stdout + result.stderr, source=f"the output of {arguments}")
+    return result
 
 
 @pytest.fixture
 def nodes(start):
-    """One logs text, and the other JSON."""
-    settings = {"tokens": TOKENS, "keys": f"{KEY}\n{OTHER}\n", "disk": True}
+    """Two nodes. One logs text, and the other logs JSON."""
+    settings = {"tokens": TOKENS, "keys": f"{KEY}\n{SECOND_KEY}\n", "disk": True}
     first = start("--log-level", "trace", **settings)
     second = start("--log-level", "trace", "--log-format", "json", "--join", first.address, **settings)
-    return [node.await_writable(f"Authorization: Bearer {WRITE}") for node in (first, second)]
+    return [node.await_writable(f"Authorization: Bearer {WRITE_TOKEN}") for node in (first, second)]
 
 
-def test_the_search_finds_a_piece_of_each_kind_of_secret():
-    assert all(SECRET.search(b"\n" + sample) for sample in [WRITE.encode(), *(form[5:17] for form in FORMS)])
+def test_the_pattern_finds_a_token_and_a_fragment_of_a_key_in_each_encoding():
+    key_fragments = [key[5 : 5 + FRAGMENT_SIZE] for key in encoded_keys()]
+
+    for secret in [WRITE_TOKEN.encode(), *key_fragments]:
+        assert SECRET_PATTERN.search(b"an earlier line\n" + secret)
 
 
-def requests(path, secret):
-    """The ways in which clients send a token. Only the first is right."""
-    for value in (
-        "Bearer {}",
-        "Bearer {}x",
-        f"Bearer {secret[:-1]}",
-        "Bearer {0} {0}",
-        'Bearer "{}"',
-        "Bearer:{}",
-        "Basic {}",
-        "{}",
-    ):
-        yield f"GET {path}", f"Authorization: {value.format(secret)}"
-    for field in ("Authorisation: Bearer ", "X-Api-Key: ", "Cookie: token=", "Unum-Signature: ", "Expect: "):
-        yield f"GET {path}", field + secret
-    for name in ("access_token", "token", "Authorization"):
-        for method in ("GET", "POST", "BREW"):
-            yield (f"{method} {path}?{name}={secret}",)
-    yield (f"GET {path}#{secret}",)
-    yield (f"GET http://{secret}@localhost{path}",)
+def requests_with_secret(path, secret):
+    """A request for each way in which a client may send a token. Only the first way is correct."""
+    headers = [
+        f"Authorization: Bearer {secret}",
+        f"Authorization: Bearer {secret}x",
+        f"Authorization: Bearer {secret[:-1]}",
+        f"Authorization: Bearer {secret} {secret}",
+        f'Authorization: Bearer "{secret}"',
+        f"Authorization: Bearer:{secret}",
+        f"Authorization: Basic {secret}",
+        f"Authorization: {secret}",
+        f"Authorisation: Bearer {secret}",
+        f"X-Api-Key: {secret}",
+        f"Cookie: token={secret}",
+        f"Unum-Signature: {secret}",
+        f"Expect: {secret}",
+    ]
+    for header in headers:
+        yield request(f"GET {path}", header)
+    for parameter in "access_token", "token", "Authorization":
+        for method in "GET", "POST", "BREW":
+            yield request(f"{method} {path}?{parameter}={secret}")
+    yield request(f"GET {path}#{secret}")
+    yield request(f"GET http://{secret}@localhost{path}")
 
 
-def test_clients_that_send_secrets_in_every_way(nodes):
-    for node in nodes:
-        for request in (
-            request for secret in (WRITE, ADMIN, KEY) for path in PATHS for request in requests(path, secret)
-        ):
-            assert_clean(f"the answer to {request}", node.ask(*request))
-    assert_nodes_are_clean(nodes)
+def test_nodes_leak_no_secret_however_a_client_sends_it(nodes):
+    for node, secret, path in itertools.product(nodes, [WRITE_TOKEN, ADMIN_TOKEN, KEY], PATHS):
+        for data in requests_with_secret(path, secret):
+            with contextlib.closing(node.connect()) as connection:
+                response = connection.write(data).response()
+            assert_no_secret(response, source=f"the response to {data}")
+
+    assert_nodes_leak_nothing(nodes)
 
 
-def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, spawn, tmp_path):
-    variables = {"UNUM_TOKEN_FILE": str(tmp_path / "tokens"), "UNUM_ADDR": nodes[0].url}
-    for text in (f"write {CANARY}-of-nobody\n", f"write\n{CANARY}-of-nobody\n", TOKENS):
-        write_secret(tmp_path / "tokens", text)
-        statuses = [
-            clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "trace", "history")
-        ]
-        assert any(statuses) == (text != TOKENS)
-    # Two keys are an alarm, whose text names both.
-    assert clean_status("status", **variables) == 1
+def test_commands_leak_no_secret_from_a_wrong_a_malformed_or_a_valid_token_file(nodes, spawn, tmp_path):
+    token_file = tmp_path / "tokens"
+    variables = {"UNUM_TOKEN_FILE": token_file, "UNUM_ADDR": nodes[0].url}
+
+    def all_commands_succeed():
+        commands = ["get", "set 6", "members", "trace", "history"]
+        results = [run_without_leak(command, **variables) for command in commands]
+        return all(result.returncode == 0 for result in results)
+
+    write_secret(token_file, f"write {CANARY}-unknown-token\n")
+    assert not all_commands_succeed()
+    write_secret(token_file, f"write\n{CANARY}-on-the-wrong-line\n")
+    assert not all_commands_succeed()
+    write_secret(token_file, TOKENS)
+    assert all_commands_succeed()
+
+    # Having two keys raises an alarm, whose text refers to both keys.
+    status = run_without_leak("status", **variables)
+    assert status.returncode == ExitStatus.FAILURE
+
     watch = spawn("watch", **variables)
     until(lambda: "6" in watch.output().splitlines())
-    assert_clean("the output of unum watch", watch.output())
-    assert_process_is_clean(watch)
-    assert_nodes_are_clean(nodes)
+    assert_no_secret(watch.output(), source="the output of unum watch")
+    assert_process_leaks_nothing(watch)
+
+    assert_nodes_leak_nothing(nodes)
 
 
-def test_a_secret_in_place_of_its_file_is_not_quoted_as_a_missing_directory():
-    # Half of all keys have a slash.
-    assert clean_status("--key-file", f"{CANARY}/{CANARY}") == 64
+MALFORMED_TOKEN_FILES = [
+    WRITE_TOKEN,
+    f"{WRITE_TOKEN} write",
+    f"write {WRITE_TOKEN} {WRITE_TOKEN}",
+    f"write={WRITE_TOKEN}",
+    f"write {WRITE_TOKEN}ü",
+    f"write {WRITE_TOKEN * 20}",
+    f"write {CANARY[:12]}",
+    KEY,
+    SECOND_KEY,
+]
+MALFORMED_KEY_FILES = [
+    KEY[:-1],
+    KEY[1:],
+    f"{KEY}=",
+    f"{KEY}ü",
+    KEY + SECOND_KEY,
+    f"{KEY} {SECOND_KEY}",
+    f"{KEY},{SECOND_KEY}",
+    f"{KEY}\n{KEY}",
+    f"require {KEY}",
+    f"{KEY}\nrequire{SECOND_KEY}",
+    f"key={KEY}",
+    f"'{KEY}'",
+    f"{KEY} # {SECOND_KEY}",
+    f"# {KEY}",
+    KEY_IN_HEX,
+    f"{KEY}\n{KEY_IN_HEX}",
+    KEY * 2000,
+    f"write {WRITE_TOKEN}",
+    f"{KEY}\n{WRITE_TOKEN}",
+]
 
 
-BROKEN = {
-    "tokens": [
-        WRITE,
-        f"{WRITE} write",
-        f"write {WRITE} {WRITE}",
-        f"write={WRITE}",
-        f"write {WRITE}ü",
-        f"write {WRITE * 20}",
-        f"write {CANARY[:12]}",
-        KEY,
-        OTHER,
-    ],
-    "keys": [
-        KEY[:-1],
-        KEY[1:],
-        f"{KEY}=",
-        f"{KEY}ü",
-        KEY + OTHER,
-        f"{KEY} {OTHER}",
-        f"{KEY},{OTHER}",
-        f"{KEY}\n{KEY}",
-        f"require {KEY}",
-        f"{KEY}\nrequire{OTHER}",
-        f"key={KEY}",
-        f"'{KEY}'",
-        f"{KEY} # {OTHER}",
-        f"# {KEY}",
-        RAW_KEYS[0].hex(),
-        f"{KEY}\n{RAW_KEYS[0].hex()}",
-        KEY * 2000,
-        f"write {WRITE}",
-        f"{KEY}\n{WRITE}",
-    ],
-}
+@pytest.mark.parametrize(
+    "file, option, texts",
+    [("tokens", "--token-file", MALFORMED_TOKEN_FILES), ("keys", "--key-file", MALFORMED_KEY_FILES)],
+)
+def test_a_malformed_file_leaks_no_secret_at_a_reload_or_at_the_start(nodes, file, option, texts):
+    node = nodes[0]
 
+    for reload_count, text in enumerate(texts, start=1):
+        node.reload(file, text)
+        until(lambda: node.log().count(f"Keeping the old {file}") == reload_count)
 
-@pytest.mark.parametrize("file, option", [("tokens", "--token-file"), ("keys", "--key-file")])
-def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes, file, option):
-    for count, text in enumerate(BROKEN[file], 1):
-        nodes[0].reload(file, text)
-        until(lambda: nodes[0].log().count(f"Keeping the old {file}") == count)
-        assert clean_status(option, nodes[0].directory / file) == 64
-    assert_nodes_are_clean(nodes)
+        failed_start = run_without_leak([option, node.directory / file])
+        assert failed_start.returncode == ExitStatus.USAGE
+
+    assert_nodes_leak_nothing(nodes)
 
 
 @pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file")])
-def test_a_secret_in_place_of_the_name_of_its_file(variable, option):
-    for secret in (KEY, WRITE):
-        assert (
-            clean_status(**{variable: secret})
-            == clean_status(option, secret)
-            == clean_status(f"{option}={secret}")
-            == 64
-        )
+@pytest.mark.parametrize("secret", [KEY, WRITE_TOKEN], ids=["a key", "a token"])
+def test_a_secret_that_is_given_instead_of_a_file_name_is_not_printed(variable, option, secret):
+    environment = {variable: secret}
+
+    results = [
+        run_without_leak(arguments=[], **environment),
+        run_without_leak([option, secret]),
+        run_without_leak([f"{option}={secret}"]),
+    ]
+
+    for result in results:
+        assert result.returncode == ExitStatus.USAGE
+
+
+def test_a_secret_with_a_slash_is_not_printed_as_a_missing_directory():
+    # Half of all keys contain a slash.
+    result = run_without_leak(["--key-file", f"{CANARY}/{CANARY}"])
+
+    assert result.returncode == ExitStatus.USAGE
