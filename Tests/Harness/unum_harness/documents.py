@@ -155,6 +155,16 @@ def blocks(path: Path, heading: str | None = None) -> Iterator[list[Command]]:
             assert token.info in IGNORED_LANGUAGES, token.content
 
 
+def code_samples(path: Path, language: str) -> list[str]:
+    """The text of each code block in this language."""
+    return [token.content for token in parse(path) if token.info == language]
+
+
+def as_script(commands: Sequence[Command]) -> str:
+    """The commands as one script, so that they share their variables and working directory."""
+    return "\n".join(command.line for command in commands)
+
+
 def _parse_sh_block(text: str) -> list[Command]:
     """Joins continued lines, and drops trailing comments."""
     lines = text.replace("\\\n", "").splitlines()

@@ -1,4 +1,4 @@
-"""The application of deploy/examples, which depends on the library as any other package would."""
+"""The example application in deploy/examples, and the Swift code that the documents show."""
 
 import re
 
@@ -9,27 +9,43 @@ from unum_harness.project import ROOT
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 
-def test_the_first_page_shows_lines_of_the_example():
-    shown = "".join(re.findall(r"```swift\n(.*?)```", (ROOT / "README.md").read_text(), re.S)).splitlines()
-    # `test_dependent.py` tests the line of the manifest.
-    shown = [line for line in shown if not line.startswith(".package(")]
-    assert shown and set(shown) <= set((ROOT / "deploy/examples/Sources/main.swift").read_text().splitlines())
+def swift_lines(markdown):
+    samples = re.findall(r"```swift\n(.*?)```", markdown, re.DOTALL)
+    return "".join(samples).splitlines()
+
+
+def test_the_readmes_swift_code_comes_from_the_example():
+    example = (ROOT / "deploy/examples/Sources/main.swift").read_text()
+    readme = (ROOT / "README.md").read_text()
+    # test_dependent.py tests the line for Package.swift.
+    shown = {line for line in swift_lines(readme) if not line.startswith(".package(")}
+
+    assert shown
+    assert shown <= set(example.splitlines())
 
 
 def test_each_embedded_node_with_seeds_has_a_size():
     """Without a size, a node that reaches no seed becomes ready with the initial value."""
-    patterns = "*.md", "Sources/**/*.md", "deploy/docs/*.md", "deploy/examples/Sources/*.swift"
-    text = "".join(path.read_text() for pattern in patterns for path in ROOT.glob(pattern))
-    calls = re.findall(r"\(\s*seeds: [^)]*\)", text)
-    assert calls and [call for call in calls if "size: " not in call] == []
+    calls_with_seeds = []
+    for pattern in "*.md", "Sources/**/*.md", "deploy/docs/*.md", "deploy/examples/Sources/*.swift":
+        for path in ROOT.glob(pattern):
+            calls_with_seeds += re.findall(r"\(\s*seeds: [^)]*\)", path.read_text())
+
+    assert calls_with_seeds
+    for call in calls_with_seeds:
+        assert "size: " in call
 
 
-def test_the_recipes_of_the_article_are_lines_of_the_swift_tests():
-    recipes = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text().partition("## Guard requests")[2]
-    shown = "".join(re.findall(r"```swift\n(.*?)```", recipes, re.S)).splitlines()
-    files = "UnumHTTPTests/EmbeddingArticleTests.swift", "UnumClientTests/ValueStoreTests.swift"
-    tested = "".join((ROOT / "Tests" / file).read_text() for file in files)
-    assert shown and [line for line in shown if line.strip() not in tested] == []
+def test_the_recipes_for_embedding_come_from_the_swift_tests():
+    article = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text()
+    _, _, recipes = article.partition("## Guard requests")
+    shown = swift_lines(recipes)
+    tests = (ROOT / "Tests/UnumHTTPTests/EmbeddingArticleTests.swift").read_text()
+    tests += (ROOT / "Tests/UnumClientTests/ValueStoreTests.swift").read_text()
+
+    assert shown
+    untested = [line for line in shown if line.strip() not in tests]
+    assert untested == []
 
 
 @pytest.mark.builds
@@ -38,11 +54,18 @@ def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     run("swift build --package-path deploy/examples --scratch-path .build-example", timeout=None)
     node = loopback.start("--cluster", "demo").await_writable()
     node.ask("POST /set/7")
-    example = loopback.spawn([ROOT / ".build-example/debug/example", "2", node.address], log=tmp_path / "example.log")
-    until(lambda: "The value is 7\n" in example.output() and "2 of 2 members hold 5\n" in example.output())
+
+    # The example joins, prints the value, writes 5, and then prints each change.
+    cluster_size = 2
+    command = [ROOT / ".build-example/debug/example", cluster_size, node.address]
+    example = loopback.spawn(command, log=tmp_path / "example.log")
+    until(lambda: "The value is 7\n" in example.output())
+    until(lambda: "2 of 2 members hold 5\n" in example.output())
     assert node.value() == "5"
+
     node.ask("POST /set/6")
     until(lambda: "Now it is 6\n" in example.output())
+
     example.terminate()
     assert example.wait(DEFAULT_TIMEOUT) == 0
     until(lambda: re.search(r"Member: \S+ \S+ left\b", node.log()))

@@ -1,8 +1,7 @@
-"""A recipe that acts on a change: the sidecar's pod as processes. The maintenance switch is in test_package.py."""
+"""The Kubernetes recipes in deploy/examples, without Kubernetes: the sidecar's containers run as plain processes."""
 
 import contextlib
 import os
-import pathlib
 import signal
 import subprocess
 
@@ -11,76 +10,110 @@ import yaml
 
 from unum_harness.commands import require_tool, run
 from unum_harness.documents import blocks
+from unum_harness.processes import children_of
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
-SIDECAR = ROOT / "deploy/examples/kubernetes-sidecar"
-MANIFEST = SIDECAR / "deployment.yaml"
+RECIPE = ROOT / "deploy/examples/kubernetes-sidecar"
+DEPLOYMENT = yaml.safe_load((RECIPE / "deployment.yaml").read_text())
+SERVICE = yaml.safe_load((ROOT / "deploy/kubernetes/base/service.yaml").read_text())
+POD = DEPLOYMENT["spec"]["template"]["spec"]
+SIDECAR, WAIT_FOR_VALUE = POD["initContainers"]
+(APPLICATION,) = POD["containers"]
 
 
-def install(host):
-    """Gives a host a /run of its own, with the program in /run/bin, where any user may run it."""
-    host.run(
-        f"mount -t tmpfs -o mode=755 tmpfs /run; mkdir /run/bin; touch /run/bin/unum; mount --bind {PROGRAM} /run/bin/unum"
-    )
+def install_program(host):
+    """Gives a host its own /run, with the program in /run/bin, where any user may run it."""
+    host.run(f"""
+        mount -t tmpfs -o mode=755 tmpfs /run
+        mkdir /run/bin
+        touch /run/bin/unum
+        mount --bind {PROGRAM} /run/bin/unum
+    """)
 
 
-def typed(line):
-    return f"cd {ROOT}; PATH=/run/bin:$PATH; exec {line}"
+def shared_mount_path():
+    paths = set()
+    for container in SIDECAR, WAIT_FOR_VALUE, APPLICATION:
+        paths |= {mount["mountPath"] for mount in container["volumeMounts"]}
+    assert len(paths) == 1
+    return paths.pop()
+
+
+@pytest.fixture
+def service_node(network):
+    """A node that listens on the service's port."""
+    port = SERVICE["spec"]["ports"][0]["port"]
+    host = network.host("10.0.0.1/24")
+    install_program(host)
+    return host.start("--http", f":{port}", port=port)
+
+
+@pytest.fixture
+def pod(network, service_node):
+    """A host that has the pod's volume, and resolves the service's name."""
+    host = network.host("10.0.0.2/24")
+    host.set_names({SERVICE["metadata"]["name"]: [service_node.address]})
+    install_program(host)
+    host.run(f"mkdir -m 777 {shared_mount_path()}")
+    return host
+
+
+def start_container(pod, command, **options):
+    """Runs a command as a container would: with PID 1, and as the pod's user."""
+    user = POD["securityContext"]["runAsUser"]
+    as_pid_1 = ["unshare", "--pid", "--kill-child", "--mount-proc"]
+    as_user = ["setpriv", f"--reuid={user}", "--pdeathsig", "KILL"]
+    return pod.spawn([*as_pid_1, *as_user, *command], **options)
+
+
+def stop_container(container):
+    """Returns the exit status. SIGTERM is repeated, because PID 1 ignores it until it has installed a handler."""
+
+    def try_to_stop():
+        with contextlib.suppress(OSError):
+            for child in children_of(container.pid):
+                os.kill(child, signal.SIGTERM)
+        return container.has_exited()
+
+    until(try_to_stop)
+    return container.returncode
+
+
+def emulate_kubectl_exec(node, line):
+    _kubectl, _, command = line.partition(" -- ")
+    node.host.run(f"PATH=/run/bin:$PATH UNUM_ADDR=127.0.0.1:{node.port} {command}")
 
 
 @pytest.mark.parametrize("version", ["1.29", "1.32"])
 def test_the_recipes_manifests_are_valid(version):
-    run(
-        [
-            require_tool("kubernetes-validate"),
-            "--strict",
-            "--kubernetes-version",
-            version,
-            *SIDECAR.parent.glob("*/deployment.yaml"),
-        ]
-    )
+    manifests = ROOT.glob("deploy/examples/*/deployment.yaml")
+    run([require_tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, *manifests])
 
 
-def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_path):
-    pod = yaml.safe_load(MANIFEST.read_text())["spec"]["template"]["spec"]
-    (sidecar, waiter), (application,) = pod["initContainers"], pod["containers"]
-    service = yaml.safe_load((ROOT / "deploy/kubernetes/base/service.yaml").read_text())
-    port = service["spec"]["ports"][0]["port"]
-    assert sidecar["image"] == f"unum:{run([PROGRAM, '--version'])}" and sidecar["restartPolicy"] == "Always"
-    (directory,) = {mount["mountPath"] for one in (sidecar, waiter, application) for mount in one["volumeMounts"]}
-    node, host = network.host("10.0.0.1/24").start("--http", f":{port}", port=port), network.host("10.0.0.2/24")
-    host.set_names({service["metadata"]["name"]: ["10.0.0.1"]})
-    install(host)
-    host.run(f"mkdir -m 777 {directory}")
+def test_the_sidecar_has_the_current_image_and_keeps_running():
+    version = run([PROGRAM, "--version"])
+    assert SIDECAR["image"] == f"unum:{version}"
+    assert SIDECAR["restartPolicy"] == "Always"
 
-    def contain(command, **streams):
-        """As in a container, it is process 1, and not root."""
-        user = ["setpriv", f"--reuid={pod['securityContext']['runAsUser']}", "--pdeathsig", "KILL"]
-        return host.spawn(["unshare", "--pid", "--kill-child", "--mount-proc", *user, *command], **streams)
 
-    def stop(container):
-        """Sends SIGTERM until it ends, because process 1 ignores a signal that comes before its handler."""
-        children = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children")
+def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(pod, service_node):
+    (commands,) = blocks(RECIPE / "README.md")
+    *_, write_value, read_log = commands
 
-        def has_ended():
-            with contextlib.suppress(ValueError, OSError):
-                os.kill(int(children.read_text()), signal.SIGTERM)
-            return container.poll() is not None
+    # Without the sidecar, the init container waits until it is stopped.
+    init_container = start_container(pod, WAIT_FOR_VALUE["command"])
+    assert stop_container(init_container) == 1
 
-        until(has_ended)
-        return container.returncode
+    # With the sidecar, it succeeds.
+    init_container = start_container(pod, WAIT_FOR_VALUE["command"])
+    sidecar = start_container(pod, ["/run/bin/unum", *SIDECAR["args"]])
+    assert init_container.wait(DEFAULT_TIMEOUT) == 0
 
-    assert stop(contain(waiter["command"])) == 1
-    waiting = contain(waiter["command"])
-    keeping = contain(["/run/bin/unum", *sidecar["args"]])
-    assert waiting.wait(DEFAULT_TIMEOUT) == 0
-    shop = contain(application["command"], stdout=subprocess.PIPE, text=True)
-    with shop.stdout as log:
+    application = start_container(pod, APPLICATION["command"], stdout=subprocess.PIPE, text=True)
+    with application.stdout as log:
         assert log.readline() == "The limit is 42\n"
-        ((*_, write, read),) = blocks(SIDECAR / "README.md")
-        install(node.host)
-        node.host.run(typed(f"env UNUM_ADDR=127.0.0.1:{port} {write.line.partition(' -- ')[2]}"))
-        until(lambda: read.matches(log.readline()))
-        assert stop(shop) == 0
-    assert stop(keeping) == 0
+        emulate_kubectl_exec(service_node, write_value.line)
+        until(lambda: read_log.matches(log.readline()))
+        assert stop_container(application) == 0
+    assert stop_container(sidecar) == 0
