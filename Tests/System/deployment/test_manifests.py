@@ -1,10 +1,12 @@
-"""The Kubernetes manifests and the compose file: what neither a schema nor the cluster of test_kubernetes.py can check.
+"""The Kubernetes manifests and the Compose files.
 
-That cluster has one machine and IPv4, and does not enforce NetworkPolicies.
+These tests cover what test_kubernetes.py cannot: its cluster has one machine, has only IPv4, and does not enforce
+NetworkPolicies.
 """
 
 import base64
 import ipaddress
+import itertools
 import re
 import shutil
 
@@ -13,240 +15,350 @@ import yaml
 
 from unum_harness.cluster import is_formed
 from unum_harness.commands import require_tool, run
+from unum_harness.documents import code_samples
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
 DEPLOY = ROOT / "deploy"
+UNCHANGED = "resources: [../base]"
 ENCRYPTED = (DEPLOY / "kubernetes/encrypted/kustomization.yaml").read_text()
 VOTERS = (DEPLOY / "kubernetes/voters/kustomization.yaml").read_text()
 TLS = (DEPLOY / "kubernetes/tls/kustomization.yaml").read_text()
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
+# A cache in the machine's own network, and servers outside the cluster.
+NAME_SERVERS = ["169.254.20.10", "10.96.0.10", "fd00::a"]
+# The standard port, OpenShift's and Gardener's.
+DNS_PORTS = [53, 5353, 8053]
+
+# Kubernetes
 
 
-class Objects(dict):
-    """What `kubectl apply -k` would send, by kind and name."""
+class Manifests:
+    """The objects that `kubectl apply -k` would send."""
 
     def __init__(self, text):
-        super().__init__({(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(text)})
-        self.text, self.set = text, self["StatefulSet", "unum"]["spec"]
-        self.pod = self.set["template"]["spec"]
+        self.text = text
+        self.objects = list(yaml.safe_load_all(text))
+        self.stateful_set = self.find("StatefulSet")["spec"]
+        self.network_policy = self.find("NetworkPolicy")["spec"]
+        self.disruption_budget = self.find("PodDisruptionBudget")["spec"]
+        self.pod = self.stateful_set["template"]["spec"]
         (self.container,) = self.pod["containers"]
-        self.mounts = {mount["name"]: mount for mount in self.container["volumeMounts"]}
-        # Kubernetes rejects these, although its schema allows them.
-        assert not [one for one in self.container["env"] if "value" in one and "valueFrom" in one]
-        # Each variable's text, or the path of the field if only Kubernetes knows the value.
-        self.variables = {
-            one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in self.container["env"]
-        }
+        self.mount_paths = {mount["name"]: mount["mountPath"] for mount in self.container["volumeMounts"]}
+        self.variables = {variable["name"]: value_or_field_path(variable) for variable in self.container["env"]}
+
+    def find(self, kind, name="unum"):
+        by_name = {item["metadata"]["name"]: item for item in self.objects if item["kind"] == kind}
+        return by_name[name]
+
+    def environment(self, pod_name, pod_ip):
+        """A pod's variables as the kubelet fills them in. `$(NAME)` may refer only to an earlier variable."""
+        fields = {"metadata.name": pod_name, "metadata.namespace": "a-namespace", "status.podIP": pod_ip}
+        environment = {}
+        for name, value in self.variables.items():
+            if value in fields:
+                environment[name] = fields[value]
+            else:
+                environment[name] = re.sub(r"\$\((?P<name>\w+)\)", lambda match: environment[match["name"]], value)
+        return environment
+
+
+def value_or_field_path(variable):
+    """A variable's value, or a path such as "status.podIP" if only Kubernetes knows the value."""
+    if "value" in variable:
+        assert "valueFrom" not in variable, "Kubernetes rejects a variable with both, although its schema allows it"
+        return variable["value"]
+    return variable["valueFrom"]["fieldRef"]["fieldPath"]
 
 
 @pytest.fixture
 def build(tmp_path):
-    """Builds an overlay, beside a copy of the base."""
+    """A function that builds an overlay beside a copy of the base."""
     shutil.copytree(DEPLOY / "kubernetes/base", tmp_path / "base")
-    (overlay := tmp_path / "overlay").mkdir()
+    overlay = tmp_path / "overlay"
+    overlay.mkdir()
 
-    def build_overlay(text="resources: [../base]", keys="a key\n"):
-        (overlay / "kustomization.yaml").write_text(text)
+    def build_overlay(kustomization, keys="a key\n"):
+        (overlay / "kustomization.yaml").write_text(kustomization)
         (overlay / "keys").write_text(keys)
-        return Objects(run([require_tool("kubectl"), "kustomize", overlay]))
+        return Manifests(run([require_tool("kubectl"), "kustomize", overlay]))
 
     return build_overlay
 
 
 @pytest.fixture
 def base(build):
-    return build()
+    return build(UNCHANGED)
 
 
 @pytest.mark.parametrize("version", ["1.27", "1.32"])
-def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
-    (tmp_path / "all.yaml").write_text(
-        "\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text, build(TLS).text])
-    )
-    # Strict, because otherwise a misspelt field passes.
-    run([require_tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
+def test_the_manifests_are_valid_for_the_oldest_supported_kubernetes_and_a_later_one(build, tmp_path, version):
+    texts = [build(overlay).text for overlay in (UNCHANGED, ENCRYPTED, VOTERS, TLS)]
+    file = tmp_path / "all.yaml"
+    file.write_text("\n---\n".join(texts))
+
+    # Without --strict, a misspelt field passes.
+    run([require_tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, file])
 
 
 def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
-    assert len(base) == len(list(DEPLOY.glob("kubernetes/base/*.yaml"))) - 1
-    assert base.container["image"] == f"unum:{run([PROGRAM, '--version'])}"
+    files = [file for file in DEPLOY.glob("kubernetes/base/*.yaml") if file.name != "kustomization.yaml"]
+    version = run([PROGRAM, "--version"])
+
+    assert len(base.objects) == len(files)
+    assert base.container["image"] == f"unum:{version}"
 
 
-def test_the_policy_the_budget_and_the_spread_select_the_pods(base):
-    selectors = [
-        base["PodDisruptionBudget", "unum"]["spec"]["selector"],
-        base["NetworkPolicy", "unum"]["spec"]["podSelector"],
-    ]
-    for selector in selectors + [one["labelSelector"] for one in base.pod["topologySpreadConstraints"]]:
-        assert selector["matchLabels"].items() <= base.set["template"]["metadata"]["labels"].items()
+def test_all_selectors_match_the_pods(base):
+    pod_labels = base.stateful_set["template"]["metadata"]["labels"]
+    selectors = [base.disruption_budget["selector"], base.network_policy["podSelector"]]
+    selectors += [constraint["labelSelector"] for constraint in base.pod["topologySpreadConstraints"]]
+
+    for selector in selectors:
+        for name, value in selector["matchLabels"].items():
+            assert pod_labels[name] == value
 
 
 @pytest.mark.parametrize("overlay", [ENCRYPTED, TLS], ids=["encrypted", "TLS"])
 def test_the_policy_opens_each_port_of_a_node_by_its_number(build, overlay):
-    """Not every network that enforces policies knows the names of ports."""
-    objects = build(overlay)
-    opened = {
-        (port["port"], port["protocol"])
-        for rule in objects["NetworkPolicy", "unum"]["spec"]["ingress"]
-        for port in rule["ports"]
-    }
-    assert opened == {(port["containerPort"], port["protocol"]) for port in objects.container["ports"]}
+    """Some network plugins do not support named ports in policies."""
+    manifests = build(overlay)
+
+    open_ports = set()
+    for rule in manifests.network_policy["ingress"]:
+        open_ports |= {f"{port['port']}/{port['protocol']}" for port in rule["ports"]}
+    container_ports = {f"{port['containerPort']}/{port['protocol']}" for port in manifests.container["ports"]}
+    assert open_ports == container_ports
 
 
 def test_a_node_can_write_to_its_disk_and_nothing_else(base):
-    assert base.mounts["data"]["mountPath"] == base.variables["DATA_DIR"]
-    assert (list(base.mounts), base.container["securityContext"]["readOnlyRootFilesystem"]) == (["data"], True)
+    assert base.mount_paths == {"data": base.variables["DATA_DIR"]}
+    assert base.container["securityContext"]["readOnlyRootFilesystem"] is True
 
 
-def test_updates_and_drains_of_machines_neither_hurry_nor_hang(base):
-    assert base.set["minReadySeconds"] > 0
-    # The services need a moment to forget a pod that stops.
-    assert 3 <= int(base.variables["DRAIN_SECONDS"]) < base.pod["terminationGracePeriodSeconds"] - LEAVING_SECONDS
-    assert base["PodDisruptionBudget", "unum"]["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
+def test_a_rollout_gives_each_pod_time_to_start_and_to_drain(base):
+    drain_seconds = int(base.variables["DRAIN_SECONDS"])
+
+    assert base.stateful_set["minReadySeconds"] > 0
+    # The services need a moment to remove a stopping pod from their endpoints.
+    assert drain_seconds >= 3
+    assert drain_seconds + LEAVING_SECONDS < base.pod["terminationGracePeriodSeconds"]
 
 
-def test_the_policy_lets_pods_reach_any_name_server_and_monitoring_reach_pods(base):
-    policy = base["NetworkPolicy", "unum"]["spec"]
-
-    def lets_out(address, port, protocol):
-        # No pod has the address, so a rule that names pods or namespaces does not help.
-        return any(
-            {"port": port, "protocol": protocol} in rule["ports"]
-            and (
-                "to" not in rule
-                or any(
-                    ipaddress.ip_address(address) in ipaddress.ip_network(peer["ipBlock"]["cidr"])
-                    for peer in rule["to"]
-                    if "ipBlock" in peer
-                )
-            )
-            for rule in policy["egress"]
-        )
-
-    # A cache in the machine's own network, and servers outside of the cluster. The other ports are OpenShift's and Gardener's.
-    for address in ("169.254.20.10", "10.96.0.10", "fd00::a"):
-        assert all(lets_out(address, port, protocol) for port in (53, 5353, 8053) for protocol in ("UDP", "TCP"))
-    assert not lets_out("10.96.0.10", 80, "TCP")
-    peers = [peer for rule in policy["ingress"] if rule["ports"][0]["port"] == 8080 for peer in rule["from"]]
-    assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [
-        peer.get("namespaceSelector") for peer in peers
-    ]
+def test_an_unhealthy_pod_does_not_block_the_drain_of_a_machine(base):
+    assert base.disruption_budget["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
 
 
-def test_the_overlay_of_the_document_works(build, base):
-    example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.S)[1]
-    overlay, built = yaml.safe_load(example), build(example)
-    assert {one["metadata"]["namespace"] for one in built.values()} == {overlay["namespace"]}
-    assert built.container["image"] == base.container["image"].replace("unum", overlay["images"][0]["newName"])
-    assert built.set["replicas"] == overlay["replicas"][0]["count"]
-    # The patch adds a variable, keeps the size true, and takes none away.
-    assert built.variables == base.variables | {
-        "LOG_FORMAT": "json",
-        "CLUSTER_NAME": "shop",
-        "CLUSTER_SIZE": str(built.set["replicas"]),
-    }
+def covers_address(egress_rule, address):
+    """Whether the rule applies to an address that no pod has. Selectors of pods or namespaces never match that."""
+    if "to" not in egress_rule:
+        return True
+    cidrs = [peer["ipBlock"]["cidr"] for peer in egress_rule["to"] if "ipBlock" in peer]
+    return any(ipaddress.ip_address(address) in ipaddress.ip_network(cidr) for cidr in cidrs)
+
+
+def rules_for_port(rules, port, protocol):
+    wanted = {"port": port, "protocol": protocol}
+    return [rule for rule in rules if wanted in rule["ports"]]
+
+
+def allows_egress(policy, address, port, protocol):
+    rules = rules_for_port(policy["egress"], port, protocol)
+    return any(covers_address(rule, address) for rule in rules)
+
+
+def test_the_policy_lets_pods_reach_any_name_server(base):
+    for address, port in itertools.product(NAME_SERVERS, DNS_PORTS):
+        assert allows_egress(base.network_policy, address, port, "UDP")
+        assert allows_egress(base.network_policy, address, port, "TCP")
+    assert not allows_egress(base.network_policy, "10.96.0.10", 80, "TCP")
+
+
+def test_the_policy_lets_monitoring_reach_the_pods(base):
+    (http_rule,) = rules_for_port(base.network_policy["ingress"], 8080, "TCP")
+    selectors = [peer.get("namespaceSelector") for peer in http_rule["from"]]
+
+    assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in selectors
+
+
+def test_the_guides_example_overlay_works(build, base):
+    example = code_samples(DEPLOY / "README.md", "yaml")[0]
+    overlay = yaml.safe_load(example)
+    image_name = overlay["images"][0]["newName"]
+    replicas = overlay["replicas"][0]["count"]
+
+    manifests = build(example)
+
+    for item in manifests.objects:
+        assert item["metadata"]["namespace"] == overlay["namespace"]
+    assert manifests.container["image"] == base.container["image"].replace("unum", image_name)
+    assert manifests.stateful_set["replicas"] == replicas
+    patched_variables = {"LOG_FORMAT": "json", "CLUSTER_NAME": "shop", "CLUSTER_SIZE": str(replicas)}
+    assert manifests.variables == base.variables | patched_variables
     # The service's names follow the namespace, whatever the cluster is called.
-    assert "unum.a-namespace.svc" in environment(built, "unum-0", "10.0.0.1")["ALLOWED_HOSTS"].split(",")
+    environment = manifests.environment("unum-0", "10.0.0.1")
+    assert "unum.a-namespace.svc" in environment["ALLOWED_HOSTS"].split(",")
 
 
-def environment(objects, pod, address):
-    """A pod's variables, as the kubelet fills them in. A value may name only the variables before it."""
-    fields, filled = {"metadata.name": pod, "metadata.namespace": "a-namespace", "status.podIP": address}, {}
-    for name, value in objects.variables.items():
-        filled[name] = re.sub(r"\$\((\w+)\)", lambda match: filled[match[1]], fields.get(value, value))
-    return filled
+def mount_secret(secret, directory, mode):
+    """Lays a secret out as the kubelet does: the files are in `..data`, and symbolic links point to them."""
+    (directory / "..data").mkdir()
+    for name, content in secret["data"].items():
+        file = directory / "..data" / name
+        file.write_bytes(base64.b64decode(content))
+        file.chmod(mode)
+        (directory / name).symlink_to(f"..data/{name}")
 
 
-def start_pod(host, address, objects):
-    """Does what the kubelet does: mounts the disk and the secrets, fills in the variables, and starts the program."""
+def start_pod(host, address, manifests, cluster_size):
+    """Acts as the kubelet. A directory stands in for the container's root, so absolute paths move below it."""
     root = host.sandbox.directory / host.name
-    for volume in objects.pod.get("volumes", []):
-        (place := root / objects.mounts[volume["name"]]["mountPath"][1:] / "..data").mkdir(parents=True)
-        for name, content in objects["Secret", volume["secret"]["secretName"]]["data"].items():
-            (place / name).write_bytes(base64.b64decode(content))
-            (place / name).chmod(volume["secret"]["defaultMode"])
-            (place.parent / name).symlink_to(f"..data/{name}")
-    (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
-    own = {
-        name: f"{root}{value}" if value[0] == "/" else value
-        for name, value in environment(objects, host.name, address).items()
-    }
-    # As in an overlay with two replicas: two of five would never be ready.
-    return host.start(**own | {"CLUSTER_SIZE": "2"})
+    mounts = {name: root / path.lstrip("/") for name, path in manifests.mount_paths.items()}
+    for directory in mounts.values():
+        directory.mkdir(parents=True)
+    for volume in manifests.pod["volumes"]:
+        secret = manifests.find("Secret", volume["secret"]["secretName"])
+        mount_secret(secret, mounts[volume["name"]], mode=volume["secret"]["defaultMode"])
+
+    variables = manifests.environment(host.name, address)
+    variables["CLUSTER_SIZE"] = str(cluster_size)
+    for name, value in variables.items():
+        if value.startswith("/"):
+            variables[name] = f"{root}{value}"
+    return host.start(**variables)
 
 
-def test_two_pods_with_a_key_meet_over_ipv6(network, build):
-    objects = build(ENCRYPTED, run([PROGRAM, "keygen"]))
-    hosts = {f"fd77::{number}": network.host(f"fd77::{number}/64") for number in (1, 2)}
-    for host in hosts.values():
-        host.set_names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
-    one, _ = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
+def test_two_pods_with_a_key_form_a_cluster_over_ipv6(network, build):
+    manifests = build(ENCRYPTED, keys=run([PROGRAM, "keygen"]))
+    seed_name = manifests.variables["CLUSTER_ADDR"]
+    addresses = ["fd77::1", "fd77::2"]
+    hosts = [network.host(f"{address}/64") for address in addresses]
+    for host in hosts:
+        host.set_names({seed_name: addresses})
+
+    pods = [start_pod(host, address, manifests, cluster_size=2) for host, address in zip(hosts, addresses)]
+
     until(lambda: is_formed(pods))
-    assert one.ask("POST /set/5?wait=2").status == 200
-    assert all("key" in member for member in one.members())
-    assert "cluster a-namespace," in one.log()
-    run([*one.host.nsenter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
+    pod = pods[0]
+    assert pod.ask("POST /set/5?wait=2").status == 200
+    assert all("key" in member for member in pod.members())
+    assert "cluster a-namespace," in pod.log()
+    # `unum health` finds the node with nothing but the pod's variables.
+    run([*pod.host.nsenter, PROGRAM, "health"], env=pod.variables | {"PATH": "/usr/bin"})
 
 
-@pytest.fixture
-def services():
-    return yaml.safe_load((DEPLOY / "compose/compose.yaml").read_text())["services"]
+# Compose
 
 
-def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_its_own_or_none(services):
-    nodes = {name: service for name, service in services.items() if service["image"] == "unum"}
-    size = sum(node.get("scale", 1) for node in nodes.values())
-    for node in nodes.values():
-        assert node["environment"]["CLUSTER_SIZE"] == f"${{CLUSTER_SIZE:-{size}}}" and "depends_on" not in node
-        # All containers of a service share its volumes, so one that may have several has none.
-        directory = node["environment"]["DATA_DIR"]
-        assert bool(directory) == ("scale" not in node)
-        assert [volume.split(":")[1] for volume in node.get("volumes", [])] == [directory] * bool(directory)
-    volumes = [volume for node in nodes.values() for volume in node.get("volumes", [])]
-    assert len(set(volumes)) == len(volumes)
-    assert yaml.safe_load((DEPLOY / "compose/compose.encrypted.yaml").read_text())["services"].keys() == nodes.keys()
+def read_services(file):
+    return yaml.safe_load((DEPLOY / "compose" / file).read_text())["services"]
 
 
-@pytest.fixture
-def with_voters():
-    """The services of both files, as Compose merges them. This needs no engine."""
-    files = "--file compose.yaml --file compose.voters.yaml"
-    return yaml.safe_load(
-        run(f"{require_tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose")
-    )["services"]
+def nodes_among(services):
+    return {name: service for name, service in services.items() if service["image"] == "unum"}
 
 
-def test_voters_start_with_a_free_lock(build, with_voters):
-    assert build(VOTERS).variables["INITIAL_VALUE"] == "0"
-    assert {
-        service["environment"]["INITIAL_VALUE"] for service in with_voters.values() if service["image"] == "unum"
-    } == {"0"}
-
-
-def test_the_voters_of_compose_have_local_ports_of_their_own(services, with_voters):
-    taken = {port.split(":")[1] for service in services.values() for port in service.get("ports", [])}
-    ports = [port for service in with_voters.values() for port in service.get("ports", [])]
-    assert len({port["published"] for port in ports} - taken) == len(ports) == len(taken)
-    assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
-
-
-def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services, with_voters):
-    (voters,) = {service["environment"]["VOTERS"] for service in with_voters.values() if service["image"] == "unum"}
-    assert set(voters.split(",")) <= {
-        service.get("hostname") for service in services.values() if service.get("volumes")
-    }
-
-
-def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_limits(services):
+def entries_of(services, field):
+    """The entries of a list such as "ports", from all these services."""
+    entries = []
     for service in services.values():
-        assert all(port.startswith("127.0.0.1:") for port in service.get("ports", []))
-        assert all(service.get(limit) for limit in ("pids_limit", "mem_limit", "logging", "read_only", "cap_drop"))
+        entries += service.get(field, [])
+    return entries
+
+
+SERVICES = read_services("compose.yaml")
+NODES = nodes_among(SERVICES)
+
+
+@pytest.fixture(scope="module")
+def services_with_voters():
+    """The services of both files, as Compose merges them. This needs no engine."""
+    require_tool("docker")
+    command = "docker compose --file compose.yaml --file compose.voters.yaml --profile monitoring config"
+    merged = run(command, cwd=DEPLOY / "compose")
+    return yaml.safe_load(merged)["services"]
+
+
+def test_each_compose_node_knows_the_cluster_size():
+    size = sum(node.get("scale", 1) for node in NODES.values())
+    for node in NODES.values():
+        assert node["environment"]["CLUSTER_SIZE"] == "${CLUSTER_SIZE:-%d}" % size
+
+
+def test_no_compose_node_waits_for_another():
+    for node in NODES.values():
+        assert "depends_on" not in node
+
+
+def test_each_single_compose_node_has_a_volume_for_its_data():
+    single_nodes = [node for node in NODES.values() if "scale" not in node]
+    for node in single_nodes:
+        (volume,) = node["volumes"]
+        _name, mount_path = volume.split(":")
+        assert mount_path.startswith("/")
+        assert mount_path == node["environment"]["DATA_DIR"]
+
+
+def test_no_two_compose_nodes_share_a_volume():
+    volumes = entries_of(NODES, "volumes")
+    assert len(set(volumes)) == len(volumes)
+
+    # All containers of a service would share its volumes.
+    scaled_nodes = [node for node in NODES.values() if "scale" in node]
+    for node in scaled_nodes:
+        assert not node.get("volumes")
+        assert not node["environment"]["DATA_DIR"]
+
+
+def test_the_encrypted_compose_file_covers_every_node():
+    assert read_services("compose.encrypted.yaml").keys() == NODES.keys()
+
+
+def test_compose_with_voters_publishes_different_local_ports(services_with_voters):
+    usual_ports = set()
+    for mapping in entries_of(SERVICES, "ports"):
+        _host_ip, published, _target = mapping.split(":")
+        usual_ports.add(published)
+    mappings = entries_of(services_with_voters, "ports")
+    voter_ports = {mapping["published"] for mapping in mappings}
+
+    assert voter_ports.isdisjoint(usual_ports)
+    assert len(voter_ports) == len(mappings) == len(usual_ports)
+    assert {mapping["host_ip"] for mapping in mappings} == {"127.0.0.1"}
+
+
+def distinct_values(services, variable):
+    return {node["environment"][variable] for node in nodes_among(services).values()}
+
+
+def test_all_compose_nodes_name_the_same_voters_and_those_have_volumes(services_with_voters):
+    (voters,) = distinct_values(services_with_voters, "VOTERS")
+    hosts_with_volumes = {service.get("hostname") for service in SERVICES.values() if service.get("volumes")}
+
+    assert set(voters.split(",")) <= hosts_with_volumes
+
+
+def test_compose_publishes_ports_only_on_loopback():
+    for mapping in entries_of(SERVICES, "ports"):
+        assert mapping.startswith("127.0.0.1:")
+
+
+@pytest.mark.parametrize("limit", ["pids_limit", "mem_limit", "logging", "read_only", "cap_drop"])
+def test_every_compose_service_has_limits(limit):
+    for service in SERVICES.values():
+        assert service.get(limit)
+
+
+# Both
+
+
+def test_voters_start_with_a_free_lock(build, services_with_voters):
+    assert build(VOTERS).variables["INITIAL_VALUE"] == "0"
+    assert distinct_values(services_with_voters, "INITIAL_VALUE") == {"0"}
 
 
 @pytest.mark.parametrize("path", ["deploy/compose/keys", "deploy/kubernetes/encrypted/keys"])
-def test_keys_are_neither_committed_nor_sent_to_the_builder_of_images(path):
-    assert (
-        path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()
-    )
+def test_git_and_docker_ignore_the_keys(path):
+    assert path in (ROOT / ".dockerignore").read_text().split()
+    assert f"/{path}" in (ROOT / ".gitignore").read_text().split()

@@ -1,4 +1,4 @@
-"""The alerts and the dashboard of deploy/monitoring: with promtool, and with a real Prometheus that watches real faults."""
+"""The alerts and the dashboard in deploy/monitoring, tested with promtool and with a real Prometheus."""
 
 import contextlib
 import itertools
@@ -13,7 +13,8 @@ import pytest
 import yaml
 
 from unum_harness import alarms
-from unum_harness.commands import require_tool, run, write_secret
+from unum_harness.commands import ExitStatus, require_tool, run, write_secret
+from unum_harness.documents import GUIDE, code_samples
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.tools import clock
 from unum_harness.tools.strace import attached, strace
@@ -21,9 +22,17 @@ from unum_harness.waiting import repeating, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-GRAPHS = [
-    target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]
-]
+PANELS = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
+GRAPHS = list(itertools.chain.from_iterable(panel["targets"] for panel in PANELS))
+
+# With promtool
+#
+# In its notation for a series, "0+10x60" starts at 0 and rises by 10 for 60 steps, and "_" is a missing sample.
+
+LAST_STEP = 60
+ROLLOUT_NODE_COUNT = 20
+# In each of these minutes, one node restarts.
+ROLLOUT_MINUTES = range(10, 10 + ROLLOUT_NODE_COUNT)
 
 
 def test_each_alert_fires_and_clears_in_its_own_tests():
@@ -33,247 +42,361 @@ def test_each_alert_fires_and_clears_in_its_own_tests():
 
 def test_each_alert_has_a_severity():
     (group,) = yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
-    assert {rule["alert"] for rule in group["rules"] if "severity" in rule.get("labels", {})} == ALERTS
+    with_severity = {rule["alert"] for rule in group["rules"] if "severity" in rule.get("labels", {})}
+    assert with_severity == ALERTS
 
 
 def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
     node = start(disk=True).await_writable()
     assert node.ask("POST /set/1?for=1h").status == 200
-    run([require_tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
+
+    metrics = node.ask("GET /metrics").text
+
+    run([require_tool("promtool"), "check", "metrics"], input=metrics)
 
 
-def check_queries(directory, series, tests, unit="m"):
-    """`series` maps each series to its values, one per `unit` of time. `tests` maps each query to its samples after 60 units."""
-    rules = {"rule_files": [str(MONITORING / "alerts.yaml")], "evaluation_interval": f"1{unit}"}
-    (directory / "test.yaml").write_text(
-        yaml.dump(
-            rules
-            | {
-                "tests": [
-                    {
-                        "interval": f"1{unit}",
-                        "input_series": [{"series": name, "values": values} for name, values in series.items()],
-                        "promql_expr_test": [
-                            {"expr": query, "eval_time": f"60{unit}", "exp_samples": samples}
-                            for query, samples in tests.items()
-                        ],
-                    }
-                ]
-            }
-        )
-    )
-    run([require_tool("promtool"), "test", "rules", directory / "test.yaml"])
+def sample(value, labels="{}"):
+    return {"labels": labels, "value": value}
 
 
-@pytest.mark.parametrize("are_targets_replaced", [False, True], ids=["hosts", "pods"])
-def test_a_long_rollout_fires_no_alert(tmp_path, are_targets_replaced):
-    """One of twenty nodes restarts each minute, and a third of the scrapes find it missing. An old pod's series end two minutes late."""
+def check_queries(directory, series, expected, unit="m"):
+    """Checks that each query in `expected` returns its samples at the last step.
+
+    `series` maps the name of each input series to its values. A step lasts one `unit` of time.
+    """
+    test = {
+        "interval": f"1{unit}",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [
+            {"expr": query, "eval_time": f"{LAST_STEP}{unit}", "exp_samples": samples}
+            for query, samples in expected.items()
+        ],
+    }
+    suite = {"rule_files": [str(MONITORING / "alerts.yaml")], "evaluation_interval": f"1{unit}", "tests": [test]}
+    file = directory / "test.yaml"
+    file.write_text(yaml.dump(suite))
+    run([require_tool("promtool"), "test", "rules", file])
+
+
+def alive_count(node, minute):
+    """How many members a node sees. During the rollout, every third scrape finds one of them missing."""
+    is_third_scrape = (minute + node) % 3 == 0
+    if minute in ROLLOUT_MINUTES and is_third_scrape:
+        return ROLLOUT_NODE_COUNT - 1
+    return ROLLOUT_NODE_COUNT
+
+
+def target_series(node, start=0, end=LAST_STEP + 1):
+    """The series of a scrape target that exists from the minute `start` until just before `end`."""
+    minutes = range(start, end)
+    instance = f'instance="{node}-{start}"'
+    metrics = {
+        f'unum_members{{{instance},status="alive"}}': [alive_count(node, minute) for minute in minutes],
+        f"unum_cluster_size{{{instance}}}": [ROLLOUT_NODE_COUNT] * len(minutes),
+        f'unum_cluster_info{{{instance},unum_cluster="shop"}}': [1] * len(minutes),
+    }
+    missing_samples = "_ " * start
     series = {}
-    for node in range(20):
-        restart = 10 + node
-        members = [19 if 10 <= minute < 30 and (minute + node) % 3 == 0 else 20 for minute in range(61)]
-        for first, end in [(0, restart + 2), (restart, 61)] if are_targets_replaced else [(0, 61)]:
-            target = f'instance="{node}-{first}"'
-            metrics = {
-                f'unum_members{{{target},status="alive"}}': members,
-                f"unum_cluster_size{{{target}}}": [20] * 61,
-                f'unum_cluster_info{{{target},unum_cluster="shop"}}': [1] * 61,
-            }
-            series |= {
-                name: " ".join(["_"] * first + [*map(str, values[first:end]), "stale"])
-                for name, values in metrics.items()
-            }
-    check_queries(
-        tmp_path,
-        series,
-        {"group by (alertstate) (count_over_time(ALERTS[1h]))": [{"labels": '{alertstate="pending"}', "value": 1}]},
-    )
+    for name, values in metrics.items():
+        samples = " ".join(map(str, values))
+        series[name] = f"{missing_samples}{samples} stale"
+    return series
+
+
+def pod_series(node):
+    """Unlike a host, a restarted pod is a new target. The old pod's series end two minutes late."""
+    restart = ROLLOUT_MINUTES[node]
+    return target_series(node, end=restart + 2) | target_series(node, start=restart)
+
+
+@pytest.mark.parametrize("series_of", [target_series, pod_series], ids=["hosts", "pods"])
+def test_a_long_rollout_fires_no_alert(tmp_path, series_of):
+    series = {}
+    for node in range(ROLLOUT_NODE_COUNT):
+        series.update(series_of(node))
+
+    alert_states = "group by (alertstate) (count_over_time(ALERTS[1h]))"
+    only_pending = [sample(1, labels='{alertstate="pending"}')]
+    check_queries(tmp_path, series, {alert_states: only_pending})
 
 
 def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):
-    series = {f'unum_cluster_info{{unum_cluster="gone-{hours}h"}}': f"1x{60 - hours}" for hours in (23, 25)}
+    series = {
+        'unum_cluster_info{unum_cluster="gone-23h"}': f"1x{LAST_STEP - 23}",
+        'unum_cluster_info{unum_cluster="gone-25h"}': f"1x{LAST_STEP - 25}",
+    }
+
     alert = 'ALERTS{alertname="UnumClusterGone",alertstate="firing",severity="critical",unum_cluster="gone-23h"}'
-    check_queries(tmp_path, series, {"ALERTS": [{"labels": alert, "value": 1}]}, unit="h")
+    check_queries(tmp_path, series, {"ALERTS": [sample(1, labels=alert)]}, unit="h")
 
 
-def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
+def query_of(graph, cluster):
+    return graph["expr"].replace("$cluster", cluster)
+
+
+def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     node = start("--cluster", "rollout", disk=True).await_writable()
     series = {name: "0+1x60" for name in node.metrics()}
     assert 'unum_cluster_info{unum_cluster="rollout"}' in series
-    check_queries(
-        tmp_path,
-        series,
-        {graph["expr"].replace("$cluster", "shop"): [] for graph in GRAPHS}
-        | {GRAPHS[0]["expr"].replace("$cluster", "rollout"): [{"labels": "{}", "value": 60}]},
-    )
+
+    nothing_for_shop = {query_of(graph, cluster="shop"): [] for graph in GRAPHS}
+    data_for_rollout = {query_of(GRAPHS[0], cluster="rollout"): [sample(60)]}
+    check_queries(tmp_path, series, nothing_for_shop | data_for_rollout)
 
 
 @pytest.mark.parametrize(
-    "generations, samples",
-    [("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])],
-    ids=["plain", "forced"],
+    "generations, lost_writes",
+    [
+        pytest.param("0+20x60", [sample(120)], id="plain"),
+        pytest.param("0+20x30 1800000000000+20x29", [], id="forced"),
+    ],
 )
-def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
-    blocks = re.findall(r"```promql\n(.*?)```", (ROOT / "deploy/docs/Monitoring.md").read_text(), re.S)
-    # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
-    steps = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
-    series = {f'{name}{{job="unum",instance="{node}"}}': values for name, values in steps.items() for node in "ab"}
-    series |= {f'{name}{{job="unum-rollout",instance="c"}}': "0+99x60" for name in steps}
-    (query,) = (block for block in blocks if "unum_sets_total" in block)
-    check_queries(tmp_path, series, {query: samples})
+def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes):
+    queries = code_samples(GUIDE / "Monitoring.md", "promql")
+    (query,) = [query for query in queries if "unum_sets_total" in query]
+    # Two nodes each accept ten writes a minute, one of them timed. A timed write takes two generations, so the
+    # generation should rise by 22 a minute. It rises by 20.
+    metrics = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
+    series = {}
+    for name, values in metrics.items():
+        series[name + '{job="unum",instance="a"}'] = values
+        series[name + '{job="unum",instance="b"}'] = values
+        # The query must ignore other clusters.
+        series[name + '{job="unum-rollout",instance="c"}'] = "0+99x60"
+
+    check_queries(tmp_path, series, {query: lost_writes})
 
 
-def faster(text):
-    """Divides each time by twenty. That leaves all in proportion, and a scrape still has a quarter of a second."""
-    seconds = {"s": 1, "m": 60, "h": 3600}
-    return re.sub(
-        r"(for: |interval: |offset |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text
-    )
+# With a real Prometheus and real faults
+
+# All durations in the configuration are divided by this. A scrape still has a quarter of a second.
+SPEEDUP = 20
+MILLISECONDS_PER_UNIT = {"s": 1000, "m": 60_000, "h": 3_600_000}
+SECONDS_PER_DAY = 86_400
+CONNECTION_LIMIT = 1024
+# A missing label, an error in the template, or a number that is not rounded.
+UNREADABLE_SUMMARY = r"<no value>|<error|\d\.\d{4}"
+
+ALERTS_TESTED_ONLY_BY_PROMTOOL = {
+    "UnumReplayDiffers",  # Only a bug in the program can raise it.
+    "UnumKeyChangeUnfinished",  # It takes minutes, even with the speedup.
+}
+ALERTS_WITH_SEPARATE_TESTS = {
+    "UnumAlarm",
+    "UnumSizeTooSmall",
+    "UnumClusterGone",
+    "UnumVoterCannotVote",
+    "UnumValueLost",
+}
+
+
+def speed_up(configuration):
+    def shorten(duration):
+        milliseconds = int(duration["count"]) * MILLISECONDS_PER_UNIT[duration["unit"]]
+        return f"{duration['prefix']}{milliseconds // SPEEDUP}ms"
+
+    return re.sub(r"(?P<prefix>for: |interval: |offset |\[)(?P<count>\d+)(?P<unit>[smh])\b", shorten, configuration)
 
 
 def name_of(alert):
-    """Most alarms share one alert, which these tests call by the alarm's name."""
+    """Most alarms share the alert UnumAlarm, so these tests use the alarm's name for it."""
     labels = alert["labels"]
     return labels["alarm"] if labels["alertname"] == "UnumAlarm" else labels["alertname"]
 
 
 class Prometheus:
-    """It has the project's own files. Only the targets differ, and the times. The test moves to its host."""
+    """Runs Prometheus with the project's configuration, but with other targets and shorter durations.
 
-    def __init__(self, network, count):
+    The test's own thread moves to the host of Prometheus.
+    """
+
+    def __init__(self, network, target_count):
         network.join("10.0.0.100/24")
-        self.targets = network.directory / "targets.json"
-        self.discover(count)
-        for name in "prometheus.yaml", "alerts.yaml":
-            text = re.sub(
-                r"static_configs:\n.*", "file_sd_configs: [files: [targets.json]]", (MONITORING / name).read_text()
-            )
-            (network.directory / name).write_text(faster(text))
-        network.spawn(
-            [
-                require_tool("prometheus"),
-                "--config.file=prometheus.yaml",
-                "--storage.tsdb.path=series",
-                "--log.level=error",
-            ],
-            cwd=network.directory,
-        )
+        self.directory = network.directory
         self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
-        # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
-        self.expected = {"UnumSuspicions"}
-        until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, timeout=60)
+        # The alerts that the faults so far explain. With the speedup, any fault may cause enough suspicions.
+        self.allowed_alerts = {"UnumSuspicions"}
 
-    def discover(self, count):
-        """Makes the first `count` hosts the only targets."""
-        draft = self.targets.with_suffix(".new")
-        draft.write_text(json.dumps([{"targets": [f"10.0.0.{number}:8080" for number in range(1, count + 1)]}]))
-        draft.replace(self.targets)
+        self.set_targets(target_count)
+        self._copy_configuration()
+        options = ["--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"]
+        network.spawn([require_tool("prometheus"), *options], cwd=self.directory)
+        until(lambda: self._is_up() and self.count("unum_ready == 1") == target_count, timeout=60)
 
-    def serves(self):
-        with contextlib.suppress(httpx.ConnectError):
+    def _copy_configuration(self):
+        for name in "prometheus.yaml", "alerts.yaml":
+            text = (MONITORING / name).read_text()
+            text = re.sub(r"static_configs:\n.*", "file_sd_configs: [files: [targets.json]]", text)
+            (self.directory / name).write_text(speed_up(text))
+
+    def _is_up(self):
+        try:
             return self.client.get("alerts").is_success
+        except httpx.ConnectError:
+            return False
+
+    def set_targets(self, count):
+        """Makes the first `count` hosts the only targets."""
+        targets = [f"10.0.0.{number}:8080" for number in range(1, count + 1)]
+        draft = self.directory / "targets.new"
+        draft.write_text(json.dumps([{"targets": targets}]))
+        draft.replace(self.directory / "targets.json")
 
     def query(self, expression):
-        """The labels of each series that a graph would show."""
-        # Grafana fills in `$__rate_interval` and the like.
-        expression = expression.replace("$cluster", "unum")
-        response = self.client.get(
-            "query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}
-        ).raise_for_status()
-        return [series["metric"] for series in response.json()["data"]["result"] if series["value"][1] != "NaN"]
+        """The labels of each resulting series whose value is a number."""
+        response = self.client.get("query", params={"query": expression}).raise_for_status()
+        label_sets = []
+        for series in response.json()["data"]["result"]:
+            _time, value = series["value"]
+            if value != "NaN":
+                label_sets.append(series["metric"])
+        return label_sets
 
-    def shows(self, graph):
-        series, legend = self.query(graph["expr"]), set(re.findall(r"\{\{(\w+)\}\}", graph["legendFormat"]))
-        return series and all(legend <= labels.keys() for labels in series)
+    def count(self, expression):
+        return len(self.query(expression))
+
+    def can_draw(self, graph):
+        """Whether the graph has data, with all the labels that its legend uses."""
+        grafana_interval = r"\$\{?__\w+\}?"  # Such as `$__rate_interval`.
+        expression = re.sub(grafana_interval, "1m", query_of(graph, cluster="unum"))
+        label_sets = self.query(expression)
+        if not label_sets:
+            return False
+        legend_labels = set(re.findall(r"\{\{(\w+)\}\}", graph["legendFormat"]))
+        return all(legend_labels.issubset(labels) for labels in label_sets)
 
     def firing(self):
-        """The alerts that fire now. A fault so far must explain each, and its text must be for people."""
-        alerts = [alert for alert in self.client.get("alerts").json()["data"]["alerts"] if alert["state"] == "firing"]
-        for alert in alerts:
-            assert name_of(alert) in self.expected
-            assert not re.search(r"<no value>|<error|\d\.\d{4}", alert["annotations"]["summary"])
-        return set(map(name_of, alerts))
+        """The names of the alerts that fire now. Asserts that each is allowed, and has a readable summary."""
+        alerts = self.client.get("alerts").json()["data"]["alerts"]
+        firing = [alert for alert in alerts if alert["state"] == "firing"]
+        for alert in firing:
+            assert name_of(alert) in self.allowed_alerts
+            assert not re.search(UNREADABLE_SUMMARY, alert["annotations"]["summary"])
+        return {name_of(alert) for alert in firing}
 
-    def expect(self, *names):
-        """Waits until each of these has fired. The slowest waits for 15 s, and then looks 15 s back."""
-        self.expected.update(names)
-        missing = set(names)
-        try:
-            until(lambda: missing.difference_update(self.firing()) or not missing, timeout=90)
-        finally:
-            print(f"of {names}, these did not fire: {missing}")
+    def allow(self, *names):
+        self.allowed_alerts.update(names)
+
+    def await_alerts(self, *names):
+        """Waits until each of these alerts has fired at some point. The slowest needs 30 s."""
+        self.allow(*names)
+        fired = set()
+
+        def missing_alerts():
+            fired.update(self.firing())
+            return set(names) - fired
+
+        until(lambda: not missing_alerts(), timeout=90)
 
 
-def start_watch(node):
-    return node.host.spawn([PROGRAM, "watch", node.url, "--name", "proxy"], log=node.directory / "watch.log")
+def check_rolling_restart(prometheus, nodes, after_start=None):
+    """Restarts each node in turn. That must raise no alarm and fire no alert, even with the speedup."""
+    alarms_before = [alarms.logged(node) for node in nodes]
 
-
-def restart_in_turn(prometheus, nodes, restart_watch=lambda node: None):
-    """A rolling restart raises no alarm, and fires no alert although alerts wait only a twentieth of their time."""
-    before = [alarms.logged(node) for node in nodes]
     for node in nodes:
-        assert node.stop() == 0
+        status = node.stop()
+        assert status == ExitStatus.SUCCESS
         node.start(keep_log=True)
-        restart_watch(node)
+        if after_start:
+            after_start(node)
         nodes.await_formed()
         alarms.await_healthy(node)
-        back = time.time()
-        until(lambda: len(prometheus.query(f"timestamp(unum_ready) > {back}")) == len(nodes))
+        freshly_scraped = f"timestamp(unum_ready) > {time.time()}"
+        until(lambda: prometheus.count(freshly_scraped) == len(nodes))
         until(lambda: not prometheus.query('ALERTS{alertname!="UnumSuspicions"}'))
-    assert [alarms.logged(node) for node in nodes] == before
+
+    assert [alarms.logged(node) for node in nodes] == alarms_before
     assert prometheus.query('count_over_time(ALERTS{alertstate="firing", alertname!="UnumSuspicions"}[1h])') == []
 
 
-def break_one_after_the_other(prometheus, nodes, network):
-    nodes[4].kill()
-    network.partition(nodes[:2], nodes[2:4])
-    prometheus.expect("UnumDown", "UnumMembersDiffer", "UnumMembersMissing", "cut_off")
-    # Each half takes a write, and then they meet again.
-    assert nodes[0].write(1) and nodes[2].write(2)
+def check_sequential_faults(prometheus, nodes, network):
+    left_half = nodes[:2]
+    right_half = nodes[2:4]
+    last_node = nodes[4]
+
+    last_node.kill()
+    network.partition(left_half, right_half)
+    prometheus.await_alerts("UnumDown", "UnumMembersDiffer", "UnumMembersMissing", "cut_off")
+
+    assert left_half[0].write(1)
+    assert right_half[0].write(2)
     network.heal()
-    prometheus.expect("UnumWritesOverwritten")
-    nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
-    prometheus.expect("address_unreachable", "UnumNotReady")
-    # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
+    prometheus.await_alerts("UnumWritesOverwritten")
+
+    last_node.start(ADVERTISE_ADDR="10.0.0.99")
+    prometheus.await_alerts("address_unreachable", "UnumNotReady")
+
+    # A clock is reported if it is more than two days ahead. This one stays that far ahead for only 15 s.
+    seconds_ahead = 2 * SECONDS_PER_DAY + 15
     library = clock.copy_library(network.directory / "faketime.so")
-    nodes[4].start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{2 * 86_400 + 15}s"))
-    prometheus.expect("UnumClocksDiffer")
+    last_node.start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{seconds_ahead}s"))
+    prometheus.await_alerts("UnumClocksDiffer")
 
 
 @contextlib.contextmanager
-def broken_all_at_once(nodes):
-    """The alerts that wait longest wait together."""
+def invalid_datagrams(node):
+    with socket.socket(type=socket.SOCK_DGRAM) as outsider:
+        with repeating(lambda: outsider.sendto(b"hello", (node.address, 7946)), interval=0.1):
+            yield
+
+
+@contextlib.contextmanager
+def connections_near_limit(node):
+    with contextlib.ExitStack() as connections:
+        for _ in range(int(0.95 * CONNECTION_LIMIT)):
+            connections.enter_context(socket.create_connection((node.address, 8080)))
+        yield
+
+
+def slow_disk(node):
+    return attached(strace("fdatasync", "delay_enter=100ms"), [node])
+
+
+@contextlib.contextmanager
+def failing_disk(node):
+    with attached(strace("fdatasync", "error=EIO"), [node]):
+        with repeating(lambda: node.write(4), interval=1):
+            yield
+
+
+def flapping_link(node, peers):
+    """The peers drop the node's packets for six of every eight seconds, and so miss a write.
+
+    The node sees that they are behind, until it declares them dead after four seconds or more.
+    """
     seconds = itertools.cycle(range(8))
 
-    def be_unheard_at_times():
-        # For six of eight seconds. After four or more the node declares the others dead. Until then it sees that they are behind.
-        if (second := next(seconds)) in (0, 6):
-            for node in nodes[:4]:
-                node.host.drop(*["ip saddr 10.0.0.5"] * (second == 0))
+    def tick():
+        second = next(seconds)
         if second == 0:
-            nodes[4].write(3)
+            for peer in peers:
+                peer.host.drop(f"ip saddr {node.address}")
+            node.write(3)
+        elif second == 6:
+            for peer in peers:
+                peer.host.clear_firewall()
 
-    with contextlib.ExitStack() as faults:
-        outsider = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-        faults.enter_context(repeating(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), interval=0.1))
-        # Nineteen of every twenty that a node may have.
-        for _ in range(1024 * 19 // 20):
-            faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))
-        faults.enter_context(attached(strace("fdatasync", "delay_enter=100000"), [nodes[2]]))
-        faults.enter_context(attached(strace("fdatasync", "error=EIO"), [nodes[3]]))
-        faults.enter_context(repeating(lambda: nodes[3].write(4), be_unheard_at_times, interval=1))
-        yield
+    return repeating(tick, interval=1)
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
-def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network):
+def test_each_alert_fires_only_during_its_fault_and_every_graph_has_data(network):
     nodes = network.cluster(5, "--size", 5, disks=True)
-    prometheus = Prometheus(network, len(nodes))
-    restart_in_turn(prometheus, nodes)
-    break_one_after_the_other(prometheus, nodes, network)
-    with broken_all_at_once(nodes):
-        prometheus.expect(
+    prometheus = Prometheus(network, target_count=len(nodes))
+
+    check_rolling_restart(prometheus, nodes)
+    check_sequential_faults(prometheus, nodes, network)
+
+    # These alerts take longest to fire, so their faults run at the same time.
+    with (
+        invalid_datagrams(nodes[0]),
+        connections_near_limit(nodes[1]),
+        slow_disk(nodes[2]),
+        failing_disk(nodes[3]),
+        flapping_link(nodes[4], peers=nodes[:4]),
+    ):
+        prometheus.await_alerts(
             "UnumDatagramsRefused",
             "UnumConnectionsNearLimit",
             "UnumDiskSlow",
@@ -283,89 +406,116 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
             "UnumCopiesBehind",
         )
         for graph in GRAPHS:
-            print(graph["expr"])
-            until(lambda: prometheus.shows(graph), timeout=60)
+            until(lambda: prometheus.can_draw(graph), timeout=60, description=f"{graph['expr']} has data")
+
     network.heal()
     # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
     until(lambda: not prometheus.firing(), timeout=90)
-    # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
-    assert ALERTS - prometheus.expected == {
-        "UnumReplayDiffers",
-        "UnumKeyChangeUnfinished",
-        "UnumAlarm",
-        "UnumSizeTooSmall",
-        "UnumClusterGone",
-        "UnumVoterCannotVote",
-        "UnumValueLost",
-    }
+
+    never_fired = ALERTS - prometheus.allowed_alerts
+    assert never_fired == ALERTS_TESTED_ONLY_BY_PROMTOOL | ALERTS_WITH_SEPARATE_TESTS
 
 
 @pytest.mark.slow
-def test_a_cluster_that_starts_over_raises_its_alert_until_a_write_is_forced(network):
+def test_a_lost_value_fires_an_alert_until_a_write_is_forced(network):
     (node,) = network.cluster(1, "--size", 1)
     until(lambda: node.write(1))
-    prometheus = Prometheus(network, 1)
-    prometheus.expected |= {"UnumDown", "UnumNotReady"}
+    prometheus = Prometheus(network, target_count=1)
+    prometheus.allow("UnumDown", "UnumNotReady")
     until(lambda: prometheus.query("unum_cluster:generation:min > 0"))
+
+    # The node has no disk, so a restart loses the value.
     node.start()
-    prometheus.expect("UnumValueLost")
+    prometheus.await_alerts("UnumValueLost")
+
     assert node.ask("POST /set/1?force").status == 200
     until(lambda: not prometheus.firing())
 
 
 @pytest.mark.slow
-def test_an_outgrown_size_a_refused_file_and_a_cluster_without_targets_raise_their_alerts(network, tmp_path):
+def test_configuration_mistakes_fire_their_alerts(network, tmp_path):
     tokens = write_secret(tmp_path / "tokens", f"write {'w' * 24}")
-    nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
+    # The first mistake: two nodes in a cluster of size 1.
+    network.cluster(2, "--size", 1, "--token-file", tokens)
     network.host("10.0.0.3/24").start("--cluster", "other", "--size", 1)
-    prometheus = Prometheus(network, len(nodes) + 1)
-    until(lambda: len(prometheus.query("unum_cluster:nodes:count")) == 2)
-    prometheus.discover(len(nodes))
+    prometheus = Prometheus(network, target_count=3)
+    until(lambda: prometheus.count("unum_cluster:nodes:count") == 2)
+
+    # Two more: the other cluster is no longer scraped, and a token is too short.
+    prometheus.set_targets(count=2)
     write_secret(tokens, "write short")
-    prometheus.expect("UnumSizeTooSmall", "secrets_refused", "UnumClusterGone")
-    assert [alert["unum_cluster"] for alert in prometheus.query('ALERTS{alertname="UnumClusterGone"}')] == ["other"]
+
+    prometheus.await_alerts("UnumSizeTooSmall", "UnumClusterGone", "secrets_refused")
+    (alert,) = prometheus.query('ALERTS{alertname="UnumClusterGone"}')
+    assert alert["unum_cluster"] == "other"
+
+
+class Watch:
+    """An `unum watch` named "proxy" on a node's host."""
+
+    def __init__(self, node):
+        self.node = node
+        self.start()
+
+    def start(self):
+        command = [PROGRAM, "watch", self.node.url, "--name", "proxy"]
+        self.process = self.node.host.spawn(command, log=self.node.directory / "watch.log")
+
+    def restart(self):
+        self.process.terminate()
+        self.process.wait()
+        self.start()
+
+
+def is_watched(node):
+    return node.metrics()["unum_http_watchers"] > 0
+
+
+def is_in_service(node):
+    return node.write(1) and node.is_ready() and is_watched(node)
 
 
 @pytest.mark.slow
-def test_voters_and_watches_fire_no_alert_in_a_rolling_restart_but_when_killed_or_back_with_old_disks(
-    network, tmp_path
-):
-    one, two, three, follower = nodes = network.cluster(
-        4, "--voters", "h1,h2,h3", "--expect-watch", "proxy", disks=True
-    )
-    watches = {node: start_watch(node) for node in nodes}
+def test_voters_and_watches_fire_alerts_for_failures_but_not_for_a_rolling_restart(network, tmp_path):
+    nodes = network.cluster(4, "--voters", "h1,h2,h3", "--expect-watch", "proxy", disks=True)
+    first, second, third, follower = nodes
+    watches = {node: Watch(node) for node in nodes}
+    until(lambda: all(is_in_service(node) for node in nodes))
+    alarms.await_healthy(first)
+    prometheus = Prometheus(network, target_count=len(nodes))
 
-    def restart_watch(node):
-        # The other two must connect again by themselves.
-        if node in (one, follower):
-            watches[node].terminate()
-            watches[node].wait()
-            watches[node] = start_watch(node)
+    def restart_some_watches(node):
+        # The other two watches must reconnect by themselves.
+        if node in (first, follower):
+            watches[node].restart()
 
-    until(lambda: all(node.write(1) and node.is_ready() and node.metrics()["unum_http_watchers"] for node in nodes))
-    alarms.await_healthy(one)
-    prometheus = Prometheus(network, len(nodes))
-    restart_in_turn(prometheus, nodes, restart_watch)
-    # An alarm is held back at first, so its absence does not yet show that the last watches are back.
-    until(lambda: all(node.metrics()["unum_http_watchers"] for node in nodes))
-    assert not any(map(alarms.raised, nodes))
-    prometheus.expected |= {"UnumMembersDiffer"}
-    watches[follower].kill()
-    three.kill()
-    shutil.copytree(tmp_path / "h2", tmp_path / "copy")
-    until(lambda: one.write(2))
+    check_rolling_restart(prometheus, nodes, after_start=restart_some_watches)
+    # The alarm for a missing watch is delayed, so its absence does not yet prove that the watches are back.
+    until(lambda: all(is_watched(node) for node in nodes))
+    assert not any(alarms.raised(node) for node in nodes)
+
+    # Kill a watch and all voters. The third voter, and a backup of the second, miss the last write.
+    prometheus.allow("UnumMembersDiffer")
+    watches[follower].process.kill()
+    third.kill()
+    second_disk = second.variables["DATA_DIR"]
+    backup = shutil.copytree(second_disk, tmp_path / "backup")
+    until(lambda: first.write(2))
     until(lambda: follower.value() == "2")
-    one.kill()
-    two.kill()
-    prometheus.expect("UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote", "watch_missing")
-    restart_watch(follower)
-    shutil.copytree(tmp_path / "copy", tmp_path / "h2", dirs_exist_ok=True)
-    two.start()
-    until(lambda: two.value() == "2")
-    three.start()
-    # A majority of the voters is back, but holds an older value than the follower has shown.
+    first.kill()
+    second.kill()
+    prometheus.await_alerts("UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote", "watch_missing")
+
+    # A majority of the voters returns, but their disks hold an older value than the follower has served.
+    watches[follower].restart()
+    shutil.copytree(backup, second_disk, dirs_exist_ok=True)
+    second.start()
+    until(lambda: second.value() == "2")
+    third.start()
     until(lambda: prometheus.query('ALERTS{alertstate="firing", alarm="no_quorum", instance="10.0.0.3:8080"}'))
-    assert "older value" in alarms.await_raised(three, "no_quorum")
-    one.start()
+    assert "older value" in alarms.await_raised(third, "no_quorum")
+
+    # The only voter whose disk has the last write ends the alerts.
+    first.start()
     until(lambda: prometheus.firing() <= {"UnumSuspicions"}, timeout=60)

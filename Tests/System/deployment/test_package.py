@@ -1,8 +1,7 @@
-"""What `deploy/package` makes, and the life of the package on a clean system with a real systemd."""
+"""The files that `deploy/package` builds, and their use on a clean system with a real systemd."""
 
 import concurrent.futures
 import contextlib
-import json
 import os
 import platform
 import re
@@ -11,8 +10,9 @@ import subprocess
 
 import pytest
 
-from unum_harness.commands import require_tool, run
-from unum_harness.documents import GUIDE, blocks, dead_links, recipe_for_instance
+from unum_harness.client import Client
+from unum_harness.commands import ExitStatus, require_tool, run
+from unum_harness.documents import GUIDE, as_script, blocks, code_samples, dead_links, recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import IMAGE_FILES, PROGRAM, ROOT
 from unum_harness.waiting import until
@@ -20,15 +20,8 @@ from unum_harness.waiting import until
 # The first test on a clean system also waits for mmdebstrap, for up to 900 s.
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package"), pytest.mark.timeout(1500)]
 
-# Two instances join the node of unum.service. The ports are for gossip and for HTTP.
-INSTANCES = {"b": (7947, 8081), "c": (7948, 8082)}
-UNITS = "unum unum@b unum@c"
-
-
-def documented(page, start):
-    """The command of a document that starts like this."""
-    (line,) = re.findall(rf"(?m)^{start}.*", (ROOT / page).read_text())
-    return line
+# SwiftPM resolves these, but no module of the program needs them.
+UNLINKED_PACKAGES = {"hummingbird", "swift-certificates"}
 
 
 @pytest.fixture(scope="module")
@@ -39,241 +32,346 @@ def image_files():
 
 
 @pytest.fixture(scope="module")
-def made(image_files, tmp_path_factory):
-    output = tmp_path_factory.mktemp("package")
-    run(["deploy/package", "--from", image_files, "--output", output])
-    return output
+def artifacts(image_files, tmp_path_factory):
+    """The folder with the package, the archive, the notices and their checksums."""
+    folder = tmp_path_factory.mktemp("package")
+    run(["deploy/package", "--from", image_files, "--output", folder])
+    return folder
 
 
-@pytest.fixture(scope="module")
-def clean_system(made, tmp_path_factory):
-    """The files of a minimal Debian with systemd; on Ubuntu, of a minimal Ubuntu."""
-    if os.geteuid() != 0:
-        pytest.skip("mmdebstrap needs root")
-    system, folder = platform.freedesktop_os_release(), tmp_path_factory.mktemp("system")
-    sources = run(
-        [
-            "apt-get",
-            "indextargets",
-            "--format",
-            "deb $(REPO_URI) $(RELEASE) main",
-            "Created-By: Packages",
-            "Component: main",
-            f"Origin: {system['ID'].title()}",
-        ]
-    )
-    run(
-        [
-            "unshare",
-            "--mount",
-            require_tool("mmdebstrap"),
-            "--variant=apt",
-            "--include=systemd,nginx,curl",
-            "--dpkgopt=force-unsafe-io",
-            system["VERSION_CODENAME"],
-            folder,
-            "-",
-        ],
-        input="\n".join(sorted(set(sources.splitlines()))),
-        timeout=900,
-    )
-    yield folder
-    shutil.rmtree(folder)
+# The contents of the files
 
 
 @pytest.fixture
-def machine(network, made, clean_system):
-    """The clean system, with what `deploy/package` has made where the documents expect it."""
-    with booted(network, clean_system) as machine:
-        for file in made.iterdir():
-            machine.put(file, f"/.build-package/{file.name}")
-        assert not machine.succeeds("command -v swift || command -v unum")
-        yield machine
+def prefixes(artifacts, tmp_path):
+    """Unpacks the package and the archive into `tmp_path`. Returns the folder of each that has `bin` and `share`."""
+    run(f"dpkg-deb --extract {artifacts}/*.deb .", cwd=tmp_path)
+    run(f"tar -xf {artifacts}/*.tar.gz", cwd=tmp_path)
+    (archive_prefix,) = tmp_path.glob("unum-*")
+    return [tmp_path / "usr", archive_prefix]
 
 
-def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_path):
-    assert len(run("sha256sum --check SHA256SUMS", cwd=made).splitlines()) == len(list(made.iterdir())) - 1 == 3
-    run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
-    for copy in "usr", "unum-*":
-        run(
-            f"cmp {copy}/bin/unum {PROGRAM} && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path
-        )
-    depends = run(f"dpkg-deb --field {made}/*.deb Depends")
-    assert re.fullmatch(
-        r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g, systemd .*", depends
-    )
+def test_each_file_has_a_checksum(artifacts):
+    files = [file for file in artifacts.iterdir() if file.name != "SHA256SUMS"]
+
+    verified = run("sha256sum --check SHA256SUMS", cwd=artifacts).splitlines()
+
+    assert len(verified) == len(files) == 3
 
 
-def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path):
-    run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
-    for copy in "usr", "unum-*":
-        (folder,) = tmp_path.glob(f"{copy}/share/doc/unum/deploy")
+def test_the_package_and_the_archive_have_the_images_program_and_the_notices(artifacts, prefixes):
+    for prefix in prefixes:
+        run(f"cmp {prefix}/bin/unum {PROGRAM}")
+        run(f"cmp {prefix}/share/doc/unum/NOTICES.txt {artifacts}/*.NOTICES.txt")
+
+
+def test_the_package_declares_its_dependencies(artifacts):
+    expected = [
+        r"libc6 \(>= 2\.3[45]\)",
+        r"libgcc-s1 \(>= [\d.]+\)",
+        r"libstdc\+\+6 \(>= 1[12]\)",
+        r"zlib1g",
+        r"systemd .*",
+    ]
+
+    dependencies = run(f"dpkg-deb --field {artifacts}/*.deb Depends")
+
+    assert re.fullmatch(", ".join(expected), dependencies)
+
+
+def test_the_guide_is_installed_where_remedies_and_alerts_point(prefixes, tmp_path):
+    for prefix in prefixes:
+        folder = prefix / "share/doc/unum/deploy"
         assert sorted(os.listdir(folder / "docs")) == sorted(os.listdir(GUIDE))
-        assert [link for page in folder.rglob("*.md") for link in dead_links(page)] == []
-    named = run(
-        ["grep", "-aohE", r"[a-z/]*deploy/docs/\w+\.md", PROGRAM, ROOT / "deploy/monitoring/alerts.yaml"]
-    ).split()
-    assert [page for page in named if not (tmp_path / page.lstrip("/")).exists()] == []
+        for page in folder.rglob("*.md"):
+            assert dead_links(page) == []
+
+    find_paths = ["grep", "--text", "--only-matching", "--no-filename", "-E", r"[a-z/]*deploy/docs/\w+\.md"]
+    mentioned_paths = run([*find_paths, PROGRAM, "deploy/monitoring/alerts.yaml"]).split()
+    for path in mentioned_paths:
+        assert (tmp_path / path.lstrip("/")).exists()
 
 
-def test_lintian_finds_no_error(made):
+def test_lintian_finds_no_error(artifacts):
+    (package,) = artifacts.glob("*.deb")
     # Swift's HTTP client brings a copy of zlib, which we cannot replace.
-    run([require_tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", *made.glob("*.deb")])
+    run([require_tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", package])
 
 
-def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
-    notices = (image_files / "usr/share/doc/unum/NOTICES.txt").read_text()
-    sections = dict(re.findall(r"(?ms)^>>> ([^\n]+)\n(.*?)(?=^>>> |\Z)", notices))
-    direct = re.findall(r'\.package\(url: ".*/([\w-]+)"', (ROOT / "Package.swift").read_text())
-    expected = {
-        rf"{name} \d+\.\d+\.\d+": "Apache License" for name in {*direct, "swift-collections"} - {"hummingbird"}
-    } | {
-        r"Swift runtime 6\.\d.*": "Runtime Library Exception",
-        r"CNIOBoringSSL in swift-nio-ssl: revision \w{40}": "The OpenSSL Project Authors",
-        r"CCryptoBoringSSL in swift-crypto: revision \w{40}": "The BoringSSL Authors",
-        r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+": "MIT License",
-    }
-    for heading, words in expected.items():
-        assert any(re.fullmatch(heading, title) and words in text for title, text in sections.items()), heading
-    # The package manager resolves these, but no module of the program needs them.
-    assert not re.search("hummingbird|swift-certificates", "".join(sections))
+@pytest.fixture
+def notices(image_files):
+    """The text of each section in NOTICES.txt, by its title."""
+    content = (image_files / "usr/share/doc/unum/NOTICES.txt").read_text()
+    _preface, *sections = re.split(r"^>>> ", content, flags=re.MULTILINE)
+    texts = {}
+    for section in sections:
+        title, _, text = section.partition("\n")
+        texts[title] = text
+    return texts
+
+
+def find_notice(notices, title_pattern):
+    return "\n".join(text for title, text in notices.items() if re.fullmatch(title_pattern, title))
+
+
+def test_the_notices_have_each_linked_package(notices):
+    manifest = (ROOT / "Package.swift").read_text()
+    direct_dependencies = re.findall(r'\.package\(url: ".*/([\w-]+)"', manifest)
+    linked = {*direct_dependencies, "swift-collections"} - UNLINKED_PACKAGES
+
+    for name in linked:
+        assert "Apache License" in find_notice(notices, rf"{name} \d+\.\d+\.\d+"), name
+
+
+@pytest.mark.parametrize(
+    "title, licence",
+    [
+        pytest.param(r"Swift runtime 6\.\d.*", "Runtime Library Exception", id="runtime"),
+        pytest.param(r"CNIOBoringSSL in swift-nio-ssl: revision \w{40}", "The OpenSSL Project Authors", id="ssl"),
+        pytest.param(r"CCryptoBoringSSL in swift-crypto: revision \w{40}", "The BoringSSL Authors", id="crypto"),
+        pytest.param(r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+", "MIT License", id="llhttp"),
+    ],
+)
+def test_the_notices_have_the_runtime_and_each_vendored_library(notices, title, licence):
+    assert licence in find_notice(notices, title)
+
+
+def test_the_notices_omit_packages_that_are_not_linked(notices):
+    titles = "\n".join(notices.keys())
+    for name in UNLINKED_PACKAGES:
+        assert name not in titles
 
 
 def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
     require_tool("swiftc")
-    files = {
+    fake_build = {
         "release/unum.product/Objects.LinkFileList": f"{tmp_path}/release/Secret.build/Secret.swift.o\n",
         "release/Secret.build/sources": f"{tmp_path}/checkouts/secret/Sources/Secret/Secret.swift\n",
         "checkouts/secret/README.md": "",
     }
-    for name, text in files.items():
-        (tmp_path / name).parent.mkdir(parents=True)
-        (tmp_path / name).write_text(text)
-    done = subprocess.run([ROOT / "deploy/packaging/notices", tmp_path], capture_output=True, text=True)
-    assert (done.returncode, done.stdout) == (1, "") and "secret is linked in, but has no licence file" in done.stderr
+    for name, text in fake_build.items():
+        file = tmp_path / name
+        file.parent.mkdir(parents=True)
+        file.write_text(text)
+
+    result = subprocess.run([ROOT / "deploy/packaging/notices", tmp_path], capture_output=True, text=True)
+
+    assert result.returncode == 1
+    assert result.stdout == ""
+    assert "secret is linked in, but has no licence file" in result.stderr
+
+
+only_x86 = pytest.mark.skipif(platform.machine() != "x86_64", reason="older linkers pack relocations only for x86-64")
 
 
 @pytest.mark.parametrize(
-    "call, flags, words",
+    "expression, linker_flags, error",
     [
         ("arc4random()", "", "needs GLIBC_2.36"),
-        ("0", "-Wl,-z,pack-relative-relocs", "needs GLIBC_ABI_DT_RELR"),
         ("0", "-Wl,--no-as-needed -lresolv", "needs libresolv.so.2"),
+        pytest.param("0", "-Wl,-z,pack-relative-relocs", "needs GLIBC_ABI_DT_RELR", marks=only_x86),
     ],
 )
-def test_a_program_that_needs_more_than_we_promise_is_not_packaged(tmp_path, call, flags, words):
-    if "relocs" in flags and platform.machine() != "x86_64":
-        pytest.skip("older linkers pack relocations only for x86-64")
+def test_a_program_with_an_undeclared_dependency_is_not_packaged(tmp_path, expression, linker_flags, error):
+    require_tool("gcc")
     (tmp_path / "usr/bin").mkdir(parents=True)
-    run(
-        f"{require_tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum",
-        input=f"#include <stdlib.h>\nint main() {{ return {call}; }}",
-    )
-    done = subprocess.run(
-        [ROOT / "deploy/package", "--from", tmp_path, "--output", tmp_path / "made"], capture_output=True, text=True
-    )
-    assert done.returncode == 1 and words in done.stderr and not (tmp_path / "made").exists(), done.stderr
+    source = f"#include <stdlib.h>\nint main() {{ return {expression}; }}"
+    run(f"gcc -x c - {linker_flags} -o {tmp_path}/usr/bin/unum", input=source)
+    output = tmp_path / "output"
+
+    command = [ROOT / "deploy/package", "--from", tmp_path, "--output", output]
+    result = subprocess.run(command, capture_output=True, text=True)
+
+    assert result.returncode == 1, result.stderr
+    assert error in result.stderr
+    assert not output.exists()
 
 
-def apt(machine, command):
-    return machine.run(
-        f"echo 'APT::Get::Assume-Yes true;' > /etc/apt/apt.conf.d/yes; DEBIAN_FRONTEND=noninteractive {command}"
-    )
+# Installation on one machine
+
+# These three units form one cluster.
+UNITS = ["unum", "unum@b", "unum@c"]
+HTTP_PORTS = [8080, 8081, 8082]
+CLUSTER_VARIABLES = """\
+ADVERTISE_ADDR=127.0.0.1
+CLUSTER_NAME=limits
+CLUSTER_SIZE=3
+CLUSTER_ADDR=node1,node2,node3
+"""
+INITIAL_VALUE = 42
+
+
+def apt_sources(origin):
+    """This machine's sources for the distribution's main component, in the format of sources.list."""
+    filters = ["Created-By: Packages", "Component: main", f"Origin: {origin}"]
+    lines = run(["apt-get", "indextargets", "--format", "deb $(REPO_URI) $(RELEASE) main", *filters]).splitlines()
+    return "\n".join(sorted(set(lines)))
+
+
+@pytest.fixture(scope="module")
+def clean_system(artifacts, tmp_path_factory):
+    """The root file system of a minimal installation of this machine's Debian or Ubuntu, with systemd."""
+    if os.geteuid() != 0:
+        pytest.skip("mmdebstrap needs root")
+    release = platform.freedesktop_os_release()
+    sources = apt_sources(origin=release["ID"].title())
+    rootfs = tmp_path_factory.mktemp("system")
+    options = ["--variant=apt", "--include=systemd,nginx,curl", "--dpkgopt=force-unsafe-io"]
+    bootstrap = [require_tool("mmdebstrap"), *options, release["VERSION_CODENAME"], rootfs, "-"]
+    run(["unshare", "--mount", *bootstrap], input=sources, timeout=900)
+    (rootfs / "etc/apt/apt.conf.d/yes").write_text("APT::Get::Assume-Yes true;\n")
+    yield rootfs
+    shutil.rmtree(rootfs)
+
+
+@pytest.fixture
+def machine(network, artifacts, clean_system):
+    """The clean system, with the artifacts where the documents expect them."""
+    with booted(network, clean_system) as machine:
+        for file in artifacts.iterdir():
+            machine.put(file, f"/.build-package/{file.name}")
+        assert not machine.succeeds("command -v swift")
+        assert not machine.succeeds("command -v unum")
+        yield machine
+
+
+def documented_command(prefix):
+    """The line of deploy/README.md that starts like this."""
+    lines = (ROOT / "deploy/README.md").read_text().splitlines()
+    (command,) = [line for line in lines if line.startswith(prefix)]
+    return command
+
+
+def run_unattended(machine, command):
+    return machine.run(f"DEBIAN_FRONTEND=noninteractive {command}")
 
 
 def install(machine):
-    return apt(machine, documented("deploy/README.md", r"apt-get install \./"))
+    return run_unattended(machine, documented_command("apt-get install ./"))
 
 
 def upgrade(machine):
     """Installs the same files as a later version."""
-    machine.run(
-        "dpkg-deb --raw-extract /.build-package/*.deb /tmp/later; sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control"
-    )
-    machine.run("dpkg-deb --build -Znone /tmp/later")
-    apt(machine, "apt-get install /tmp/later.deb")
+    machine.run("""
+        dpkg-deb --raw-extract /.build-package/*.deb /tmp/later
+        sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control
+        dpkg-deb --build -Znone /tmp/later
+    """)
+    run_unattended(machine, "apt-get install /tmp/later.deb")
+
+
+def configure_instance(machine, unit, gossip_port, http_port):
+    """Gives an instance the variables of unum.service, but other ports."""
+    machine.run(f"""
+        cp /etc/default/unum /etc/default/{unit}
+        echo BIND_ADDR=0.0.0.0:{gossip_port} >> /etc/default/{unit}
+        echo HTTP_ADDR=0.0.0.0:{http_port} >> /etc/default/{unit}
+    """)
 
 
 def start_cluster(machine):
-    machine.run(
-        "echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts; echo ADVERTISE_ADDR=127.0.0.1 >> /etc/default/unum"
-    )
-    machine.run("printf '%s\\n' CLUSTER_NAME=limits CLUSTER_SIZE=3 CLUSTER_ADDR=node1,node2,node3 >> /etc/default/unum")
-    for name, (gossip, http) in INSTANCES.items():
-        machine.run(
-            f"cat /etc/default/unum - > /etc/default/unum@{name}",
-            f"BIND_ADDR=0.0.0.0:{gossip}\nHTTP_ADDR=0.0.0.0:{http}\n",
-        )
-    machine.run(f"systemctl enable --now {UNITS}")
+    machine.run("echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts")
+    machine.run("cat >> /etc/default/unum", input=CLUSTER_VARIABLES)
+    configure_instance(machine, "unum@b", gossip_port=7947, http_port=8081)
+    configure_instance(machine, "unum@c", gossip_port=7948, http_port=8082)
+    machine.run("systemctl enable --now " + " ".join(UNITS))
 
 
 def await_value(machine, value):
-    until(
-        lambda: (
-            machine.run("for port in 8080 8081 8082; do unum get localhost:$port || true; done").split()
-            == [str(value)] * 3
-        )
-    )
+    until(lambda: all(machine.run(f"unum get localhost:{port} || true") == str(value) for port in HTTP_PORTS))
 
 
-def processes(machine):
-    """The process of each unit; 0 if it has none."""
-    return [int(number) for number in machine.run(f"systemctl show --property MainPID --value {UNITS}").split()]
+def running_units(machine):
+    """The PID of each unit that has a process."""
+    pids = {unit: int(machine.run(f"systemctl show --property MainPID --value {unit}")) for unit in UNITS}
+    return {unit: pid for unit, pid in pids.items() if pid != 0}
 
 
 def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
-    assert "systemctl enable --now unum" in install(machine)
-    assert processes(machine) == [0, 0, 0] and not machine.succeeds("systemctl is-enabled unum")
-    machine.run(
-        "cd /usr/share; ls man/man1/unum.1.gz bash-completion/*/unum zsh/vendor-completions/_unum fish/*/unum.fish"
-    )
-    start_cluster(machine)
-    await_value(machine, 42)
-    assert machine.run("unum set 7 --wait 3") == "7"
+    # The installation starts nothing, but says how to.
+    output = install(machine)
+    assert "systemctl enable --now unum" in output
+    assert running_units(machine) == {}
+    assert not machine.succeeds("systemctl is-enabled unum")
+    for file in "man/man1/unum.1.gz", "bash-completion/*/unum", "zsh/vendor-completions/_unum", "fish/*/unum.fish":
+        assert machine.succeeds(f"ls /usr/share/{file}")
 
+    start_cluster(machine)
+    await_value(machine, INITIAL_VALUE)
+    assert machine.run("unum set 7 --wait 3") == "7"
+    variables = machine.run("cat /etc/default/unum")
+
+    # An upgrade restarts the running units, and no others.
     machine.run("systemctl stop unum@c")
-    before, variables = processes(machine), machine.run("cat /etc/default/unum")
+    before = running_units(machine)
     upgrade(machine)
-    after = processes(machine)
-    assert not {0, *before} & set(after[:2]) and after[2] == 0
+    after = running_units(machine)
+    assert after.keys() == {"unum", "unum@b"}
+    assert set(after.values()).isdisjoint(before.values())
     machine.run("systemctl start unum@c")
     await_value(machine, 7)
 
-    apt(machine, "apt-get remove unum")
-    assert processes(machine) == [0, 0, 0] and not machine.succeeds("command -v unum")
+    # A removal keeps the configuration and the value.
+    run_unattended(machine, "apt-get remove unum")
+    assert running_units(machine) == {}
+    assert not machine.succeeds("command -v unum")
     install(machine)
     assert machine.run("cat /etc/default/unum") == variables
-    machine.run(f"systemctl start {UNITS}")
+    machine.run("systemctl start " + " ".join(UNITS))
     await_value(machine, 7)
 
-    apt(machine, "apt-get purge unum")
-    assert machine.run("find /etc /usr /var/lib -name '*unum*' | sort").split() == [
-        "/etc/default/unum@b",
-        "/etc/default/unum@c",
-    ]
+    # A purge leaves only the files that the administrator has created.
+    run_unattended(machine, "apt-get purge unum")
+    leftovers = machine.run("find /etc /usr /var/lib -name '*unum*' | sort").split()
+    assert leftovers == ["/etc/default/unum@b", "/etc/default/unum@c"]
     install(machine)
     start_cluster(machine)
-    await_value(machine, 42)
+    await_value(machine, INITIAL_VALUE)
 
 
-def test_the_archive_brings_a_unit_that_runs(machine):
-    machine.run(
-        documented("deploy/README.md", "tar -xf .build") + "; " + documented("deploy/README.md", "systemd-sysusers")
-    )
+def test_the_archive_has_working_units(machine):
+    machine.run(documented_command("tar -xf .build"))
+    machine.run(documented_command("systemd-sysusers"))
     machine.run("cp /usr/local/share/doc/unum/unum.default /etc/default/unum")
+
     start_cluster(machine)
-    await_value(machine, 42)
+    await_value(machine, INITIAL_VALUE)
+
     machine.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
-    assert machine.run("cat /var/lib/unum-watch/file/value") == "42"
-    assert (
-        not machine.succeeds("systemctl start unum-watch@b") and "also has the cluster of unum@b" in machine.journal()
-    )
+    assert machine.run("cat /var/lib/unum-watch/file/value") == str(INITIAL_VALUE)
+
+    # A watch with the name of an instance must be told which cluster to follow. Other watches show no such hint.
+    assert not machine.succeeds("systemctl start unum-watch@b")
+    assert "also has the cluster of unum@b" in machine.journal()
     assert "Not started" not in machine.run("systemctl status --full unum-watch@file")
+
+
+# The production guide, on several machines
+
+PRODUCTION = GUIDE / "Production.md"
+# The guide's blocks, in order.
+(
+    PREPARE,
+    START_NODE,
+    LIST_MEMBERS,
+    ADD_SWITCH,
+    TRY_SWITCH,
+    HAND_OUT_TOKEN,
+    REVOKE_TOKEN,
+    _CHECK_REVOCATION,  # test_runbooks.py runs this one.
+    PRINT_READ_TOKEN,
+    BACK_UP,
+    ERASE_VALUE,
+    CHECK_RESTORE,
+    CHECK_STATUS,
+) = blocks(PRODUCTION)
+MAINTENANCE_PAGE = "We will be back soon."
+NORMAL_PAGE = "Welcome."
 
 
 @pytest.fixture
 def add_host(network, clean_system):
-    """Boots one of the guide's hosts."""
+    """A function that boots the guide's host node<number>."""
     with contextlib.ExitStack() as stack:
 
         def add(number):
@@ -284,206 +382,276 @@ def add_host(network, clean_system):
         yield add
 
 
-def type_on(machines, commands):
+def test_the_production_guide_works_from_start_to_end(network, add_host, artifacts, tmp_path):
+    hosts = [add_host(number) for number in (1, 2, 3)]
+    first, second, _ = hosts
+
+    shop_folder = prepare_once(artifacts, home=tmp_path)
+    start_cluster_with_switch(hosts, shop_folder)
+    check_stopped_watch_is_reported(stopped_on=second, seen_by=first)
+    hand_out_and_revoke_token(hosts)
+    add_prometheus(network, first, shop_folder)
+    reboot_each(hosts)
+    drill_restore(hosts)
+
+    add_rollout_cluster_with_watch(hosts)
+    add_cron_lock(hosts)
+    check_write_cannot_reach_wrong_cluster(first)
+
+    prepare_for_fourth_host(hosts, shop_folder)
+    fourth = add_host(4)
+    start_fourth_host(fourth, first, shop_folder)
+
+    remove_unum(second)
+
+
+def run_on(hosts, commands):
+    """Runs each command on all hosts before the next command."""
     for command in commands:
-        for machine in machines:
-            apt(machine, f"true; cd /root; {command.line}")
+        for host in hosts:
+            host.run(f"cd /root; {command.line}")
 
 
-def follow(machine, commands):
-    def fits(command):
-        print(command.line, output := machine.run(f"cd /root; {command.line} || echo failed"), sep="\n")
-        return command.matches(output)
+def follow(host, commands):
+    """Retries each command until it prints what the guide shows."""
+
+    def output_of(command):
+        return host.run(f"cd /root; {command.line} || echo failed")
 
     for command in commands:
-        until(lambda command=command: fits(command))
+        until(lambda: command.matches(output_of(command)), description=f"`{command.line}` prints what is shown")
 
 
-def copy_setup(folder, machine):
-    """Stands in for scp."""
-    for file in (file for file in (folder / "setup").rglob("*") if file.is_file()):
-        machine.put(file, f"/root/{file.relative_to(folder)}")
+def error_of(host, command):
+    """The output of a command that must fail."""
+    return host.run(f"! {command} 2>&1")
 
 
-def try_switch(machine, count=3):
-    names = " ".join(f"node{number}" for number in range(1, count + 1))
-    for value, page in (1, "We will be back soon."), (0, "Welcome."):
-        until(lambda value=value: machine.succeeds(f"unum set {value} --force --wait {count} --cluster shop"))
-        until(lambda page=page: machine.run(f"curl -s {names} || true").splitlines() == [page] * count)
-    until(lambda: machine.succeeds("systemctl is-active unum-watch@maintenance"))
+def copy_setup(shop_folder, host):
+    """Stands in for the guide's scp."""
+    for path in (shop_folder / "setup").rglob("*"):
+        if path.is_file():
+            host.put(path, f"/root/{path.relative_to(shop_folder)}")
 
 
-def add_cluster(hosts, name, *changes):
-    """Follows the recipe for a further cluster, and returns the commands that try it."""
-    prepare, start, trial = recipe_for_instance(name, *changes)
-    assert len(start) == 3
-    type_on(hosts[:1], prepare)
-    archive = hosts[0].run(f"base64 /root/{name}.tar")
-    for machine in hosts[1:]:
-        machine.run(f"base64 --decode > /root/{name}.tar", archive)
-    # A node waits for a majority, so the reader's terminals do not wait for each other.
-    with concurrent.futures.ThreadPoolExecutor() as terminals:
-        list(terminals.map(lambda machine: type_on([machine], start), hosts))
-    return trial
+def copy_between(source, destination, path):
+    encoded = source.run(f"base64 {path}")
+    destination.run(f"base64 --decode > {path}", input=encoded)
 
 
-def add_rollout_with_a_watch(hosts):
-    follow(hosts[0], add_cluster(hosts, "rollout"))
-    hosts[1].run("printf '%s\\n' CLUSTER_NAME=rollout OPTIONS= > /etc/default/unum-watch@rollout")
-    hosts[1].run("systemctl start unum-watch@rollout")
-    assert "is only for the user root and the group unum-rollout" in hosts[1].run(
-        "systemctl show -p StatusText unum-watch@rollout"
-    )
-    hosts[1].run(
-        "install -D -m 644 /dev/stdin /etc/systemd/system/unum-watch@rollout.service.d/override.conf",
-        "[Service]\nSupplementaryGroups=unum-rollout\n",
-    )
-    hosts[1].run("systemctl daemon-reload; systemctl restart unum-watch@rollout")
-    until(lambda: hosts[1].run("cat /var/lib/unum-watch/rollout/value") == "10")
-    assert "written by 127.0.0.1 as admin" in hosts[2].run("unum history --cluster rollout")
+def await_healthy(host):
+    until(lambda: host.succeeds(as_script(CHECK_STATUS)))
+
+
+def check_switch(host, cluster_size=3):
+    """Closes and reopens the site from this host. The nginx of every host must follow."""
+    sites = " ".join(f"node{number}" for number in range(1, cluster_size + 1))
+
+    def switch(value, expected_page):
+        until(lambda: host.succeeds(f"unum set {value} --force --wait {cluster_size} --cluster shop"))
+        until(lambda: host.run(f"curl -s {sites} || true").splitlines() == [expected_page] * cluster_size)
+
+    switch(1, MAINTENANCE_PAGE)
+    switch(0, NORMAL_PAGE)
+    until(lambda: host.succeeds("systemctl is-active unum-watch@maintenance"))
+
+
+def prepare_once(artifacts, home):
+    """Follows "Prepare once" in a stand-in for a clone where `deploy/package` has run. Returns the folder ~/shop."""
+    _build_package, *commands, _copy_to_hosts = PREPARE
+    clone = home / "clone"
+    shutil.copytree(artifacts, clone / ".build-package")
+    (clone / "deploy").symlink_to(ROOT / "deploy")
+
+    run(as_script(commands), cwd=clone, env=os.environ | {"HOME": str(home)})
+
+    assert sorted(os.listdir(clone)) == [".build-package", "deploy"], "secrets must stay out of the clone"
+    return home / "shop"
+
+
+def start_cluster_with_switch(hosts, shop_folder):
+    # Keep the number of commands per host from growing unnoticed.
+    assert len(START_NODE) == 4
+    assert len(ADD_SWITCH) == 5
+
+    for host in hosts:
+        copy_setup(shop_folder, host)
+    run_on(hosts, START_NODE)
+    follow(hosts[0], LIST_MEMBERS)
+    run_on(hosts, ADD_SWITCH)
+    follow(hosts[0], TRY_SWITCH)
+    await_healthy(hosts[0])
+
+
+def check_stopped_watch_is_reported(stopped_on, seen_by):
+    stopped_on.run("systemctl stop unum-watch@maintenance")
+    until(lambda: "watch_missing" in seen_by.run(f"{as_script(CHECK_STATUS)} || true"))
+    stopped_on.run("systemctl start unum-watch@maintenance")
+
+
+def hand_out_and_revoke_token(hosts):
+    client = hosts[0]
+    follow(client, HAND_OUT_TOKEN)
+
+    run_on(hosts, REVOKE_TOKEN)
+
+    reads = [f"unum get --secrets-dir /root/writer https://node{number}:8443" for number in (1, 2, 3)]
+    until(lambda: not any(client.succeeds(read) for read in reads))
+    _, write_with_token = HAND_OUT_TOKEN
+    assert "refused the token" in client.run(f"cd /root; {write_with_token.line} 2>&1 || true")
+
+
+def add_prometheus(network, host, folder):
+    (configuration,) = code_samples(PRODUCTION, "yaml")
+    token = host.run(as_script(PRINT_READ_TOKEN))
+    (folder / "prometheus.yaml").write_text("global: {scrape_interval: 1s}\n" + configuration)
+    (folder / "unum.token").write_text(token)
+    run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
+
+    monitor = network.host("10.0.0.9/24")
+    monitor.set_names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+    options = [f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"]
+    monitor.spawn([require_tool("prometheus"), *options])
+    prometheus = Client(("127.0.0.1", 9090), monitor.socket)
+
+    def scraped_nodes():
+        response = prometheus.try_ask("GET /api/v1/query?query=unum_cluster_size==3")
+        return response.json["data"]["result"] if response.status == 200 else []
+
+    until(lambda: len(scraped_nodes()) == 3, timeout=60)
+
+
+def reboot_each(hosts):
+    for host in hosts:
+        host.reboot()
+        check_switch(host)
+        assert "unum-watch@maintenance.service" in host.run("systemctl show --property After nginx")
+
+
+def drill_restore(hosts):
+    first, second, third = hosts
+    (name_unit,) = blocks(GUIDE / "Runbooks.md", "Name the unit")
+    (restore,) = blocks(GUIDE / "Runbooks.md", "Restore a backup")
+
+    follow(first, BACK_UP)
+    run_on(hosts, ERASE_VALUE)
+    first.run("cd /root\n" + as_script(name_unit + restore))
+
+    follow(first, CHECK_RESTORE)
+    check_switch(third)
+    assert "succeeded, for the value 1" in second.journal()
+
+
+def add_cluster(hosts, name, port_offset=0, variables=""):
+    """Follows the recipe for a further cluster. Returns the recipe's last block, which tries the cluster out."""
+    first, *others = hosts
+    prepare, start, try_out = recipe_for_instance(name, port_offset, variables)
+    assert len(start) == 3, "the number of commands per host has changed"
+
+    run_on([first], prepare)
+    for host in others:
+        copy_between(first, host, f"/root/{name}.tar")
+    # Start all nodes in parallel, because each start waits for a majority.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        futures = [pool.submit(run_on, [host], start) for host in hosts]
+    for future in futures:
+        future.result()
+    return try_out
+
+
+def add_rollout_cluster_with_watch(hosts):
+    first, second, third = hosts
+    try_out = add_cluster(hosts, "rollout")
+    follow(first, try_out)
+
+    # At first the watch lacks the instance's group, and says so.
+    second.run("cat > /etc/default/unum-watch@rollout", input="CLUSTER_NAME=rollout\nOPTIONS=\n")
+    second.run("systemctl start unum-watch@rollout")
+    status = second.run("systemctl show -p StatusText unum-watch@rollout")
+    assert "is only for the user root and the group unum-rollout" in status
+
+    # With the group, it gets the value that the recipe has written.
+    drop_in = "/etc/systemd/system/unum-watch@rollout.service.d/override.conf"
+    second.run(f"install -D -m 644 /dev/stdin {drop_in}", input="[Service]\nSupplementaryGroups=unum-rollout\n")
+    second.run("systemctl daemon-reload; systemctl restart unum-watch@rollout")
+    until(lambda: second.run("cat /var/lib/unum-watch/rollout/value") == "10")
+    assert "written by 127.0.0.1 as admin" in third.run("unum history --cluster rollout")
 
 
 def add_cron_lock(hosts):
-    add_cluster(hosts, "reports", 1, "VOTERS=node1,node2,node3")
-    line = re.search(r"(?m)^0 \* \* \* \* (.*)", (GUIDE / "Locks.md").read_text())[1]
-    for machine in hosts:
-        machine.run("install /dev/stdin /usr/local/bin/report", "#!/bin/sh\necho ran\n")
-        until(lambda source=machine: source.succeeds("unum get --linearizable --cluster reports"))
-    # With the environment that cron gives.
-    assert [machine.run(f"env -i PATH=/usr/bin:/bin {line} 2>&1 || echo $?") for machine in hosts] == [
-        "ran",
-        "75",
-        "75",
-    ]
+    """The hourly job of Locks.md runs only on the first host that tries it."""
+    add_cluster(hosts, "reports", port_offset=1, variables="VOTERS=node1,node2,node3")
+    for host in hosts:
+        host.run("install /dev/stdin /usr/local/bin/report", input="#!/bin/sh\necho ran\n")
+        until(lambda: host.succeeds("unum get --linearizable --cluster reports"))
+    hourly = re.escape("0 * * * *")
+    (job,) = re.findall(rf"(?m)^{hourly} (.*)", (GUIDE / "Locks.md").read_text())
+    cron_environment = "env -i PATH=/usr/bin:/bin"
+
+    outputs = [host.run(f"{cron_environment} {job} 2>&1 || echo status $?") for host in hosts]
+
+    not_acquired = f"status {ExitStatus.NOT_ACQUIRED}"
+    assert outputs == ["ran", not_acquired, not_acquired]
 
 
-def forget_the_port(machine):
-    """Means to roll out to 1 %, with a command whose default address is the switch's."""
-    assert "--cluster reports or --cluster rollout or --cluster shop" in machine.run(
-        "! unum set 1 --secrets-dir /etc/unum@rollout 2>&1"
-    )
-    assert "refused the token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
-    assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
+def check_write_cannot_reach_wrong_cluster(host):
+    """An operator wants a rollout of 1 %, but omits the port. On the default port, a 1 would close the site."""
+    careless_write = "unum set 1 --secrets-dir /etc/unum@rollout"
+    assert "--cluster reports or --cluster rollout or --cluster shop" in error_of(host, careless_write)
+    assert "refused the token" in error_of(host, f"{careless_write} localhost")
+
+    assert host.run("unum set 1 --cluster rollout") == "1"
+    assert host.run("unum get --cluster shop") == "0"
 
 
-def restore_backup(machine):
-    (name,), (restore,) = (blocks(GUIDE / "Runbooks.md", heading) for heading in ("Name the unit", "Restore a backup"))
-    machine.run("cd /root\n" + "\n".join(command.line for command in name + restore))
+def prepare_for_fourth_host(hosts, shop_folder):
+    """Follows the steps of "Add a fourth host" that come before the new host starts."""
+    raise_size = "sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/"
+    for host in hosts:
+        host.run(f"{raise_size} /etc/default/unum /etc/default/unum@rollout")
+        host.run("systemctl restart unum unum@rollout")
+    run(f"{raise_size} setup/variables", cwd=shop_folder)
+    run("sed -i 's/node3/node3 node4/' setup/site.conf", cwd=shop_folder)
 
-
-def extend_rollout(old, new):
-    """Types the commands in the last step of "Add a fourth host"."""
-    pack, *start = re.findall(
-        "`(.+?)`", re.search(r"(?s)For each further cluster.*?\n\n", (GUIDE / "Production.md").read_text())[0]
-    )
-    archive = old.run(f"cd /root; {pack}; base64 rollout.tar")
-    new.run("; ".join(["cd /root", "base64 --decode > rollout.tar", *start]), archive)
-    until(lambda: old.succeeds("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
-
-
-def remove_unum(machine):
-    """Follows the runbook while the site is closed."""
-    machine.run("unum set 1 --force --cluster shop")
-    until(lambda: machine.run("curl -s $(hostname)") == "We will be back soon.")
-    for commands in blocks(GUIDE / "Runbooks.md", "Remove Unum"):
-        type_on([machine], commands)
-    assert machine.run("curl -s $(hostname)") == "Welcome."
-    assert machine.run("find /etc /usr /var/lib -name '*unum*' -o -name after-watch.conf") == ""
-
-
-def scrape(network, host, token, folder):
-    client = network.host("10.0.0.9/24")
-    client.set_names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
-    (folder / "prometheus.yaml").write_text(
-        "global: {scrape_interval: 1s}\n"
-        + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1]
-    )
-    (folder / "unum.token").write_text(host.run(token[0].line))
-    run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
-    client.spawn(
-        [require_tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"]
-    )
-    query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
-    until(
-        lambda: (
-            len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", []))
-            == 3
-        ),
-        timeout=60,
-    )
-
-
-def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(
-    network, add_host, made, tmp_path
-):
-    prepare, start, members, switch, trial, hand_out, revoke, _, token, backup, lose, restored, status = blocks(
-        GUIDE / "Production.md"
-    )
-    assert (len(start), len(switch)) == (4, 5)
-    hosts = [add_host(number) for number in (1, 2, 3)]
-
-    # `deploy/package` has run.
-    clone, folder = tmp_path / "clone", tmp_path / "shop"
-    (clone / ".build-package").mkdir(parents=True)
-    run(
-        f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]),
-        cwd=clone,
-        env=os.environ | {"HOME": str(tmp_path)},
-    )
-    assert sorted(path.name for path in clone.iterdir()) == [".build-package", "deploy"]
-    for machine in hosts:
-        copy_setup(folder, machine)
-    type_on(hosts, start)
-    follow(hosts[0], members)
-    type_on(hosts, switch)
-    follow(hosts[0], trial + hand_out)
-    until(lambda: hosts[0].succeeds(status[0].line))
-    hosts[1].run("systemctl stop unum-watch@maintenance")
-    until(lambda: "watch_missing" in hosts[0].run(f"{status[0].line} || true"))
-    hosts[1].run("systemctl start unum-watch@maintenance")
-    type_on(hosts, revoke)
-    until(
-        lambda: (
-            not any(
-                hosts[0].succeeds(f"unum get --secrets-dir /root/writer https://node{number}:8443")
-                for number in (1, 2, 3)
-            )
-        )
-    )
-    assert "refused the token" in hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true")
-    scrape(network, hosts[0], token, folder)
-
-    for machine in hosts:
-        machine.reboot()
-        try_switch(machine)
-        assert "unum-watch@maintenance.service" in machine.run("systemctl show --property After nginx")
-    follow(hosts[0], backup)
-    type_on(hosts, lose)
-    restore_backup(hosts[0])
-    follow(hosts[0], restored)
-    try_switch(hosts[2])
-    assert "succeeded, for the value 1" in hosts[1].journal()
-
-    add_rollout_with_a_watch(hosts)
-    add_cron_lock(hosts)
-    forget_the_port(hosts[0])
-
-    # The steps of "Add a fourth host".
-    grow = "sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/"
-    for machine in hosts:
-        machine.run(f"{grow} /etc/default/unum /etc/default/unum@rollout; systemctl restart unum unum@rollout")
-    _, certify = (command.line for command in prepare if command.line.startswith("openssl"))
-    run(f"{grow} setup/variables; sed -i 's/node3/& node4/' setup/site.conf", cwd=folder)
-    run(certify.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=folder)
+    _make_ca, make_certificate = [command.line for command in PREPARE if command.line.startswith("openssl")]
+    run(make_certificate.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=shop_folder)
     for name in "tokens", "keys":
-        (folder / "setup/secrets" / name).write_text(hosts[0].run(f"cat /etc/unum/{name}"))
-    copy_setup(folder, fourth := add_host(4))
-    type_on([fourth], start + switch)
-    try_switch(fourth, 4)
-    until(lambda: fourth.succeeds(status[0].line))
-    extend_rollout(hosts[0], fourth)
-    # An old host and an old client trust the new certificate, and the revoked token stays revoked.
-    assert "node4 " in hosts[0].run("unum history --cluster shop")
-    assert "refused the token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")
+        current_secret = hosts[0].run(f"cat /etc/unum/{name}")
+        (shop_folder / "setup/secrets" / name).write_text(current_secret)
 
-    remove_unum(hosts[1])
+
+def start_fourth_host(new_host, old_host, shop_folder):
+    copy_setup(shop_folder, new_host)
+    run_on([new_host], START_NODE + ADD_SWITCH)
+    check_switch(new_host, cluster_size=4)
+    await_healthy(new_host)
+    join_rollout_cluster(new_host, old_host)
+
+    # An old host and an old client trust the new certificate, and the revoked token stays revoked.
+    assert "node4 " in old_host.run("unum history --cluster shop")
+    assert "refused the token" in error_of(old_host, "unum get --secrets-dir /root/writer https://node4:8443")
+
+
+def join_rollout_cluster(new_host, old_host):
+    """Follows the last step of "Add a fourth host", whose commands are inline code."""
+    (paragraph,) = re.findall(r"For each further cluster.*?\n\n", PRODUCTION.read_text(), re.DOTALL)
+    pack, *start = re.findall("`(.+?)`", paragraph)
+
+    old_host.run(f"cd /root; {pack}")
+    copy_between(old_host, new_host, "/root/rollout.tar")
+    for line in start:
+        new_host.run(f"cd /root; {line}")
+
+    until(lambda: old_host.succeeds("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
+
+
+def remove_unum(host):
+    """Follows the runbook while the site is closed. That must reopen the site, and leave no file behind."""
+    host.run("unum set 1 --force --cluster shop")
+    until(lambda: host.run("curl -s $(hostname)") == MAINTENANCE_PAGE)
+
+    for commands in blocks(GUIDE / "Runbooks.md", "Remove Unum"):
+        run_on([host], commands)
+
+    assert host.run("curl -s $(hostname)") == NORMAL_PAGE
+    assert host.run("find /etc /usr /var/lib -name '*unum*' -o -name after-watch.conf") == ""

@@ -1,9 +1,10 @@
-"""Types each runbook on three hosts with systemd, for unum.service and for an instance, and lets the old machines come back.
+"""Runs each runbook on three hosts with systemd, both for unum.service and for an instance of unum@.service.
 
-One test runs before every change. The others are marked `release` only for their time, and work with any build of the program.
+Most tests are marked `release` only because they are slow. They work with any build of the program.
 """
 
 import contextlib
+import itertools
 import re
 
 import pytest
@@ -11,412 +12,539 @@ import pytest
 from unum_harness.commands import require_tool
 from unum_harness.documents import GUIDE, blocks
 from unum_harness.hosts.systemd import booted
-from unum_harness.waiting import until
+from unum_harness.stamp import Stamp, Timer
+from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 pytestmark = pytest.mark.slow
 
-PAGE = GUIDE / "Runbooks.md"
-ALL = "node1,node2,node3"
-SAVE, PREPARE, STOP, START, (STATUS,), MOVE_CLIENTS = blocks(PAGE, "Recover from a lost quorum")
+RUNBOOKS = GUIDE / "Runbooks.md"
+ALL_HOSTS = "node1,node2,node3"
+# The steps of the recovery, which other runbooks refer to.
+SAVE_STAMP, PREPARE, STOP, START, CHECK_STATUS, MOVE_CLIENTS = blocks(RUNBOOKS, "Recover from a lost quorum")
+TURN_TLS_ON, CHECK_TLS = blocks(RUNBOOKS, "Turn TLS on")
+# How many seconds a cluster may take to settle after a step.
+SETTLE_TIMEOUT = 40
+
 each_unit = pytest.mark.parametrize("unit", ["unum", "unum@shop"])
 
 
+def poll(condition, timeout=DEFAULT_TIMEOUT):
+    """Like `until`, but with longer pauses, because each try starts processes."""
+    return until(condition, timeout, interval=0.5)
+
+
+def line_of(block):
+    """The text of a block's only command."""
+    (command,) = block
+    return command.line
+
+
 class Terminal:
-    """Root's shell on a machine. It keeps its lower-case variables from one block to the next."""
+    """Root's shell on a machine. The runbooks' variables, such as $unit and $cluster, persist between commands."""
 
     def __init__(self, machine, unit):
         self.machine = machine
-        machine.run("touch /root/shell")
+        machine.run("touch /root/shell-variables")
         self.follow("Name the unit", unit=unit)
 
-    def run(self, script, text=None):
-        # An error before `&&` does not end a shell, so the status is passed on by hand.
-        save = "status=$?; declare -p | grep '^declare -- [a-z]' > shell; exit $status"
-        return self.machine.run(f"cd /root; . ./shell\n{script}\n{save}", text)
+    def run(self, script, input=None):
+        # The status is passed on explicitly, because `bash -e` does not exit for a failure before `&&`.
+        wrapped = f"""
+            cd /root
+            source ./shell-variables
+            {script}
+            status=$?
+            declare -p | grep '^declare -- [a-z]' > shell-variables  # Only those in lower case.
+            exit $status
+        """
+        return self.machine.run(wrapped, input)
 
     def output(self, script):
-        """All that a command prints, even if it fails."""
+        """Both streams of a command that may fail."""
         return self.run(f"{script} 2>&1 || true")
 
     def succeeds(self, script):
-        return self.run(f"{script} > /dev/null 2>&1 && echo yes || true") == "yes"
+        return self.run(f"if {script} > /dev/null 2>&1; then echo yes; fi") == "yes"
 
-    def type(self, commands, **choices):
-        """`choices` replace the page's examples in assignments."""
+    def passes(self, check):
+        """Whether the only command of this block succeeds."""
+        return self.succeeds(line_of(check))
+
+    def prints_as_shown(self, check):
+        """Whether the only command of this block prints what the document shows."""
+        (command,) = check
+        return command.matches(self.output(command.line))
+
+    def type(self, commands, **values):
+        """Runs a block. `values` replace the examples in its assignments, such as `size=1`."""
         for command in commands:
-            self.run(
-                re.sub(r"\b(\w+)=(\w+)", lambda found: f"{found[1]}={choices.get(found[1], found[2])}", command.line)
-            )
+            line = command.line
+            for name, value in values.items():
+                line = re.sub(rf"\b{name}=\w+", f"{name}={value}", line)
+            self.run(line)
 
-    def follow(self, heading, **choices):
-        (commands,) = blocks(PAGE, heading)
-        self.type(commands, **choices)
+    def follow(self, heading, **values):
+        """Runs the only block of a runbook."""
+        (commands,) = blocks(RUNBOOKS, heading)
+        self.type(commands, **values)
 
-    def copy(self, directory, other):
-        other.run("base64 --decode | tar -x", self.run(f"tar -c {directory} | base64"))
+    def copy(self, path, to):
+        archive = self.run(f"tar -c {path} | base64")
+        to.run("base64 --decode | tar -x", input=archive)
 
     def await_value(self, value):
-        until(lambda: self.output("unum get --cluster $cluster") == str(value), timeout=40)
+        until(lambda: self.output("unum get --cluster $cluster") == str(value), SETTLE_TIMEOUT)
 
-    def fencing_token(self):
+    def take_fencing_token(self):
         return int(self.run("unum lock --cluster $cluster --timeout 60s -- printenv UNUM_FENCING_TOKEN"))
 
 
 @pytest.fixture
-def start_cluster(network, unit):
-    """Starts the cluster `shop`, with secrets and these variables, and returns a terminal on each host."""
+def add_host(network, unit):
+    """A function that boots node<number>, installs the program, and returns a terminal."""
     require_tool("systemctl")
     with contextlib.ExitStack() as stack:
 
-        def start(*variables):
-            hosts = [
-                Terminal(stack.enter_context(booted(network, "/", f"10.0.0.{number}/24")), unit) for number in (1, 2, 3)
-            ]
-            for number, host in enumerate(hosts, 1):
-                host.machine.become_node(number)
-                host.machine.install()
-            hosts[0].run("unum keygen secrets")
-            for host in hosts:
-                hosts[0].copy("secrets", host)
-                configure(host, unit, variables)
-            await_healthy(hosts)
-            return hosts
+        def add(number, address):
+            machine = stack.enter_context(booted(network, rootfs="/", address=f"{address}/24"))
+            machine.become_node(number)
+            machine.install()
+            return Terminal(machine, unit)
 
-        yield start
+        yield add
 
 
-def configure(host, unit, variables):
-    """Starts the unit. An instance takes the cluster's name from its own, and needs a static user for its secrets."""
+@pytest.fixture
+def start_cluster(add_host, unit):
+    """A function that starts the cluster "shop" with secrets and extra variables, and returns three terminals."""
+
+    def start(**variables):
+        hosts = [add_host(number, f"10.0.0.{number}") for number in (1, 2, 3)]
+        hosts[0].run("unum keygen secrets")
+        for host in hosts:
+            hosts[0].copy("secrets", to=host)
+            start_unit(host, unit, variables)
+        await_healthy(hosts)
+        return hosts
+
+    return start
+
+
+def start_unit(host, unit, extra_variables):
+    variables = {"CLUSTER_ADDR": ALL_HOSTS, "CLUSTER_SIZE": 3, "INITIAL_VALUE": 0, "SECRETS_DIR": f"/etc/{unit}"}
+    variables.update(extra_variables)
     user = unit.replace("@", "-")
-    host.run("echo CLUSTER_NAME=shop > /etc/default/unum" if unit == "unum" else f"useradd --system {user}")
-    host.run(
-        f"install -D -m 640 -g {user} -t /etc/$unit secrets/*; cat >> /etc/default/$unit; systemctl enable --now --no-block $unit",
-        "\n".join(
-            [f"CLUSTER_ADDR={ALL}", "CLUSTER_SIZE=3", "INITIAL_VALUE=0", f"SECRETS_DIR=/etc/{unit}", *variables, ""]
-        ),
-    )
+    if unit == "unum":
+        variables["CLUSTER_NAME"] = "shop"
+    else:
+        # An instance names its cluster after itself, but needs a static user to own its secrets.
+        host.run(f"useradd --system {user}")
+
+    assignments = "".join(f"{name}={value}\n" for name, value in variables.items())
+    host.run("cat > /etc/default/$unit", input=assignments)
+    host.run(f"install -D -m 640 -g {user} -t /etc/$unit secrets/*")
+    host.run("systemctl enable --now --no-block $unit")
 
 
 def await_healthy(hosts):
     for host in hosts:
-        until(lambda: "is healthy" in host.output(STATUS.line), timeout=40, interval=0.5)
+        poll(lambda: "is healthy" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
 
 
 def await_alarm(hosts, name):
-    """Waits until each host has the alarm itself, with a remedy that leads to the page."""
+    """Waits until each host raises the alarm itself, with a remedy that refers to the runbooks."""
+    pattern = rf"Alarm {name}: .*Runbooks.md"
     for host in hosts:
-        until(
-            lambda: re.search(rf"Alarm {name}: .*Runbooks.md", host.output("unum status --cluster $cluster")),
-            timeout=40,
-            interval=0.5,
-        )
+        poll(lambda: re.search(pattern, host.output("unum status --cluster $cluster")), SETTLE_TIMEOUT)
 
 
-def found_cluster(hosts, name="shop2", prepare=PREPARE, **choices):
-    """Follows steps 3 to 7 of the recovery."""
-    hosts[0].type(prepare, name=name, size=len(hosts), **choices)
+def create_new_cluster(hosts, name="shop2", prepare=PREPARE, **values):
+    """Follows steps 3 to 7 of "Recover from a lost quorum"."""
+    hosts[0].type(prepare, name=name, size=len(hosts), **values)
     for host in hosts:
-        hosts[0].copy(name, host)
+        hosts[0].copy(name, to=host)
         host.type(STOP)
     for host in hosts:
         host.type(START, cluster=name)
     await_healthy(hosts)
 
 
-def power_off(hosts):
+def power_off(*hosts):
     for host in hosts:
         host.machine.power_off()
 
 
-def boot(hosts):
+def boot(*hosts):
     for host in hosts:
         host.machine.boot()
 
 
-def take_back(old, new):
-    """Follows "When an old machine returns"."""
-    for host in old:
+def rejoin(returning, members):
+    """Follows "When an old machine returns": the `returning` hosts join the `members` of the new cluster."""
+    for host in returning:
         host.type(STOP)
-    new[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
-    for host in old:
-        new[0].copy("shop2", host)
+    members[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
+    for host in returning:
+        members[0].copy("shop2", to=host)
         host.type(START)
-    await_healthy(new)
-    for host in new:
+    await_healthy(members)
+    for host in members:
         host.run("echo CLUSTER_SIZE=3 >> /etc/default/$unit; systemctl restart $unit")
-    await_healthy(new + old)
+    await_healthy(members + returning)
 
 
 def back_up(host):
-    ((_, save),) = blocks(GUIDE / "Backup.md", "Back up")
+    (commands,) = blocks(GUIDE / "Backup.md", "Back up")
+    _, save = commands
     host.run(save.line.replace("unum get", "unum get --cluster $cluster"))
 
 
+# Recovering the value
+
+
 @pytest.mark.parametrize("unit", [pytest.param("unum", marks=pytest.mark.release), "unum@shop"])
-def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_old_voters_return(start_cluster, unit):
-    survivor, *lost = start_cluster(f"VOTERS={ALL}")
+def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_tokens(start_cluster, unit):
+    survivor, *lost = start_cluster(VOTERS=ALL_HOSTS)
     lost[0].run("systemd-run unum lock --cluster shop --for 5s -- sleep infinity")
-    until(lambda: survivor.run("unum get --cluster shop") != "0")
-    power_off(lost)
+    free_lock = "0"
+    until(lambda: survivor.run("unum get --cluster shop") != free_lock)
+    power_off(*lost)
     await_alarm([survivor], "no_quorum")
 
-    survivor.type(SAVE, unit=unit)
-    assert survivor.run("cat backup").endswith(".5000.0")
-    found_cluster([survivor])
-    first = survivor.fencing_token()
+    # The saved stamp has the lease's timer, so the new cluster frees the lock.
+    survivor.type(SAVE_STAMP, unit=unit)
+    saved = Stamp.parse(survivor.run("cat backup"))
+    assert saved.timer == Timer(milliseconds=5000, then=0)
+    create_new_cluster([survivor])
+    first_new_token = survivor.take_fencing_token()
+    # The runbook says that the start is safe to repeat.
     survivor.type(STOP + START)
 
-    boot(lost)
+    # The old voters form their own quorum, but issue lower fencing tokens, and refuse the new secrets.
+    boot(*lost)
     await_alarm([survivor, *lost], "seed_incompatible")
-    assert lost[0].fencing_token() < first
+    assert lost[0].take_fencing_token() < first_new_token
     assert "refused the token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
-    take_back(lost, [survivor])
-    assert lost[1].fencing_token() > first
+
+    rejoin(lost, members=[survivor])
+    assert lost[1].take_fencing_token() > first_new_token
 
 
 @pytest.mark.release
 @each_unit
-def test_a_counter_goes_on_through_changes_of_voters_and_the_return_of_one_that_was_away(start_cluster):
-    *present, away = hosts = start_cluster(f"VOTERS={ALL}")
-    power_off([away])
-    assert present[0].run("unum add 1000 --timeout 20s --cluster shop") == "1000"
-    present[0].follow("Change the voters")
-    found_cluster(present, voters="node2")
+def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(start_cluster):
+    hosts = start_cluster(VOTERS=ALL_HOSTS)
+    first, second, absent = hosts
+    power_off(absent)
+    assert first.run("unum add 1000 --timeout 20s --cluster shop") == "1000"
 
-    boot([away])
+    first.follow("Change the voters")
+    create_new_cluster([first, second], voters="node2")
+
+    # node3 returns in the old cluster, so a client that tries it first must move on to node1.
+    boot(absent)
     await_alarm(hosts, "seed_incompatible")
-    assert present[0].run("unum add 1 --cluster shop2 --secrets-dir /etc/$unit node3 node1") == "1001"
-    take_back([away], present)
-    present[0].follow("Change the voters")
-    found_cluster(hosts, "shop3", voters=ALL)
-    power_off(hosts[1:2])
-    assert away.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
+    assert first.run("unum add 1 --cluster shop2 --secrets-dir /etc/$unit node3 node1") == "1001"
+
+    # With three voters again, the cluster no longer depends on node2.
+    rejoin([absent], members=[first, second])
+    first.follow("Change the voters")
+    create_new_cluster(hosts, name="shop3", voters=ALL_HOSTS)
+    power_off(second)
+    assert absent.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
+
+
+def erase_value(hosts):
+    for action in "stop", "clean --what=state", "start":
+        for host in hosts:
+            host.run(f"systemctl {action} $unit")
 
 
 @pytest.mark.release
 @each_unit
 def test_a_restore_keeps_the_timer_and_wins_over_a_machine_that_returns_with_later_writes(start_cluster):
-    *present, away = start_cluster()
-    present[0].run("unum set -7 --for 1h --then=-1 --cluster shop")
-    back_up(present[0])
-    away.run("for value in 1 2 3 4; do unum set $value --cluster shop; done")
-    power_off([away])
-    for verb in "stop", "clean --what=state", "start":
-        for host in present:
-            host.run(f"systemctl {verb} $unit")
-    present[0].await_value(0)
+    first, second, absent = start_cluster()
+    first.run("unum set -7 --for 1h --then=-1 --cluster shop")
+    back_up(first)
+    absent.run("for value in 1 2 3 4; do unum set $value --cluster shop; done")
+    power_off(absent)
+    erase_value([first, second])
+    first.await_value(0)
 
-    present[0].follow("Restore a backup")
-    boot([away])
-    await_healthy([*present, away])
-    assert away.run("unum get --etag --cluster shop").endswith(".-7.3600000.-1")
+    first.follow("Restore a backup")
+    boot(absent)
+    await_healthy([first, second, absent])
+
+    stamp = Stamp.parse(absent.run("unum get --etag --cluster shop"))
+    assert stamp.value == -7
+    assert stamp.timer == Timer(milliseconds=3_600_000, then=-1)
+
+
+def damage_disks(hosts):
+    for host in hosts:
+        host.run("systemctl stop $unit; echo damaged > /var/lib/$unit/value")
+        assert not host.succeeds("systemctl start $unit")
 
 
 @pytest.mark.release
 @each_unit
 def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cluster):
-    *present, away = start_cluster(f"VOTERS={ALL}")
-    back_up(present[0])
-    tokens = [away.fencing_token()]
-    power_off([away])
+    first, second, absent = start_cluster(VOTERS=ALL_HOSTS)
+    back_up(first)
+    tokens = [absent.take_fencing_token()]
+    power_off(absent)
+
     for name in "shop2", "shop3":
-        # A damaged disk leaves the unit failed.
-        for host in present:
-            host.run("systemctl stop $unit; echo damaged > /var/lib/$unit/value; ! systemctl start $unit")
-        found_cluster(present, name)
-        tokens.append(present[1].fencing_token())
-    boot([away])
-    await_alarm([*present, away], "seed_incompatible")
-    tokens.append(present[1].fencing_token())
-    assert tokens == sorted(set(tokens))
+        damage_disks([first, second])
+        create_new_cluster([first, second], name)
+        tokens.append(second.take_fencing_token())
+    boot(absent)
+    await_alarm([first, second, absent], "seed_incompatible")
+    tokens.append(second.take_fencing_token())
+
+    for earlier, later in itertools.pairwise(tokens):
+        assert earlier < later
+
+
+def write_ten_years_ahead(host, value):
+    """Sends a stamp whose generation is the time in ten years, in milliseconds."""
+    token = host.run("""awk '$1 == "write" { print $2 }' secrets/tokens""")
+    generation = int(host.run("date -d '10 years' +%s")) * 1000
+    host.run(f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/{value}/{generation}")
 
 
 @pytest.mark.release
 @each_unit
 def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_cluster, unit):
-    *present, away = hosts = start_cluster()
-    first = present[0]
-    token = first.run("awk '$1 == \"write\" { print $2 }' secrets/tokens")
-    first.run(
-        f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/5/$(date -d '10 years' +%s)000"
-    )
+    hosts = start_cluster()
+    first, second, absent = hosts
+    write_ten_years_ahead(first, value=5)
     await_alarm(hosts, "cannot_force")
-    if unit == "unum":
+    # By default, a watch follows the node of unum.service.
+    has_watch = unit == "unum"
+    if has_watch:
         first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
-    power_off([away])
+    power_off(absent)
 
-    (prepare,) = blocks(PAGE, "Discard a stamp that is years ahead")
-    found_cluster(present, prepare=prepare)
+    (prepare,) = blocks(RUNBOOKS, "Discard a stamp that is years ahead")
+    create_new_cluster([first, second], prepare=prepare)
     first.follow("Restore a backup")
     first.type(MOVE_CLIENTS)
-
-    boot([away])
+    boot(absent)
     await_alarm(hosts, "seed_incompatible")
-    take_back([away], present)
-    away.await_value(5)
-    assert away.output("unum set 6 --force --cluster shop2") == "6"
-    if unit == "unum":
+    rejoin([absent], members=[first, second])
+
+    absent.await_value(5)
+    assert absent.output("unum set 6 --force --cluster shop2") == "6"
+    if has_watch:
         until(lambda: first.run("cat /var/lib/unum-watch/file/value") == "6")
 
 
-def replace_keys(hosts, *keys):
-    count = "journalctl -u $unit | grep -c 'Reloaded the keys'"
+# Secrets and TLS
+
+
+def replace_leaked_token(host, check):
+    host.run("umask 077; grep ^write /etc/$unit/tokens > leaked")
+    assert not host.prints_as_shown(check)
+    new_token = "n" * 24
+    host.run(f"sed -i 's/^write.*/write {new_token}/' /etc/$unit/tokens")
+    poll(lambda: host.prints_as_shown(check))
+
+
+def set_keys(hosts, *keys):
+    count_reloads = "journalctl -u $unit | grep -c 'Reloaded the keys'"
     for host in hosts:
-        before = host.output(count)
-        host.run("cat > /etc/$unit/keys; systemctl reload $unit", "\n".join([*keys, ""]))
-        until(lambda: host.output(count) != before, interval=0.5)
+        reloads_before = host.output(count_reloads)
+        host.run("cat > /etc/$unit/keys; systemctl reload $unit", input="\n".join(keys) + "\n")
+        poll(lambda: host.output(count_reloads) != reloads_before)
+
+
+def current_key_id(host):
+    match = until(lambda: re.search(r"Keys: .* (?P<id>\w{16})", host.run("unum members --cluster $cluster")))
+    return match["id"]
+
+
+def await_rejected_notifies(node, count):
+    metric = 'unum_notifies_sent_total{outcome="rejected"}'
+    before = node.metrics()[metric]
+    poll(lambda: node.metrics()[metric] >= before + count)
 
 
 @pytest.mark.release
 @each_unit
 def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhere(start_cluster, network):
     hosts = start_cluster()
-    (token_check,), (key_check,) = blocks(PAGE, "Replace a leaked secret")
+    first, second, third = hosts
+    token_check, key_check = blocks(RUNBOOKS, "Replace a leaked secret")
     for host in hosts:
-        host.run("umask 077; grep ^write /etc/$unit/tokens > leaked")
-        assert not token_check.matches(host.output(token_check.line))
-        host.run(f"sed -i '/^write/c write {'n' * 24}' /etc/$unit/tokens")
-        until(lambda: token_check.matches(host.output(token_check.line)), interval=0.5)
+        replace_leaked_token(host, token_check)
 
-    old, new = hosts[0].run("grep -v '^#' /etc/$unit/keys"), hosts[0].run("unum keygen")
-    old_name = until(lambda: re.search(r"Keys: .* (\w{16})", hosts[0].run("unum members --cluster $cluster")))[1]
-    thief = network.host("10.0.0.9/24").start("--cluster", "shop", "--join", "10.0.0.1", keys=old)
-    until(lambda: thief.write("5?wait=4"))
-    replace_keys(hosts, old, new)
-    replace_keys(hosts, new, old)
-    replace_keys(hosts[:2], new)
-    until(lambda: "key_change_unfinished on node3" in hosts[0].output(key_check.line), interval=0.5)
-    assert not any(host.succeeds(key_check.line) for host in hosts)
-    replace_keys(hosts[2:], new)
+    # With the leaked key, an attacker can join and write.
+    old_key = first.run("grep -v '^#' /etc/$unit/keys")
+    old_key_id = current_key_id(first)
+    attacker = network.host("10.0.0.9/24").start("--cluster", "shop", "--join", "10.0.0.1", keys=old_key)
+    until(lambda: attacker.write("5?wait=4"))
+
+    # The check fails while one host still accepts the old key.
+    new_key = first.run("unum keygen")
+    set_keys(hosts, old_key, new_key)
+    set_keys(hosts, new_key, old_key)
+    set_keys([first, second], new_key)
+    poll(lambda: "key_change_unfinished on node3" in first.output(line_of(key_check)))
+    assert not any(host.passes(key_check) for host in hosts)
+
+    set_keys([third], new_key)
     await_healthy(hosts)
-    assert all(re.search(rf"\b(?!{old_name})\w{{16}} on node1", host.run(key_check.line)) for host in hosts)
+    for host in hosts:
+        report = host.run(line_of(key_check))
+        key_ids = re.findall(r"\b(\w{16}) on node1", report)
+        assert key_ids
+        assert old_key_id not in key_ids
 
-    assert thief.write(6)
-    rejected = 'unum_notifies_sent_total{outcome="rejected"}'
-    before = thief.metrics()[rejected]
-    until(lambda: thief.metrics()[rejected] >= before + 2, interval=0.5)
-    assert [host.run("unum get --cluster $cluster") for host in hosts] == ["5"] * 3
+    # The attacker's writes no longer spread.
+    assert attacker.write(6)
+    await_rejected_notifies(attacker, count=2)
+    for host in hosts:
+        assert host.run("unum get --cluster $cluster") == "5"
 
 
 def make_certificates(hosts):
+    """Makes a new CA and a certificate as the guide does, and puts them into `setup` on each host."""
+    first, *others = hosts
     (prepare,) = blocks(GUIDE / "Production.md", "Prepare once")
-    hosts[0].run("mkdir -p setup/secrets")
-    hosts[0].type([command for command in prepare if command.line.startswith("openssl")])
-    for host in hosts[1:]:
-        hosts[0].copy("setup", host)
+    first.run("mkdir -p setup/secrets")
+    first.type([command for command in prepare if command.line.startswith("openssl")])
+    for host in others:
+        first.copy("setup", to=host)
+
+
+@pytest.fixture
+def tls_hosts(start_cluster):
+    hosts = start_cluster()
+    make_certificates(hosts)
+    for host in hosts:
+        host.type(TURN_TLS_ON)
+    await_healthy(hosts)
+    return hosts
 
 
 @pytest.mark.release
 @each_unit
-def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
-    first, _, client = hosts = start_cluster()
-    turn_on, (check,) = blocks(PAGE, "Turn TLS on")
+def test_a_client_can_write_at_each_step_of_turning_tls_on(start_cluster):
+    hosts = start_cluster()
+    first, _, client = hosts
     make_certificates(hosts)
     write = "unum set --wait all --token-file secrets/tokens"
-    for number, host in enumerate(hosts, 1):
-        assert not first.succeeds(check.line)
-        host.type(turn_on)
+    over_tls = "--ca-file setup/secrets/ca.crt https://node3:8443 https://node2:8443 https://node1:8443"
+
+    for value, host in enumerate(hosts, start=1):
+        assert not first.passes(CHECK_TLS)
+        host.type(TURN_TLS_ON)
         await_healthy(hosts)
         if host is first:
-            assert (
-                "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
-            )
-        client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
-    assert first.succeeds(check.line)
-    ((ask_other_host,),) = blocks(GUIDE / "Troubleshooting.md", "Troubleshooting")
-    until(lambda: first.succeeds(ask_other_host.line.replace("/etc/unum", "/etc/$unit")), interval=0.5)
+            # Only the hosts without TLS still accept a token over plain HTTP.
+            assert "only over https" in client.output(f"{write} 9 node1")
+            assert client.run(f"{write} 9 node2 node3") == "9"
+        client.run(f"{write} {value} {over_tls}")
+    assert first.passes(CHECK_TLS)
+
+    # The troubleshooting page starts with a command that asks another host for its status.
+    (block,) = blocks(GUIDE / "Troubleshooting.md", "Troubleshooting")
+    ask_other_host = line_of(block).replace("/etc/unum", "/etc/$unit")
+    poll(lambda: first.succeeds(ask_other_host))
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("unit", ["unum"])
-def test_the_check_of_a_revocation_finds_the_host_that_was_off(start_cluster):
-    first, second, away = hosts = start_cluster()
-    turn_on, _ = blocks(PAGE, "Turn TLS on")
-    hand_out, revoke, (check,) = blocks(GUIDE / "Production.md", "Hand out a token, and revoke it")
-    make_certificates(hosts)
-    for host in hosts:
-        host.type(turn_on)
-    await_healthy(hosts)
+def test_the_check_of_a_revocation_finds_the_host_that_was_off(tls_hosts):
+    first, second, absent = tls_hosts
+    hand_out, revoke, check = blocks(GUIDE / "Production.md", "Hand out a token, and revoke it")
     first.type(hand_out)
-    power_off([away])
-    for host in first, second:
-        host.type(revoke)
-    assert not check.matches(first.output(check.line))
 
-    boot([away])
-    await_healthy(hosts)
-    assert not check.matches(first.output(check.line))
-    away.type(revoke)
-    until(lambda: check.matches(first.output(check.line)), interval=0.5)
+    power_off(absent)
+    first.type(revoke)
+    second.type(revoke)
+    assert not first.prints_as_shown(check)
+
+    boot(absent)
+    await_healthy(tls_hosts)
+    assert not first.prints_as_shown(check)
+
+    absent.type(revoke)
+    poll(lambda: first.prints_as_shown(check))
 
 
 @pytest.mark.release
 @each_unit
-def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_token(start_cluster, network, unit):
-    first, second, old = start_cluster(f"VOTERS={ALL}")
-    pack, start, (status,), (check,) = blocks(PAGE, "Replace a host")
-    first.run("unum set 7 --timeout 20s --cluster shop; umask 077; grep ^write /etc/$unit/tokens > revoked")
-    assert not check.matches(first.output(check.line))
-    power_off([old])
+def test_hosts_trust_each_other_at_each_step_of_replacing_the_ca(tls_hosts):
+    first = tls_hosts[0]
+    steps, check_new_certificate, remove_old_ca = blocks(RUNBOOKS, "Replace the CA")
+    first.run("cp /etc/$unit/tls.crt old.crt")
+    verify_old_certificate = "openssl verify -CAfile /etc/$unit/ca.crt old.crt"
+    assert first.succeeds(verify_old_certificate)
+
+    make_certificates(tls_hosts)
+    assert not first.passes(check_new_certificate)
+    for step in steps:
+        for host in tls_hosts:
+            host.type([step])
+            first.type(CHECK_TLS)
+    poll(lambda: first.passes(check_new_certificate))
+
+    first.type(remove_old_ca)
+    first.type(CHECK_TLS)
+    assert not first.succeeds(verify_old_certificate)
+
+
+# Replacing and retiring hosts
+
+
+@pytest.mark.release
+@each_unit
+def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_token(start_cluster, add_host):
+    first, second, old = start_cluster(VOTERS=ALL_HOSTS)
+    pack, start, status_check, revocation_check = blocks(RUNBOOKS, "Replace a host")
+    first.run("unum set 7 --timeout 20s --cluster shop")
+
+    # Revoke a token while the old host is off.
+    first.run("umask 077; grep ^write /etc/$unit/tokens > revoked")
+    assert not first.prints_as_shown(revocation_check)
+    power_off(old)
     for host in first, second:
         host.run("sed -i /^write/d /etc/$unit/tokens")
 
-    with booted(network, "/", "10.0.0.4/24") as machine:
-        machine.become_node(3)
-        machine.install()
-        new = Terminal(machine, unit)
-        for host in first, second, new:
-            host.run("sed s/10.0.0.3/10.0.0.4/ /etc/hosts > hosts; cat hosts > /etc/hosts")
-        first.type(pack)
-        first.copy("host.tar", new)
-        new.type(start)
-        until(lambda: new.succeeds(status.line), timeout=40, interval=0.5)
-        for host in first, second, new:
-            first.copy("revoked", host)
-            until(lambda: check.matches(host.output(check.line)), interval=0.5)
-        power_off([first])
-        assert new.run("unum add 1 --timeout 20s --cluster shop") == "8"
+    # The new host has the old name, but another address.
+    new = add_host(number=3, address="10.0.0.4")
+    for host in first, second, new:
+        host.run("sed s/10.0.0.3/10.0.0.4/ /etc/hosts > hosts; cat hosts > /etc/hosts")
+    first.type(pack)
+    first.copy("host.tar", to=new)
+    new.type(start)
+
+    poll(lambda: new.passes(status_check), SETTLE_TIMEOUT)
+    for host in first, second, new:
+        first.copy("revoked", to=host)
+        poll(lambda: host.prints_as_shown(revocation_check))
+    # Without the first host, a write needs the new host's vote.
+    power_off(first)
+    assert new.run("unum add 1 --timeout 20s --cluster shop") == "8"
 
 
 @pytest.mark.release
 @each_unit
 def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(start_cluster):
     *others, retired = start_cluster()
-    retire, shrink, (check,) = blocks(PAGE, "Retire a host")
+    retire, shrink, check = blocks(RUNBOOKS, "Retire a host")
     retired.run("unum set 7 --wait all --cluster shop")
+
     retired.type(retire)
     for host in others:
         host.type(shrink)
+
     assert retired.output("systemctl is-enabled $unit") == "disabled"
     assert retired.output("systemctl is-active $unit") == "inactive"
     assert not retired.succeeds("ls /etc/$unit/*")
     assert not retired.succeeds("ls /var/lib/$unit/value")
     for host in others:
-        until(lambda: host.succeeds(check.line), timeout=40, interval=0.5)
+        poll(lambda: host.passes(check), SETTLE_TIMEOUT)
         host.await_value(7)
-
-
-@pytest.mark.release
-@each_unit
-def test_hosts_trust_each_other_at_each_step_to_a_new_ca_and_at_last_not_the_old_certificate(start_cluster):
-    first, *_ = hosts = start_cluster()
-    turn_on, (ask_all,) = blocks(PAGE, "Turn TLS on")
-    steps, (check,), remove_old = blocks(PAGE, "Replace the CA")
-    make_certificates(hosts)
-    for host in hosts:
-        host.type(turn_on)
-    await_healthy(hosts)
-    first.run("cp /etc/$unit/tls.crt old.crt")
-    trusts_old = "openssl verify -CAfile /etc/$unit/ca.crt old.crt"
-    first.run(trusts_old)
-
-    make_certificates(hosts)
-    assert not first.succeeds(check.line)
-    for step in steps:
-        for host in hosts:
-            host.type([step])
-            first.run(ask_all.line)
-    until(lambda: first.succeeds(check.line), interval=0.5)
-    first.type(remove_old)
-    first.run(ask_all.line)
-    assert not first.succeeds(trusts_old)

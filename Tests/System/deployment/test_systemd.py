@@ -1,12 +1,12 @@
-"""The units of deploy/systemd, under this machine's systemd, booted a second time."""
+"""The units in deploy/systemd, in a container that boots this machine's systemd."""
 
 import re
 import time
 
 import pytest
 
-from unum_harness.commands import require_tool, run
-from unum_harness.documents import recipe_for_instance
+from unum_harness.commands import ExitStatus, require_tool, run
+from unum_harness.documents import as_script, recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
@@ -15,6 +15,13 @@ pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 UNIT = ROOT / "deploy/systemd/unum.service"
 TEMPLATE = ROOT / "deploy/systemd/unum@.service"
+# The size of the thread pool imitates a machine with 64 processors.
+VARIABLES = """\
+CLUSTER_ADDR=127.0.0.1:7947
+ADVERTISE_ADDR=127.0.0.1
+NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64
+"""
+WATCHDOG_SECONDS = 4
 
 
 @pytest.fixture
@@ -29,110 +36,155 @@ def installed(network):
 @pytest.fixture
 def machine(installed):
     """A machine on which the unit has started."""
-    # The last one is what a machine with 64 processors does by itself.
-    installed.run(
-        "cat > /etc/default/unum; systemctl enable --now unum",
-        "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\nNIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64\n",
-    )
+    installed.run("cat > /etc/default/unum", input=VARIABLES)
+    installed.run("systemctl enable --now unum")
     return installed
 
 
-@pytest.mark.parametrize("path", [UNIT, TEMPLATE], ids=lambda path: path.name)
-def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, path):
-    # The program need not be installed here. Only with `--recursive-errors` does the status tell of a line that was left out.
-    (unit := tmp_path / path.name).write_text(re.sub("(?m)^ExecStart=.*", "ExecStart=/bin/true", path.read_text()))
-    run([require_tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
-    # An exposure below 2, of 10.
-    run(["systemd-analyze", "security", "--offline=true", "--threshold=19", path])
+@pytest.mark.parametrize("path", [UNIT, TEMPLATE], ids=["unit", "template"])
+def test_systemd_understands_every_line(tmp_path, path):
+    # Replace the program, which need not be installed here.
+    copy = tmp_path / path.name
+    copy.write_text(re.sub("(?m)^ExecStart=.*", "ExecStart=/bin/true", path.read_text()))
+
+    # Without the option `--recursive-errors`, a line that systemd ignores does not fail the command.
+    run([require_tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", copy])
 
 
-def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
+@pytest.mark.parametrize("path", [UNIT, TEMPLATE], ids=["unit", "template"])
+def test_systemd_rates_the_unit_as_confined(path):
+    # The threshold is an exposure of 1.9 out of 10.
+    run([require_tool("systemd-analyze"), "security", "--offline=true", "--threshold=19", path])
+
+
+def test_a_started_unit_is_ready_and_reports_to_systemd(machine):
     assert machine.ask("GET /get").successful_text == "42"
-    until(
-        lambda: machine.unit_property("StatusText").startswith(
-            "Value 42, generation 0; 1 of 1 members active. Alarm cut_off"
-        )
-    )
-    assert (machine.unit_property("WatchdogUSec"), machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
-    # Threads are counted, because `TasksMax` may have no effect in these namespaces.
+    expected_status = "Value 42, generation 0; 1 of 1 members active. Alarm cut_off"
+    until(lambda: machine.unit_property("StatusText").startswith(expected_status))
+    assert machine.unit_property("WatchdogUSec") == "30s"
+    data_permissions = machine.run("stat -Lc %a /var/lib/unum")
+    assert data_permissions == "700"
+
+    # Count the threads, because `TasksMax` may not be enforced in these namespaces.
     assert machine.ask("GET /trace").status == 200
-    assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine.unit_property("TasksMax"))
+    pid = machine.unit_property("MainPID")
+    threads = machine.run(f"ls /proc/{pid}/task").split()
+    assert len(threads) < int(machine.unit_property("TasksMax"))
+
+    # The journal knows the priority of each line.
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
-    assert "\nwarning Alarm cut_off: " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
+    assert "\nwarning Alarm cut_off: " in warnings
+    assert "\ninfo " not in warnings
+    assert "Members:" not in machine.journal()
     # The runtime's own messages would come through syslog.
     assert machine.journal("_TRANSPORT=syslog") == ""
 
 
 def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
     assert machine.ask("GET /set/5").successful_text == "5"
+
     machine.run("systemctl stop unum")
-    assert (machine.unit_property("Result"), machine.unit_property("ExecMainStatus")) == ("success", "0")
+    assert machine.unit_property("Result") == "success"
+    assert machine.unit_property("ExecMainStatus") == "0"
     until(lambda: "Stopping: SIGTERM" in machine.journal())
+
     machine.run("systemctl start unum")
-    # systemd gives up on other units at the sixth start in ten seconds.
+    # By default, systemd gives up at the sixth start in ten seconds.
     for _ in range(6):
         machine.kill_and_await_restart("KILL")
     until(lambda: machine.try_ask("GET /get").successful_text == "5")
 
 
-def test_the_watchdog_replaces_a_node_that_hangs_and_no_other(machine):
-    machine.run("systemd-run /usr/bin/unum --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1")
-    machine.restart_with("WatchdogSec=4")
-    process = machine.unit_property("MainPID")
+def test_the_watchdog_restarts_a_node_only_if_it_hangs(machine):
+    start_peer = "systemd-run /usr/bin/unum --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1"
+    machine.run(start_peer)
+    machine.restart_with(f"WatchdogSec={WATCHDOG_SECONDS}")
+    pid = machine.unit_property("MainPID")
+
+    # A working node keeps running, also through a reload.
     machine.run("systemctl reload unum")
     assert machine.ask("GET /set/6?wait=2").successful_text == "6"
     until(lambda: machine.unit_property("StatusText") == "Value 6, generation 1; 2 of 2 members active")
-    # Longer than the watchdog waits.
-    time.sleep(5)
-    assert machine.unit_property("MainPID") == process
+    time.sleep(WATCHDOG_SECONDS + 1)
+    assert machine.unit_property("MainPID") == pid
+
+    # SIGSTOP makes it hang.
     machine.kill_and_await_restart("STOP")
 
 
 def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
-    assert not machine.succeeds("echo HTTP_ADDR=nonsense > /etc/default/unum; systemctl restart unum")
-    until(lambda: (machine.unit_property("ActiveState"), machine.unit_property("ExecMainStatus")) == ("failed", "64"))
-    assert machine.unit_property("RestartPreventExitStatus") == "64 65"
+    machine.run("echo HTTP_ADDR=nonsense > /etc/default/unum")
+
+    assert not machine.succeeds("systemctl restart unum")
+
+    until(lambda: machine.unit_property("ActiveState") == "failed")
+    assert int(machine.unit_property("ExecMainStatus")) == ExitStatus.USAGE
+    assert machine.unit_property("RestartPreventExitStatus") == f"{ExitStatus.USAGE} {ExitStatus.WRONG_DISK}"
+
+
+def settings_of(path):
+    return {line for line in path.read_text().splitlines() if not line.startswith("#")}
 
 
 def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance():
-    unit, template = (
-        {line for line in path.read_text().splitlines() if not line.startswith("#")} for path in (UNIT, TEMPLATE)
-    )
-    assert all("%i" in line for line in template - unit - {"DynamicUser=yes"})
-    assert {line.split("=")[0] for line in unit - template} == {
-        "Description",
-        "Environment",
-        "EnvironmentFile",
-        "StateDirectory",
-        "User",
-    }
+    only_in_template = settings_of(TEMPLATE) - settings_of(UNIT)
+    only_in_unit = settings_of(UNIT) - settings_of(TEMPLATE)
+
+    for line in only_in_template - {"DynamicUser=yes"}:
+        assert "%i" in line
+    replaced_keys = {line.split("=")[0] for line in only_in_unit}
+    assert replaced_keys == {"Description", "Environment", "EnvironmentFile", "StateDirectory", "User"}
 
 
-def test_the_guides_instances_have_their_own_cluster_value_user_and_secrets(installed):
+def prepare_for_instances(machine):
+    """Gives the machine what the guide's recipe assumes: the address of node1, and a certificate."""
+    machine.run("cat > /etc/hosts", input="127.0.0.1 localhost\n10.0.0.1 node1\n")
+    machine.run("""
+        ip link add eth0 up type veth peer name eth1
+        ip link set eth1 up
+        ip address add 10.0.0.1/24 dev eth0
+
+        mkdir -p /etc/unum
+        cd /etc/unum
+        openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt
+        cp tls.crt ca.crt
+    """)
+
+
+def add_instance(machine, name, port_offset):
+    prepare, start, _ = recipe_for_instance(name, port_offset, variables="ALONE=yes")
+    machine.run("cd /root\n" + as_script(prepare + start))
+
+
+def owner_of(machine, path):
+    return machine.run(f"stat -Lc %u {path}")
+
+
+def test_the_guides_instances_are_isolated_from_each_other(installed):
     machine = installed
-    machine.run(
-        "ip link add eth0 up type veth peer name eth1; ip link set eth1 up; ip address add 10.0.0.1/24 dev eth0"
-    )
-    machine.run("cat > /etc/hosts", "127.0.0.1 localhost\n10.0.0.1 node1\n")
-    machine.run(
-        "mkdir -p /etc/unum; cd /etc/unum; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt"
-    )
-    machine.run("cp /etc/unum/tls.crt /etc/unum/ca.crt")
-    assert not machine.succeeds("systemctl start unum@limits")
-    for name, number in ("rollout", 0), ("limits", 1):
-        prepare, start, _ = recipe_for_instance(name, number, "ALONE=yes")
-        machine.run("cd /root\n" + "\n".join(command.line for command in prepare + start))
-    assert machine.run("unum set 500 --cluster limits; unum get --cluster rollout").split() == ["500", "0"]
-    machine.run("systemctl stop unum@limits; systemctl clean --what=state unum@limits")
-    assert machine.run("cd /var/lib; ls -d unum@*") == "unum@rollout"
-    machine.run("systemctl start unum@limits")
-    assert len(set(machine.run("stat -Lc %u /var/lib/unum@limits /var/lib/unum@rollout").split())) == 2
+    prepare_for_instances(machine)
+    assert not machine.succeeds("systemctl start unum@limits"), "an instance must not start before it is configured"
+    add_instance(machine, "rollout", port_offset=0)
+    add_instance(machine, "limits", port_offset=1)
 
-    # The other instance may not read its secrets, and a reload replaces them.
-    own = "unum get --secrets-dir /root/limits/unum@limits :8082"
-    assert machine.succeeds(own) and not machine.succeeds("unum get :8082")
-    assert not machine.succeeds(
-        "setpriv --reuid unum-rollout --regid unum-rollout --init-groups cat /etc/unum@limits/keys"
-    )
+    # Each has its own value.
+    assert machine.run("unum set 500 --cluster limits") == "500"
+    assert machine.run("unum get --cluster rollout") == "0"
+
+    # Each has its own data directory and user.
+    machine.run("systemctl stop unum@limits; systemctl clean --what=state unum@limits")
+    assert machine.run("ls -d /var/lib/unum@*") == "/var/lib/unum@rollout"
+    machine.run("systemctl start unum@limits")
+    assert owner_of(machine, "/var/lib/unum@limits") != owner_of(machine, "/var/lib/unum@rollout")
+
+    # Each has its own secrets.
+    get_with_token = "unum get --secrets-dir /root/limits/unum@limits :8082"
+    as_other_instance = "setpriv --reuid unum-rollout --regid unum-rollout --init-groups"
+    assert machine.succeeds(get_with_token)
+    assert not machine.succeeds("unum get :8082")
+    assert not machine.succeeds(f"{as_other_instance} cat /etc/unum@limits/keys")
+
+    # A reload revokes a deleted token.
     machine.run("sed -i /^admin/d /etc/unum@limits/tokens; systemctl reload unum@limits")
-    until(lambda: "SIGHUP" in machine.journal() and not machine.succeeds(own))
+    until(lambda: "SIGHUP" in machine.journal())
+    until(lambda: not machine.succeeds(get_with_token))
