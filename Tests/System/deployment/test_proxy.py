@@ -41,8 +41,7 @@ def nodes(network, tmp_path):
     options = ["--size", 3, "--allowed-host", PROXY_NAME, "--trace-from", "any"]
     options += ["--https", ":8443", "--tls-cert-file", tmp_path / "ca.crt", "--tls-key-file", tmp_path / "tls.key"]
     nodes = network.cluster(3, *options, tokens=f"admin {TOKEN}\n", disks=True)
-    until(lambda: nodes[0].ask("GET /set/0?wait=3", ADMIN).status == 200)
-    until(lambda: all(node.is_ready() for node in nodes))
+    until(lambda: nodes[0].ask("GET /set/0?wait=3", ADMIN).status == 200 and all(node.is_ready() for node in nodes))
     return nodes
 
 

@@ -186,5 +186,4 @@ def test_the_guides_instances_are_isolated_from_each_other(installed):
 
     # A reload revokes a deleted token.
     machine.run("sed -i /^admin/d /etc/unum@limits/tokens; systemctl reload unum@limits")
-    until(lambda: "SIGHUP" in machine.journal())
-    until(lambda: not machine.succeeds(get_with_token))
+    until(lambda: "SIGHUP" in machine.journal() and not machine.succeeds(get_with_token))

@@ -59,8 +59,7 @@ def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     cluster_size = 2
     command = [ROOT / ".build-example/debug/example", cluster_size, node.address]
     example = loopback.spawn(command, log=tmp_path / "example.log")
-    until(lambda: "The value is 7\n" in example.output())
-    until(lambda: "2 of 2 members hold 5\n" in example.output())
+    until(lambda: "The value is 7\n" in example.output() and "2 of 2 members hold 5\n" in example.output())
     assert node.value() == "5"
 
     node.ask("POST /set/6")
