@@ -94,9 +94,11 @@ def assert_nodes_leak_nothing(nodes):
             response = node.ask(f"GET {path}", f"Authorization: Bearer {ADMIN_TOKEN}", f"Accept: {media_type}")
             assert_no_secret(response, source=path)
         assert_process_leaks_nothing(node.process)
-        data_files = (node.directory / "data").iterdir()
-        for file in [node.directory / "log", *data_files]:
-            assert_no_secret(file.read_bytes(), source=file)
+        assert_no_secret(node.process.log.read_bytes(), source="the log")
+        for file in (node.directory / "data").iterdir():
+            # The node may have renamed a temporary file since the listing.
+            with contextlib.suppress(FileNotFoundError):
+                assert_no_secret(file.read_bytes(), source=file)
 
 
 def run_without_leak(arguments, **variables):
