@@ -47,6 +47,20 @@ import Testing
     #expect(messages.all == ["Reloaded the tokens"])
   }
 
+  @Test func `one SIGHUP applies a change without the timer, after two readings`() async throws {
+    var tokens = reloader("tokens", firstReadHangs: false)
+    tokens.interval = .unreached
+    let oneHangUp = AsyncStream<Void> { $0.yield() }
+
+    try await withThrowingTaskGroup(of: Void.self) { [tokens] tasks in
+      tasks.addTask { await FileReloader.follow([tokens], hangUps: oneHangUp) { _, message in messages.add(message) } }
+      defer { tasks.cancelAll() }
+      try await eventually("the reload") { messages.all == ["Reloaded the tokens"] }
+    }
+
+    #expect(reads.all.count == 2)
+  }
+
   @Test func `an overdue read counts as failed until reads work again`() async throws {
     var keys = reloader("keys", firstReadHangs: true)
     keys.readTimeout = .seconds(1)

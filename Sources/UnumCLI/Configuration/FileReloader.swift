@@ -17,12 +17,8 @@ struct FileReloader: Sendable {
   /// Takes the files in use, and returns those to read now.
   typealias Choice = @Sendable ([SecretFile]) -> [SecretFile]
 
-  /// What ends the pause between two polls.
-  private enum Trigger {
-    case timer, hangUp
-  }
-
-  private typealias Triggers = (stream: AsyncStream<Trigger>, continuation: AsyncStream<Trigger>.Continuation)
+  /// One element for each poll that the timer or SIGHUP asks for.
+  private typealias PollRequests = (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation)
 
   /// What the files hold, for messages.
   let name: String
@@ -30,6 +26,7 @@ struct FileReloader: Sendable {
   let isRefused = NIOLockedValueBox(false)
   /// After this time a read counts as failed.
   var readTimeout = BlockingWorker.hangTimeout
+  var interval = FileReloader.defaultInterval
   private let worker = BlockingWorker()
   private let choose: Choice
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
@@ -40,9 +37,9 @@ struct FileReloader: Sendable {
 
   /// The pause between two polls. A change takes effect only once two readings agree. That keeps half-written files
   /// out, because no writer of a small file pauses for a whole interval.
-  static let interval: Duration = .seconds(2)
+  static let defaultInterval: Duration = .seconds(2)
   /// The interval of the two polls after SIGHUP. It may be short, because whoever sent the signal has finished writing.
-  private static let intervalAfterHangUp: Duration = .milliseconds(100)
+  private static let minimumInterval: Duration = .milliseconds(100)
 
   /// Makes a reloader for files that the process has read at its start.
   /// - Parameter apply: puts the files' new content to use, in the same order. If it throws, it must change nothing.
@@ -71,49 +68,38 @@ struct FileReloader: Sendable {
   static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: @escaping Report) async {
     guard !reloaders.isEmpty else { return }
     await withTaskGroup(of: Void.self) { tasks in
-      var allTriggers: [Triggers] = []
+      var continuations: [AsyncStream<Void>.Continuation] = []
       for reloader in reloaders {
-        let triggers: Triggers = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        allTriggers.append(triggers)
+        let requests: PollRequests = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(2))
+        continuations.append(requests.continuation)
         tasks.addTask {
           var reloader = reloader
-          await reloader.pollUntilCancelled(triggers, report)
+          while await reloader.waitForNextPoll(requests) { await reloader.poll(report) }
         }
       }
       guard let hangUps else { return }
       for await _ in hangUps {
-        for triggers in allTriggers { triggers.continuation.yield(.hangUp) }
-      }
-    }
-  }
-
-  private mutating func pollUntilCancelled(_ triggers: Triggers, _ report: Report) async {
-    while let trigger = await Self.nextTrigger(of: triggers) {
-      switch trigger {
-      case .timer:
-        await poll(report)
-      case .hangUp:
-        for _ in 1...2 {
-          guard await Task.sleepUnlessCancelled(for: Self.intervalAfterHangUp) else { return }
-          await poll(report)
+        for continuation in continuations {
+          for _ in 1...2 { continuation.yield() }
         }
       }
     }
   }
 
-  /// Waits for SIGHUP, for one interval at most. Returns nil if the task is cancelled.
-  private static func nextTrigger(of triggers: Triggers) async -> Trigger? {
+  /// Waits for `interval`, or less if SIGHUP has asked for a poll. Returns false if the task is cancelled.
+  private func waitForNextPoll(_ requests: PollRequests) async -> Bool {
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        if await Task.sleepUnlessCancelled(for: interval) { triggers.continuation.yield(.timer) }
+        if await Task.sleepUnlessCancelled(for: interval - Self.minimumInterval) { requests.continuation.yield() }
       }
-      defer { tasks.cancelAll() }
-      var iterator = triggers.stream.makeAsyncIterator()
-      return await iterator.next()
+      var iterator = requests.stream.makeAsyncIterator()
+      await iterator.next()
+      tasks.cancelAll()
     }
+    return await Task.sleepUnlessCancelled(for: Self.minimumInterval)
   }
 
-  /// Reads the files, and applies a change once two readings in a row agree. A hung read is reported at once.
+  /// Reads the files, and applies a change once two readings in a row agree. A timeout needs no second reading.
   private mutating func poll(_ report: Report) async {
     let reading = await worker.run(within: readTimeout) { [inUse, choose] in
       let files = choose(inUse.map(\.file))

@@ -12,7 +12,7 @@ import UnumSystem
 
 final class PersistentWatch: Sendable {
   /// The time between two searches for the node and the secrets.
-  private static let searchInterval = FileReloader.interval
+  private static let searchInterval = FileReloader.defaultInterval
 
   let name: String?
   private let addresses: [String]
