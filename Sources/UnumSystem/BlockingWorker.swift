@@ -24,7 +24,8 @@ package struct BlockingWorker: Sendable {
     self.init { job in queue.async(execute: job) }
   }
 
-  /// Makes a worker that shares a thread with other work. `submit` queues a job on that thread.
+  /// Makes a worker that shares a thread with other work. `submit` queues a job on that thread. If it drops the
+  /// job, the worker stays busy for good.
   package init(submit: @escaping @Sendable (@escaping Job) -> Void) {
     self.submit = submit
   }

@@ -1,7 +1,7 @@
 // The data directory: its lock, and the files `members`, `cluster` and `history`.
 //
 // These files are advisory: the node runs without them. An error in one of them is logged at the start, and raises an
-// alarm later. All methods block.
+// alarm later. Reads and writes block the caller.
 
 import NIOConcurrencyHelpers
 import SystemPackage
@@ -111,7 +111,7 @@ final class DataDirectory: Sendable {
   private var clusterPath: String { path(of: "cluster") }
 
   /// Whether the last `storeClusterIdentity` has failed.
-  var lacksClusterIdentity: Bool { errors[clusterPath] != nil }
+  var hasClusterFileError: Bool { errors[clusterPath] != nil }
 
   /// The stored `Settings.clusterIdentity`; nil if the file is missing or unreadable.
   func readClusterIdentity() -> String? { try? Self.readFile(at: clusterPath) }

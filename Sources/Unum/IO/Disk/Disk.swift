@@ -23,8 +23,8 @@ final class Disk: Sendable {
   let lastSeen: [RememberedMember]
   /// How many stored members were discarded because of `forgetsMembers`.
   let forgottenMemberCount: Int
-  let directory: DataDirectory
   let probe: DiskProbe
+  private let directory: DataDirectory
   private let stampFile: StampFile
   private let errors = TransientErrors()
   private let thread = NIOThreadPool(numberOfThreads: 1)
@@ -65,10 +65,15 @@ final class Disk: Sendable {
   /// What the store held at the start.
   var restored: StampFile.Restored { stampFile.restored }
 
+  /// Reads and parses an advisory file; nil if it is missing or unusable. Blocks the caller.
+  func load<Content>(_ name: String, limit: Int, parse: (String) throws -> Content) -> Content? {
+    directory.load(name, limit: limit, parse: parse)
+  }
+
   // MARK: Writing
 
   /// Replaces the stamp on the disk, and the votes unless they are nil. Calls back from the disk's thread, with nil
-  /// after a success.
+  /// after a success. Once the disk is closed, it never calls back.
   func store(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     completion: @escaping @Sendable (DiskError?) -> Void
@@ -102,7 +107,7 @@ final class Disk: Sendable {
   func check(onFailure: @escaping @Sendable (DiskError) -> Void) {
     checkWorker.startIfIdle { [self] in
       switch stampFile.check() {
-      case .intact: if directory.lacksClusterIdentity { directory.storeClusterIdentity(cluster) }
+      case .intact: if directory.hasClusterFileError { directory.storeClusterIdentity(cluster) }
       case .failed(let error): onFailure(error)
       case .inconclusive: break  // `takeFault` reports the cause.
       }

@@ -1,4 +1,4 @@
-// A periodic test write, which finds a disk that has turned read-only or hangs before a client's write does.
+// A periodic test write. It finds a read-only or hung disk before a client needs that disk.
 //
 // `StampFile.check` only reads, so it misses those faults. The probe has its own file and thread, so its errors only
 // raise an alarm, and no write waits for it.
@@ -37,11 +37,11 @@ final class DiskProbe: Sendable {
   func startIfDue(at now: Instant) {
     let dueAt = lastStart.withLockedValue { $0 + Self.interval }
     guard now >= dueAt || isFailing else { return }
-    worker.startIfIdle { [self] in
-      lastStart.withLockedValue { $0 = now }
+    let hasStarted = worker.startIfIdle { [self] in
       guard mayWrite() else { return }
       errors.track(path) { try writeBlock() }
     }
+    if hasStarted { lastStart.withLockedValue { $0 = now } }
   }
 
   private func writeBlock() throws {

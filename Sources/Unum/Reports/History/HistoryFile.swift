@@ -48,7 +48,7 @@ final class HistoryFile: Sendable {
   init(on disk: Disk, node: String) {
     self.disk = disk
     self.node = node
-    let content = disk.directory.load(HistoryFile.name, limit: HistoryFile.sizeLimit) { text in
+    let content = disk.load(HistoryFile.name, limit: HistoryFile.sizeLimit) { text in
       guard let content = JSON.value(Content.self, from: text) else { throw ContentError.damaged }
       guard content.cluster == disk.cluster else { throw ContentError.otherCluster }
       // A history without a stored value means that the file `value` was removed. Generations may then start over, and
