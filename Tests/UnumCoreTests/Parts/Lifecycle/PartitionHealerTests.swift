@@ -130,6 +130,25 @@ struct PartitionHealerTests {
     #expect((8...35).contains(effects.lookUpCount))
   }
 
+  @Test func `with a long book, a missing seed is looked up each second, but an unchanged result seldom causes a join`()
+  {
+    let seed = Peer(1)
+    var fixture = NodeFixture(lastSeen: fiftyLostMembers) { $0.seeds = ["seed"] }
+    fixture.join([Peer(2), Peer(3)])
+    fixture.advance(by: .seconds(2))
+    fixture.finishLookUp(with: [seed.address])
+    var joinsAfterLookUps = 0
+
+    for _ in 0..<20 {
+      let effects = fixture.advance(by: .seconds(1))
+      #expect(effects.lookUpCount == 1)
+      joinsAfterLookUps += fixture.finishLookUp(with: [seed.address]).sent(.join).count
+    }
+
+    // A join follows only if the random draw has chosen the seed, as one entry in 51.
+    #expect(joinsAfterLookUps <= 3)
+  }
+
   /// A seed that restarts may know nobody, and takes writes after 1.5 s. It must hear the value before that.
   @Test func `a missing seed is contacted every second, however long the book is`() {
     let seed = Peer(1)
