@@ -7,7 +7,7 @@ import Testing
 
 @testable import UnumSimulationCLI
 
-@Suite(.ownThreads) struct FleetCommandTests {
+@Suite(.simulationThreads) struct FleetCommandTests {
   private struct FleetReport: Decodable {
     var situations: [String: [String: Double]]
   }

@@ -9,7 +9,7 @@ import UnumSimulation
 
 @testable import UnumSimulationCLI
 
-@Suite(.ownThreads, .timeLimit(.minutes(20))) struct TrialsCommandTests {
+@Suite(.simulationThreads, .timeLimit(.minutes(20))) struct TrialsCommandTests {
   /// These take a second in a debug build.
   private static let fourShortTrials = ["--count", "4", "--seconds", "5", "--seed", "7"]
 

@@ -4,7 +4,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.ownThreads) struct EncryptedClusterTests {
+@Suite(.simulationThreads) struct EncryptedClusterTests {
   private static let hostsUnderLoad = 20
 
   private func ring(keys: UInt64..., mode: EncryptionMode = .require) throws -> KeyRing<SimulatedKey> {
