@@ -70,9 +70,10 @@ struct AddressTests {
     for text in ["127.0.0.1:1", "127.255.255.255:1", "[::1]:1"] {
       #expect(Address(text: text)?.isLoopback == true, "\(text)")
     }
-    for text in ["128.0.0.1:1", "[0:0:0:1::1]:1", "[::2]:1"] {
+    for text in ["128.0.0.1:1", "[::2]:1"] {
       #expect(Address(text: text)?.isLoopback == false, "\(text)")
     }
+    #expect(!Address(high: 1, low: 1, port: 1).isLoopback)
   }
 
   @Test func `addresses are ordered by their bytes and then by port`() {
