@@ -1,4 +1,7 @@
 // A cluster's status: how many members hold the value, and when the cluster counts as healthy.
+//
+// The *size* is the number of nodes that the cluster should have. A node is *missing* if the size counts it, but it is
+// listed neither as active nor as dead. A `.current` member holds the value.
 
 import Foundation
 import Testing
@@ -26,7 +29,7 @@ struct ClusterStatusTests {
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: ownAlarms,
       voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
     if !isReady { status.add(problem: "Not ready") }
-    status.judge(sizeSetting: "--size") { $0.joined(separator: ", ") }
+    status.judge(sizeSetting: "--size", list: { names in names.joined(separator: ", ") })
     return status
   }
 
@@ -44,7 +47,7 @@ struct ClusterStatusTests {
     ]
     let count = ValueCount(of: members, size: size)
 
-    #expect(count.holding == 2)
+    #expect(count.holding == 2, "n0 and n1")
     #expect(count.all == all)
     #expect(count.missing == missing)
     #expect(count.behind == ["n2"])
@@ -68,6 +71,7 @@ struct ClusterStatusTests {
     #expect(
       status(dead).problems == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
     #expect(status(size: 3).problems == ["2 of the 3 nodes are down or unreachable. Start them, or check the network"])
+    // An alarm replaces the remedy. The alarm that the node is cut off replaces the whole problem.
     #expect(
       status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
     #expect(status(dead, size: 2, ownAlarms: [Alarm(.cutOff, "facts")]).problems.isEmpty)
@@ -89,6 +93,7 @@ struct ClusterStatusTests {
   @Test func `each alarm is listed once with its members, also in JSON`() throws {
     let status = status(
       member(1, .alive, .current, alarms: ["cut_off", "alarm_17"]), ownAlarms: [Alarm(.cutOff, "facts")])
+    // This version knows no kind for "alarm_17". Only the node's own alarms have details.
     #expect(status.alarms.map(\.kind) == [.cutOff, nil])
     #expect(status.alarms.map(\.detail) == ["facts", nil])
     try #require(status.alarms.count == 2)

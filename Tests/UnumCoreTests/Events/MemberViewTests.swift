@@ -1,4 +1,8 @@
 // What `/members` concludes from the member list.
+//
+// A member is *current* if it has reported the node's stamp, *behind* if it has reported an older one since the node's
+// stamp changed, and otherwise *unheard*. `Peer(n)` is at index n of the list. `Peer(0)` is the node itself. `start` is
+// time zero.
 
 import Testing
 
@@ -15,7 +19,7 @@ struct MemberViewTests {
 
   @Test func `a member is behind only if we heard its older stamp after we got ours`() {
     var members = Context.withPeers(5).members
-    // Member 0 is this node, and member 4 was never heard.
+    // Member 4 was never heard. Member 5 is heard after the view's time, which must not give a negative age.
     let contacts = [
       (index: 1, stamp: Self.stamp, second: 5),
       (index: 2, stamp: .initial, second: 11),
@@ -98,6 +102,7 @@ struct MemberViewTests {
 
   @Test func `a namesake that refutes a suspicion does not replace a member that ran beside it`() {
     var members = Context.withPeers(2).members
+    // Peer 1 still responded at second 5, when peer 2 was listed already. So they are different nodes.
     members.updateObservations(at: 1) { $0.extendLifespan(to: start + .seconds(5)) }
     members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(6))
     var namesake = Peer(2, named: Peer(1).name)

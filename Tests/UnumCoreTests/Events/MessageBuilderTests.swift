@@ -1,4 +1,7 @@
 // What goes into a datagram, and how large it becomes.
+//
+// The *envelope* is a message without its records. `room` is how many more bytes of records fit. A suspect receiver is
+// sent the *accusation* against it, so that it can refute it.
 
 import Testing
 
@@ -32,7 +35,7 @@ struct MessageBuilderTests {
     builder.addRumours([Peer(4).record()])
 
     #expect(builder.message.rumours == [Self.accusation, Self.own, Peer(3).record(), Peer(4).record()])
-    #expect(builder.room == 0)
+    #expect(builder.room == 0, "nothing may follow the rumours")
   }
 
   @Test(arguments: [
@@ -87,7 +90,7 @@ struct MessageBuilderTests {
     #expect(Self.size(ping) == Wire.emptyMessageSize(from: Self.receiver.address) + 96)
   }
 
-  @Test func `a notice carries no records, and neither does a ping that asks for none`() {
+  @Test func `a notice carries no records, and neither does a ping that expects none in response`() {
     #expect(Self.builder(.notice(.taken))?.message.rumours == [])
 
     let builder = Self.builder(.ping(target: Self.receiver.address)) { $0.expectedRecordSize = 0 }

@@ -1,4 +1,6 @@
 // The table of requests that await a response, and how responses are matched to them.
+//
+// A response names its request by a nonce. The table holds 4,096 requests, for five seconds. `start` is time zero.
 
 import Testing
 
@@ -12,12 +14,14 @@ struct PendingRequestsTests {
     #expect(pending.recordResponse(nonce) == true)
     #expect(pending.recordResponse(nonce) == false)
 
+    // A request is reopened after a helper's nack, because an indirect ack may still follow.
     pending.reopen(nonce)
     #expect(pending.recordResponse(nonce) == true)
     #expect(pending.recordResponse(nonce &+ 1) == false)
   }
 
-  /// A node sends thousands of such pings a second while clients wait. They must not evict its probes.
+  /// A `.copy` ping asks whether a member holds a write. A node sends thousands a second while clients wait for copies,
+  /// and they must not evict its probes.
   @Test func `an acknowledged ping for a copy takes no room`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let probe = pending.addRequest(to: Peer(1).address, for: .probe, at: start)
@@ -41,6 +45,7 @@ struct PendingRequestsTests {
     let young = pending.addRequest(to: Peer(1).address, for: .probe, at: start + .seconds(5))
     #expect(pending.find(old) != nil)
 
+    // Old requests expire only when a new one is added.
     _ = pending.addRequest(to: Peer(1).address, for: .probe, at: start + .seconds(6))
     #expect(pending.find(old) == nil)
     #expect(pending.find(young) != nil)
@@ -86,6 +91,7 @@ struct PendingRequestsTests {
     #expect(fixture.member(Peer(1))?.roundTrip != roundTripBefore)
   }
 
+  /// A node of another cluster or version responds with its header and a hash of the request, or with the header alone.
   @Test func `an incompatible response is matched to its join by hash, and a bare header by its source`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let join: [UInt8] = [1, 2, 3]

@@ -1,4 +1,7 @@
 // What a node says about its members and their copies.
+//
+// A member is *current* if it has reported the node's stamp, *behind* if it has reported an older one since the node's
+// stamp changed, and otherwise *unheard*.
 
 import Testing
 
@@ -20,6 +23,7 @@ struct StatusSnapshotTests {
     var fixture = NodeFixture { $0.pushes = [] }
 
     fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
+    // A node without seeds holds back writes for its first 1.5 seconds.
     fixture.advance(by: .milliseconds(1_600))
     #expect(fixture.status.convergence.current == 3)
 

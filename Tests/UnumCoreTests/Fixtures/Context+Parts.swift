@@ -29,7 +29,7 @@ extension Outbox {
 }
 
 extension ConnectionMonitor {
-  /// A monitor that has had connections to three of five members since the first second.
+  /// A monitor that chose three of five members to connect to, one second after the start.
   static func monitoring() -> ConnectionMonitor {
     var monitor = ConnectionMonitor()
     var outbox = Outbox()

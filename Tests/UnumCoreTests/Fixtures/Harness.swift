@@ -124,6 +124,7 @@ struct Harness {
   private func makeNode(_ name: String, seeds: [String], restarts: UInt64, clockError: Int64) -> Node {
     var settings = Settings()
     settings.seeds = seeds
+    // Members are monitored over TCP, which this network does not have.
     settings.monitoredMembers = 0
     configure(&settings)
 
@@ -186,9 +187,9 @@ struct Harness {
       switch effect {
       case .send(let bytes, let destination):
         send(bytes, from: hosts[index].address, to: destination)
-      case .resolve(let seed):
-        let address = Harness.address(hosts[index].seeds[seed])
-        handle(index, .resolved(seed: seed, [address], failure: nil))
+      case .resolve(let seedIndex):
+        let address = Harness.address(hosts[index].seeds[seedIndex])
+        handle(index, .resolved(seed: seedIndex, [address], failure: nil))
       case .storeVotes(let votes, let stamp, _):
         guard !hosts[index].isDiskHung else { continue }
         hosts[index].disk = Disk(votes: votes, stamp: stamp)

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 extension Address {
-  /// The number of the `Peer` that has this address.
+  /// The number of the `Peer` that has this address: the last three bytes of 10.x.x.x.
   var peerNumber: Int { Int(low & 0xFF_FFFF) }
 }
 
@@ -74,7 +74,8 @@ extension NodeFixture {
 
   // MARK: Datagrams from peers
 
-  /// A join as a real newcomer sends it: with its record, and padded to pay for its verification.
+  /// A join as a real newcomer sends it: with its record, and padded, because a node sends an unverified peer no more
+  /// bytes than it has received from that peer.
   @discardableResult
   mutating func receiveJoin(from peer: Peer, source: Address? = nil, nonce: UInt64 = 5) -> [Effect] {
     receive(
@@ -153,7 +154,7 @@ typealias Timeline = [(at: Int, effect: Effect)]
 extension Timeline {
   var effects: [Effect] { map(\.effect) }
 
-  /// The times of the effects that match. `matches` gets each effect in an array, so it can use the queries of `[Effect]`.
+  /// The times of the effects that match. `matches` gets each effect in an array, to allow the queries of `[Effect]`.
   func times(where matches: ([Effect]) -> Bool) -> [Int] { filter { matches([$0.effect]) }.map(\.at) }
 
   func sendTimes(of kind: Message.Kind, to address: Address? = nil) -> [Int] {

@@ -88,8 +88,9 @@ struct NodeFixture {
   /// Whether a voter's disk syncs instantly. If not, the test ends each sync with the event `.stored`.
   var syncsAtOnce = true
   private var livelock = LivelockDetector(maximumEvents: 1_000)
-  /// An existential makes the compiler pass this struct by address. Otherwise each test that gets a fixture from a
-  /// function copies a node's hundreds of fields one by one, which is slow to compile: 40 KB of code for each test.
+  /// Never read: a field of an existential type makes the compiler pass this struct by address. Otherwise each test
+  /// that gets a fixture from a function copies a node's hundreds of fields one by one, which is slow to compile: 40 KB
+  /// of code for each test.
   private let forcesPassingByAddress: any Sendable = ()
   private var inFlight: [Response] = []
 
@@ -124,7 +125,8 @@ struct NodeFixture {
     var fixture = NodeFixture(seed: seed, change)
     fixture.responding = (1...peers).map { Peer($0) }
     let list = Membership(of: [fixture.ownRecord] + fixture.responding.map { $0.record() })!
-    fixture.node.preload(list, cookies: [0] + fixture.responding.map(\.cookie))
+    let unusedOwnCookie: UInt64 = 0
+    fixture.node.preload(list, cookies: [unusedOwnCookie] + fixture.responding.map(\.cookie))
     fixture.advance(by: .seconds(5))
     return fixture
   }
@@ -168,6 +170,7 @@ struct NodeFixture {
       let reachable = responding + indirectlyReachable
       if let target = reachable.first(where: { $0.address == address }) {
         let ack = Message.Body.indirectAck(target: address, incarnation: target.incarnation)
+        // One round trip to the helper, and one from the helper to the target.
         schedule(ack, from: peer, nonce: request.nonce, after: NodeFixture.roundTrip * 2)
       } else {
         let shortlyBeforeDeadline = Duration.milliseconds(deadline) * 4 / 5
@@ -334,7 +337,8 @@ extension [Effect] {
       guard case .send(let bytes, let to) = effect else { return nil }
       // A response to an incompatible node holds no message.
       guard bytes.count > Wire.incompatibleResponseSize else { return nil }
-      let clusterHashBytes = bytes[2..<Wire.headerSize]
+      let clusterHashOffset = 2
+      let clusterHashBytes = bytes[clusterHashOffset..<Wire.headerSize]
       guard let message = try? Wire.decode(bytes, cluster: UInt64(bigEndianBytes: clusterHashBytes)) else {
         Issue.record("the node sent an invalid datagram: \(bytes)")
         return nil
@@ -374,7 +378,8 @@ extension [Effect] {
 }
 
 extension RoundTrip {
-  /// Adds a measurement long after the one before.
+  /// Adds a measurement that always counts. A slow ack is ignored if its ping was sent before the last interruption, so
+  /// this moves the interruption to time zero, and the ack far into the future.
   mutating func addSample(_ duration: Duration) {
     recordInterruption(at: Instant(microseconds: 0))
     addMeasurement(duration, at: .distantFuture)
@@ -382,7 +387,8 @@ extension RoundTrip {
 }
 
 extension MemberEntry {
-  /// Records an ack that comes 100 seconds after the previous one.
+  /// Records a round trip of `elapsed`. Acks are 100 seconds apart, so that none is ignored as part of an earlier
+  /// stall.
   mutating func ackReceived(after elapsed: Duration) {
     let ackNumber = Int(ackCount) + 1
     recordRoundTrip(elapsed, at: start + .seconds(100) * ackNumber)

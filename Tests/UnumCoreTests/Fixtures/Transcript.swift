@@ -13,7 +13,9 @@ struct Transcript {
   static func rewritten(_ text: String) -> String {
     var transcript = Transcript()
     var lines: [String] = []
-    for line in text.split(separator: "\n", omittingEmptySubsequences: false) where !line.hasPrefix("  ") {
+    for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
+      let isOldOutput = line.hasPrefix("  ")
+      if isOldOutput { continue }
       lines.append(String(line))
       guard !line.isEmpty, !line.hasPrefix("#") else { continue }
       let words = line.split(separator: " ").map(String.init)
@@ -39,6 +41,7 @@ struct Transcript {
     case "add":
       let amount = Int64(arguments[1])!
       harness.handle(arguments[0], .operationRequested(ConsensusOperation(.add(amount)), RequestID(0)))
+    // For example, "cut a b | c" separates c from a and b.
     case "cut", "mend":
       let sides = arguments.split(separator: "|").map { Array($0) }
       harness.link(sides[0], sides[1], isCut: command == "cut")
@@ -225,12 +228,14 @@ struct Transcript {
     case .accept(let ballot, let state): "accept in ballot \(text(ballot)): \(text(state))"
     case .vote(let record): "vote, \(text(record))"
     case .commit(let state): "commit round \(state.round)"
+    // A voter claims its seat with a batch that follows no round.
     case .submit(_, let batch) where batch.after == 0: "submit a claim to its seat"
     case .submit(_, let batch): "submit \(batch.operations.map(\.description)) after round \(batch.after)"
     default: message.description
     }
   }
 
+  /// "3b" is ballot 3 of voter b.
   private func text(_ ballot: Ballot) -> String { "\(ballot.counter)\(harness.hosts[ballot.seat].name)" }
 
   private func text(_ record: VoterRecord) -> String {

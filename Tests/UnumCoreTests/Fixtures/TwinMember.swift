@@ -69,7 +69,8 @@ struct TwinMember: Equatable {
       return .nothing
     }
 
-    // Others may repeat the incarnation that we hold. Otherwise a node whose clock is behind would accept nothing.
+    // The incarnation that we hold is exempt from the ceiling. Otherwise a node whose clock is behind would accept no
+    // rumour about the member.
     if isAboveCeiling, claim.incarnation > held.incarnation { return .pingMember }
 
     // A rumour alone never brings a member back.
@@ -80,7 +81,8 @@ struct TwinMember: Equatable {
 
     accept(claim)
 
-    // A suspicion of an incarnation that we hold as dead is not corrected, because news of the death spreads anyway.
+    // We correct a sender that accuses an earlier incarnation, or a member that has left. A sender that has only missed
+    // a death is not corrected, because that news spreads anyway.
     let missedGoodbye = held.state == .left && held.outranks(claim)
     let isOutdated = claim.incarnation < held.incarnation || missedGoodbye
     if isOutdated, claim.isAccusation { return .correctSender }
@@ -103,7 +105,8 @@ struct TwinMember: Equatable {
 struct TwinSelf: Equatable {
   var incarnation: Int
 
-  /// A higher claim is not outbid, because that would use up the incarnations that later refutations need.
+  /// To *outbid* a claim is to take the incarnation after it. Claims above this limit are ignored, because outbidding
+  /// them would use up the incarnations that later refutations need.
   static let highestOutbid = (1 << 61) - 1
 
   /// The node outbids every claim of a member that outranks the node's own record.

@@ -2,6 +2,9 @@
 // possible. `TwinValueTests` compares the real node with it.
 //
 // It imports nothing and uses only integers, because a model that shared the core's types would share their mistakes.
+//
+// A generation counts writes. Its ceiling is the clock, read as a number of microseconds, plus a margin. So the ceiling
+// rises faster than anyone can write.
 
 /// The value of one node: what it holds, and what became of the last write of its own clients.
 struct TwinValue {
@@ -17,8 +20,8 @@ struct TwinValue {
   /// In microseconds, like all times here.
   static let day = 24 * 60 * 60 * 1_000_000
   static let year = 365 * day
-  /// How far the generation of a write or a member's stamp may exceed the clock. A node whose clock is a year behind
-  /// must accept any stamp that a notify gave to a node whose clock is a year ahead, and must be able to write on top.
+  /// How far the generation of a write or a member's stamp may exceed the clock. Two clocks may be two years apart.
+  /// One day is the margin of a notify, and the other day leaves room for further writes.
   static let memberMargin = 2 * year + 2 * day
 
   /// The later of the wall clock and the build date.

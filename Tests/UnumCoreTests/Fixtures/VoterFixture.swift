@@ -1,4 +1,7 @@
 // One real node among voters that the test plays itself, so that a schedule can be written down message by message.
+//
+// Each voter's name has a *seat*, which one disk holds: p0 has seat 0, and so on. A *follower* is a member that does
+// not vote.
 
 import Testing
 
@@ -8,7 +11,7 @@ import Testing
 ///
 /// By default there are three voters, p1 is the proposer, and round 5 has committed the value 45 of generation 3.
 struct VoterFixture {
-  /// The ballot of p1, in which all voters have accepted `state()`.
+  /// The ballot of p1, in which all voters have accepted the default state.
   static let ballot = Ballot(counter: 3, seat: 1, random: 0)
   static let stamp = Stamp(generation: 3, value: 45)
   static let follower = Peer(9)
@@ -35,10 +38,11 @@ struct VoterFixture {
   /// A healthy voter's response to a poll.
   /// - Parameter state: the state on the voter's disk. The default matches no round, so it cannot confirm a read.
   static func pollResponse(seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
-    PollResponse(
+    let allFiveSeats = SeatSet(bits: 0b11111)
+    return PollResponse(
       nonce: nonce, identity: disk(seat), accepted: state.isBlank ? .zero : ballot, round: state.round,
-      highestBallot: .zero, disk: .working, holdsSeat: true, isProposing: seat == 1,
-      responsiveSeats: SeatSet(bits: 0b11111))
+      highestBallot: .zero, disk: .working, holdsSeat: true, isProposing: seat == ballot.seat,
+      responsiveSeats: allFiveSeats)
   }
 
   var fixture: NodeFixture
@@ -77,6 +81,7 @@ struct VoterFixture {
   /// A voter that has taken over, and the state that it has committed.
   static func proposing(size: Int = 3) throws -> (voter: VoterFixture, ballot: Ballot, state: ConsensusState) {
     var voter = seated(size: size)
+    // The proposer p1 never commits this request, so the node takes over.
     voter.requestNoOpRound()
     let ballot = try voter.takeOver()
     let afterPromises = (1..<size).flatMap { voter.receivePromise(ballot, from: $0, VoterFixture.state(size: size)) }
@@ -162,7 +167,7 @@ struct VoterFixture {
     receivePromise(ballot, from: seat, disk: disk, accepted: ballot, state)
   }
 
-  /// A machine with this disk asks for a seat.
+  /// A machine with this disk asks for a seat, by submitting an empty batch that follows no round.
   @discardableResult
   mutating func receiveClaim(from peer: Peer, disk: UInt64) -> [Effect] {
     receive(.submit(identity: disk, Batch(id: 1, after: 0, operations: [])), from: peer)

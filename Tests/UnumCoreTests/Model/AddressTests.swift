@@ -1,4 +1,4 @@
-// How addresses are parsed, written, classified and ascending.
+// How addresses are parsed, written, classified and ordered.
 
 import Testing
 
@@ -77,6 +77,7 @@ struct AddressTests {
   }
 
   @Test func `addresses are ordered by their bytes and then by port`() {
+    // An IPv4 address sorts as its mapped form, ::ffff:a.b.c.d.
     let ascending = [
       Address(high: 0, low: 1, port: 9), Address(ipv4: 1, port: 1), Address(ipv4: 1, port: 2),
       Address(ipv4: 2, port: 1), Address(high: 1, low: 0, port: 1),

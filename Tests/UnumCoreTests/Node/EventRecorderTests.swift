@@ -1,4 +1,7 @@
 // The recorder keeps a node's recent events, so that they can be replayed on a copy of its earlier state.
+//
+// A recording consists of *segments*: each is a copy of the node, and the events that followed. Old segments are
+// dropped to stay within `limit`, which is in bytes.
 
 import Testing
 
@@ -52,6 +55,7 @@ struct EventRecorderTests {
 
   @Test func `a replay ends in the node's own state, from wherever it starts`() throws {
     let (fixture, recorder) = Self.run(seconds: 150)
+    // A segment lasts a minute. Start in the last segment, in an earlier one, and before the first.
     for seconds in [1, 70, 1000] {
       let since = fixture.now.monotonic - .seconds(seconds)
       var events = 0
@@ -100,6 +104,7 @@ struct EventRecorderTests {
     let withSmallLimit = Self.run(seconds: 12 * 60, limit: 200_000).recorder.eventCount()
 
     #expect(after12Minutes > 1000)
+    // Both hold about the last ten minutes, so the longer run has less than 10 % more events.
     #expect(after24Minutes < after12Minutes * 11 / 10)
     #expect(withSmallLimit > 0)
     #expect(withSmallLimit < after12Minutes / 2)
@@ -152,7 +157,7 @@ struct EventRecorderTests {
     var recorder = EventRecorder(limit: 20_000)
     let start = fixture.now.monotonic
 
-    // Four segments with one event each. The flag marks the event of the third.
+    // Four segments with one event each. `moreFollow` serves only to mark the third segment's event.
     for moreFollow in [false, false, true, false] {
       recorder.begin(fixture.node, at: fixture.now.monotonic)
       recorder.append(.timePassed, at: fixture.now, moreFollow: moreFollow)
@@ -161,7 +166,7 @@ struct EventRecorderTests {
     var recorded: [Bool] = []
     _ = recorder.replay(since: start) { entry, _ in recorded.append(entry.moreFollow) }
 
-    #expect(recorded == [true, false])
+    #expect(recorded == [true, false], "only the third and fourth segments are left")
   }
 
   @Test func `a recorder without memory is off`() {

@@ -1,4 +1,8 @@
 // When a node is cut off, cannot force a write, or holds the only copy of one.
+//
+// A node is `.synchronised` if it is in contact with enough members, `.alone` if it is cut off, and `.first` if it
+// needs no peers. The *size* is how many nodes the cluster should have. A *forced* write takes its generation from the
+// clock, in milliseconds, so that it wins over earlier writes beyond a partition.
 
 import Testing
 
@@ -20,6 +24,7 @@ struct HealthTests {
     size: Int?, active: Int, expected: Connectivity
   ) {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = size }
+    // `active` includes the node itself. The other peers fall silent, and die.
     fixture.responding = Array(fixture.responding.prefix(active - 1))
     fixture.advance(by: .seconds(60))
 
@@ -29,19 +34,23 @@ struct HealthTests {
     #expect(health.activeCount == active)
     #expect(health.state.isCutOff == shouldBeCutOff)
 
+    // Even a node that is cut off accepts writes.
     let effects = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(effects.results == [.done(Stamp(generation: 1, value: 5))])
 
+    // In each case, one more member is enough.
     fixture.join([Peer(9)])
     #expect(fixture.node.state == .ready(.synchronised))
   }
 
   @Test func `with voters a node is cut off if it lacks a majority of them, whatever the size`() {
+    // The voters are the node and peers 1 and 2.
     var voter = VoterFixture.seated { $0.size = 9 }
 
     voter.receiveGoodbye(from: Peer(2))
     #expect(!voter.fixture.node.health.state.isCutOff)
 
+    // These members make a majority of the size, but do not vote.
     let followers = (30..<36).map { Peer($0) }
     voter.fixture.join(followers)
     let effects = voter.receiveGoodbye(from: Peer(1))
@@ -71,6 +80,7 @@ struct HealthTests {
   }
 
   @Test func `an unset clock is a fault only without voters`() {
+    // A clock counts as unset if it is before the program's release date.
     let inAMinute = NodeFixture.wall + 60_000_000
     let plain = NodeFixture { $0.released = inAMinute }
     let voter = VoterFixture.seated { $0.released = inAMinute }
@@ -86,6 +96,7 @@ struct HealthTests {
     var unverifiedPeer = Peer(9)
     unverifiedPeer.stamp = fixture.node.stamp
 
+    // The member still has the old stamp, and the peer that has the new one is no member.
     for peer in [member, unverifiedPeer] { fixture.receive(from: peer) }
     #expect(fixture.node.replica.unreplicatedWrite == Stamp(generation: 1, value: 5))
 
@@ -103,6 +114,7 @@ struct HealthTests {
     var fixture = NodeFixture.settled(peers: 1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var member = Peer(1)
+    // Within a generation, the greater value wins.
     member.stamp = Stamp(generation: 1, value: value)
 
     fixture.receive(from: member)
@@ -129,7 +141,7 @@ struct HealthTests {
   ) {
     var fixture = NodeFixture.settled(peers: 2) { $0.size = size }
 
-    fixture.responding.removeLast()
+    fixture.silence(Peer(2))
     fixture.advance(by: .seconds(30))
 
     #expect(fixture.node.needsToReach(Peer(1).address))

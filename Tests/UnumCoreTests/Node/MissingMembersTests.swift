@@ -1,4 +1,7 @@
 // Whom a node names as missing after its restart.
+//
+// A node remembers only the addresses of its earlier members. So a missing member appears by address until the node has
+// met it again, and then by name. `lost` is a time in microseconds since 1970, or nil for an active member.
 
 import Testing
 
@@ -19,23 +22,25 @@ struct MissingMembersTests {
     fixture.join([Peer(1)])
     #expect(fixture.status.rememberedAddresses.isEmpty)
 
+    // Dead members stay listed, so the list is still complete.
     fixture.responding = []
     fixture.advance(by: .seconds(60))
     #expect(fixture.status.rememberedAddresses.isEmpty)
   }
 
   @Test mutating func `a node knows who is missing while it waits or is cut off`() {
-    let one = Peer(1).address.description
-    let two = Peer(2).address.description
-    #expect(fixture.node.health.missingMembers == [two, one])
+    let address1 = Peer(1).address.description
+    let address2 = Peer(2).address.description
+    #expect(fixture.node.health.missingMembers == [address2, address1])
 
+    // With two of three nodes there is a majority, so the node stops waiting.
     fixture.join([Peer(2)])
     fixture.advance(by: .seconds(2))
     #expect(fixture.node.health.missingMembers.isEmpty)
 
     fixture.responding = []
     fixture.advance(by: .seconds(60))
-    #expect(fixture.node.health.missingMembers == ["p2", one])
+    #expect(fixture.node.health.missingMembers == [Peer(2).name, address1])
   }
 
   @Test func `a long list of missing members is cut short`() {

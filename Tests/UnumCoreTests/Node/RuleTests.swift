@@ -1,4 +1,7 @@
 // Rules of the protocol that span several parts of a node. Rules that need several nodes are in `Scenarios`.
+//
+// A *confirmation* is a further member's accusation of a suspect. A *goodbye* is a record in the state `left`. The
+// *ceiling* is the highest generation that a node accepts, and rises with its clock. `Peer(0)` is the node itself.
 
 import Testing
 
@@ -37,7 +40,7 @@ struct RuleTests {
     #expect(fixture.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
   }
 
-  @Test func `an old accusation gets our record in response, or it would go round for ever`() {
+  @Test func `an old accusation gets the newer record in response, or it would go round for ever`() {
     var fixture = NodeFixture.settled(peers: 3)
     var refuted = Peer(1)
     refuted.incarnation += 1
@@ -50,6 +53,7 @@ struct RuleTests {
       #expect(effects.changes(of: Peer(1)) == [])
     }
 
+    // An old claim that the member is alive does no harm, so it gets no response.
     let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.alive)])
 
     #expect(effects.sent(.gossip).isEmpty)
@@ -97,12 +101,13 @@ struct RuleTests {
     for seed: UInt64 in 1...40 {
       var fixture = NodeFixture(seed: seed)
       fixture.join([Peer(1), Peer(2)], responding: false)
+      // Sixty more members, in batches that fit into a datagram.
       for numbers in [3...22, 23...42, 43...62] { fixture.meet(numbers.map { Peer($0) }, reportedBy: Peer(2)) }
       let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
       pings += effects.sent(.ping, to: Peer(1).address).count
     }
 
-    // Sixteen of 63 members are about a quarter, so about 10 of the 40 nodes should send a ping.
+    // Each of the 63 members pings with a chance of about 16 in 63, so about 10 of the 40 runs should have a ping.
     #expect((4...18).contains(pings))
   }
 
@@ -122,6 +127,7 @@ struct RuleTests {
     fixture.advance(by: .seconds(2))
     let ceiling = GenerationCeiling(wall: fixture.now.wall, released: Settings().released).forUnverifiedPeers
     let boundaries: [UInt64] = [0, 1, ceilingAtStart - 1, ceiling, ceiling + 1, ceiling + 2, 1 << 53, .max]
+    // The ceiling is below 2^51, so most of these are refused.
     let random56Bits = (0..<40).map { _ in generator.next() >> 8 }
 
     for generation in boundaries + random56Bits {
@@ -165,6 +171,7 @@ struct RuleTests {
     let before = fixture.status
     var generator = Generator(seed: 9)
 
+    // Every length, up to more than the largest datagram of 1,232 bytes.
     for length in 0..<1_300 {
       let bytes = (0..<length).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
       let effects = fixture.handle(.received(bytes, from: Peer(1).address))
@@ -182,8 +189,8 @@ struct RuleTests {
     func isSummary(_ report: Report) -> Bool { if case .summary = report { true } else { false } }
     // The write comes 1.1 seconds after a periodic summary, so the next periodic one is far away.
     var sawSummary = false
-
-    for _ in 0..<6_000 where !sawSummary {
+    let deadline = fixture.elapsed + .seconds(6)
+    while !sawSummary, fixture.elapsed < deadline {
       sawSummary = fixture.advance(by: .milliseconds(1)).reports.contains(where: isSummary)
     }
     #expect(sawSummary)

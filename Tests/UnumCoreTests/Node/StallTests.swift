@@ -1,5 +1,8 @@
 // What a node does after a time in which it did not run, such as a stopped container or a sleeping laptop. It accuses
 // nobody for that time, and if it slept for longer than others remember, it joins again.
+//
+// A *stall* is a timer that is more than 200 ms late. A *long sleep* is a stall beyond the tombstone lifetime, after
+// which the node forgets its members. *Local health* is Lifeguard's score: higher is worse.
 
 import Testing
 
@@ -43,6 +46,7 @@ struct StallTests {
     var fixture = NodeFixture.settled(peers: 2)
     let due = fixture.node.nextDeadline
 
+    // `moreFollow` postpones the timer. It ends up 450 ms late, but the node has run every 150 ms.
     for event in 1...3 {
       let now = Now(monotonic: due + .milliseconds(150) * event, wall: NodeFixture.wall)
       _ = fixture.node.handle(.timePassed, at: now, moreFollow: true)
@@ -55,18 +59,19 @@ struct StallTests {
   @Test func `a suspect gets its full time to refute, counted from the end of our stall`() throws {
     var fixture = NodeFixture.settled(peers: 5)
 
-    fixture.responding.removeFirst()
+    fixture.silence(Peer(1))
     let isSuspect = fixture.advance(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect }
     #expect(isSuspect)
 
     fixture.skipTime(.seconds(60))
     let timeline = fixture.timeline(.seconds(3))
 
-    let death = try #require(timeline.first { [$0.effect].changes(of: Peer(1)) == [.dead] })
-    #expect(death.at >= 1_200)
+    // A suspect with a single accuser has 1,400 ms, of which a little may have passed before the stall began.
+    let millisecondsToDeath = try #require(timeline.times(when: Peer(1), becomes: .dead).first)
+    #expect(millisecondsToDeath >= 1_200)
   }
 
-  /// The pause between refutations protects the other members. Their time went on, so the stall counts as that pause.
+  /// A node normally pauses between refutations, to spare the other members. For them a stall is such a pause too.
   @Test func `a node that stalls just after a refutation refutes the next accusation at once`() {
     var fixture = NodeFixture.settled(peers: 3)
     for state in [Record.State.suspect, .dead] {
@@ -79,6 +84,7 @@ struct StallTests {
       fixture.skipTime(.seconds(3))
     }
 
+    // No event follows the second stall, so the node has noticed only the first.
     #expect(fixture.node.outbox.counters.stalls == 1)
   }
 
@@ -110,7 +116,7 @@ struct StallTests {
     var fixture = NodeFixture.settled(peers: 3) { $0.seeds = ["seed"] }
     fixture.responding = []
     fixture.skipTime(Settings().tombstoneLifetime + .seconds(10))
-    let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 128))
+    let pull = Message.Body.pullOfEverything()
 
     var effects = fixture.receive(pull, from: Peer(1), nonce: 7, padded: Wire.maximumPlainSize)
     #expect(effects.sent(.page).isEmpty)
@@ -166,6 +172,7 @@ struct StallTests {
   @Test func `after a long sleep a node also contacts the member with the lowest address`() {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(600) }
     var lowest = Peer(1)
+    // 9.0.0.1 sorts before the node's own address, which is otherwise the first in its list.
     lowest.address = Address(ipv4: 0x0900_0001, port: 7946)
     fixture.join([lowest, Peer(2)])
     fixture.advance(by: .seconds(2))

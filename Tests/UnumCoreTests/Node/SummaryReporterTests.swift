@@ -37,7 +37,7 @@ struct SummaryReporterTests {
   @Test func `changes are reported within a second, in at most one summary a second`() {
     var fixture = NodeFixture()
 
-    // A member joins 500 ms after a periodic summary.
+    // A member joins 500 ms after a periodic summary, so the next summary is allowed 500 ms later.
     fixture.advance(by: .milliseconds(5_500))
     fixture.join([Peer(1)])
     let afterJoin = fixture.summaries(during: .seconds(2))
@@ -64,7 +64,11 @@ struct SummaryReporterTests {
     fixture.join([Peer(1)])
     fixture.advance(by: .seconds(1))
 
-    let writes: [(value: Int64, summaries: Int)] = [(7, 1), (7, 0), (8, 1)]
+    let writes: [(value: Int64, summaries: Int)] = [
+      (value: 7, summaries: 1),
+      (value: 7, summaries: 0),
+      (value: 8, summaries: 1),
+    ]
     for write in writes {
       var effects = fixture.handle(.writeRequested(.setTimed(write.value, for: .seconds(60), then: 0), RequestID(1)))
       effects += fixture.advance(by: .milliseconds(1_100))
@@ -92,6 +96,7 @@ struct SummaryReporterTests {
 
     let summaries = fixture.summaries(during: .seconds(8))
 
+    // The first summary lists peer 7, and the second nobody. The 33rd member is the node itself.
     #expect(summaries.map(\.listedCount).prefix(2) == [1, 0])
     #expect(summaries.allSatisfy { $0.activeCount == 33 })
   }
@@ -113,6 +118,7 @@ struct SummaryReporterTests {
 
     let summaries = fixture.summaries(during: .seconds(1))
 
+    // The last summary came at 900 ms, which is 100 ms before the join.
     #expect(summaries.map(\.millisecond) == [200, 500, 800])
   }
 }

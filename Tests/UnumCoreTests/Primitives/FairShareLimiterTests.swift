@@ -1,4 +1,8 @@
 // A rate limiter with a share for each source. A flood uses up only its own share.
+//
+// At 100 tokens a second, the burst is 100 tokens too. Half of the burst is a *reserve*, from which each source gets
+// only about one token a second. Sources are hashed into *slots* by a secret key and the current minute. `start` is
+// time zero.
 
 import Testing
 
@@ -15,12 +19,13 @@ struct FairShareLimiterTests {
     FairShareLimiter.Source(machineAt: Address(ipv4: number, port: 7946))
   }
 
-  @Test func `a single source may take everything: the burst, and then the rate`() {
+  @Test func `a single source may take the unreserved burst, and then the whole rate`() {
     var limiter = FairShareLimiter(perSecond: 100, key: Self.key, at: start)
     let granted = (0..<10_000).count { millisecond in
       limiter.take(for: machine(1), at: start + .milliseconds(millisecond))
     }
 
+    // Ten seconds give 1,000 tokens, and the burst adds at most 100. One source leaves most of the reserve.
     #expect((1_040...1_100).contains(granted))
   }
 
@@ -50,6 +55,7 @@ struct FairShareLimiterTests {
       return limiter.take(for: source, at: time(ofTick: tick))
     }
 
+    // Ten seconds give 1,000 tokens, and the burst adds 100.
     #expect((1_090...1_100).contains(granted))
   }
 
@@ -73,6 +79,7 @@ struct FairShareLimiterTests {
       for _ in 0..<200 { _ = limiter.take(for: machine(1), at: now) }
       return !limiter.take(for: machine(number), at: now)
     }
+    // Find a machine that happens to share the flooder's slot.
     let candidates: ClosedRange<UInt32> = 2...20_000
     let victim = try #require(candidates.first { isBlocked($0, inMinute: 5) })
 

@@ -41,6 +41,7 @@ struct GeneratorTests {
     var generator = Generator(seed: 2)
     for share in [0.1, 0.5, 0.9] {
       let hits = (0..<10_000).count { _ in generator.chance(share) }
+      // The tolerance is at least five standard deviations.
       #expect(abs(Double(hits) - share * 10_000) < 250)
     }
     for _ in 0..<1_000 {
@@ -60,6 +61,7 @@ struct GeneratorTests {
       seen[list, default: 0] += 1
     }
     #expect(seen.count == 6)
+    // Each of the six orders should come about 1,000 times.
     #expect(seen.values.allSatisfy { (850...1_150).contains($0) })
 
     var empty: [Int] = []
@@ -68,6 +70,7 @@ struct GeneratorTests {
   }
 
   @Test func `flipping one bit of the input flips about half of the mixed bits`() {
+    // Any inputs will do.
     let inputs = (0..<64).map { UInt64($0) * 77 }
     for bit in 0..<64 {
       var flippedBits = 0
@@ -77,7 +80,7 @@ struct GeneratorTests {
         flippedBits += difference.nonzeroBitCount
       }
       let average = flippedBits / inputs.count
-      #expect((26...38).contains(average))
+      #expect((26...38).contains(average), "about 32 of 64")
     }
   }
 

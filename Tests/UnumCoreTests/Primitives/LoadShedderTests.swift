@@ -1,4 +1,7 @@
 // When an overloaded node drops datagrams unread.
+//
+// The socket's queue is *long* while reads return full batches that have waited for 100 ms or more. `start` is time
+// zero.
 
 import Testing
 import UnumCore
@@ -7,6 +10,7 @@ struct LoadShedderTests {
   /// One read from the socket. Times are milliseconds.
   private struct Read {
     var at: Int
+    /// How long the newest datagram of the batch has waited in the socket.
     var age: Int
     /// A read of less than a full batch of 16 has emptied the queue.
     var count = 16

@@ -43,7 +43,10 @@ struct SipHashTests {
   /// The multiplicative inverse modulo 2^64, by Newton's method. Each iteration doubles the number of correct bits.
   private static func inverse(of odd: UInt64) -> UInt64 {
     var result = odd
-    for _ in 0..<6 { result &*= 2 &- odd &* result }
+    for _ in 0..<6 {
+      let correction = 2 &- (odd &* result)
+      result &*= correction
+    }
     return result
   }
 
@@ -56,6 +59,7 @@ struct SipHashTests {
     return undoXorShift(state, by: 30)
   }
 
+  /// Shows that the attack in the next test would work if nonces came from the seeded generator.
   @Test func `one output of the seeded generator predicts the next`() {
     var generator = Generator(seed: 77)
     let output = generator.next()
@@ -69,7 +73,7 @@ struct SipHashTests {
 
     fixture.join([Peer(1), Peer(2), Peer(3)])
     let nonces = fixture.advance(by: .seconds(20)).sent(.ping).map(\.message.nonce)
-    #expect(nonces.count > 40)
+    #expect(nonces.count > 40, "a probe every 400 ms")
 
     for (index, nonce) in nonces.enumerated() {
       var predictor = Generator(seed: Self.state(after: nonce))

@@ -1,4 +1,6 @@
 // The token bucket, which limits a rate but allows a burst.
+//
+// A bucket is full at `start`, which is time zero.
 
 import Testing
 
@@ -29,7 +31,7 @@ struct TokenBucketTests {
     var bucket = TokenBucket(perSecond: 3, burst: 1, at: start)
     #expect(bucket.take(at: start) == true)
 
-    // Two tokens arrive within the first second, and the third at its end.
+    // Ask every 37 µs. Two tokens arrive within the first second, and the third just after its end.
     let times = stride(from: 1, to: 1_000_000, by: 37).map { Instant(microseconds: $0) }
     let taken = times.count { bucket.take(at: $0) }
     #expect(taken == 2)
@@ -55,6 +57,7 @@ struct TokenBucketTests {
         #expect(predicted >= now)
         #expect(bucket.take(count, at: predicted) == true)
 
+        // The prediction may be one microsecond late, so two microseconds earlier must be too early.
         let justBefore = predicted - .microseconds(2)
         if justBefore >= now { #expect(copy.take(count, at: justBefore) == false) }
       }

@@ -32,9 +32,9 @@ struct AlarmSetTests {
     #expect(effects.isEmpty)
 
     let raised = try ack(to: Peer(1), &fixture)
-    let others = fixture.advance(by: .seconds(1)).sent
-    #expect(!others.isEmpty)
-    #expect(others.allSatisfy { $0.message.alarms?.isEmpty == true })
+    let otherDatagrams = fixture.advance(by: .seconds(1)).sent
+    #expect(!otherDatagrams.isEmpty)
+    #expect(otherDatagrams.allSatisfy { $0.message.alarms?.isEmpty == true })
 
     _ = fixture.handle(.alarmsChanged([]))
     let ended = try ack(to: Peer(1), &fixture)
@@ -51,6 +51,7 @@ struct AlarmSetTests {
     _ = fixture.handle(.alarmsChanged(Self.alarms))
     let after = try ack(to: unverifiedPeer, &fixture)
 
+    // An empty set means that there are no alarms. Nil means that there are some, but that they are withheld.
     #expect(before.message.alarms?.isEmpty == true)
     #expect(after.message.alarms == nil)
     #expect(after.size == before.size)

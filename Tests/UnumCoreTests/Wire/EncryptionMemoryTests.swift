@@ -1,4 +1,7 @@
 // What `Encryption` remembers, with a toy in place of the cipher. The agent's tests have the real one.
+//
+// Each process has its own `boot` ID. A datagram is *fresh* if it responds to a request of the receiver, which proves
+// that it is no replay. `keysInUse.others` has the key of each remembered sender. `start` is time zero.
 
 import Testing
 

@@ -128,7 +128,7 @@ struct GoldenDatagramsTests {
   static let all = messages + variants + consensusMessages
   private static let cluster = Hash.of("unum")
   private static let folder = repositoryRoot + "/Tests/Golden"
-  /// The release whose bytes this version writes. To write others, add a folder, and name it here.
+  /// The release whose bytes this version writes. If the encoding changes, add a folder and name it here.
   private static let latest = "0.1.0"
 
   /// The datagrams of a release, by name.
@@ -179,6 +179,7 @@ struct GoldenDatagramsTests {
   /// `ConsensusMessage` has no `allCases`, so the test asks the decoder which tags it knows.
   @Test func `every message of the voters has a golden datagram`() {
     let knownTags = (UInt8.min...UInt8.max).filter { tag in
+      // A tag without its fields is too short to decode, but only an unknown tag is `unsupported`.
       var decoder = WireDecoder([tag], from: 0, to: 1)
       let result = Result { () throws(DecodeError) in try decoder.consensusMessage() }
       return result != .failure(DecodeError(.unsupported))
@@ -194,13 +195,16 @@ struct GoldenDatagramsTests {
   }
 
   @Test func `the response to another version encodes to its golden bytes`() {
-    let versionAndFlags: [UInt8] = [3, 0]
+    let laterVersion: UInt8 = 3
+    let versionAndFlags: [UInt8] = [laterVersion, 0]
     let request = versionAndFlags + Self.cluster.bigEndianBytes + [1, 2, 3]
     let response = Header(cluster: Self.cluster).response(to: request)
 
+    // Our version (02), no flags (00), and eight bytes each for the hashes of the cluster and of the request.
     #expect(Self.hex(response) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
   }
 
+  /// A *preview* reads a few fields of a datagram without decoding it.
   @Test func `a preview agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
       for (isAuthoritative, sender) in [(true, Self.v4), (false, Self.v6)] {
@@ -220,14 +224,16 @@ struct GoldenDatagramsTests {
 
   @Test func `a datagram of an unknown kind has a preview without a kind`() throws {
     var bytes = [UInt8](repeating: 0, count: Wire.addressOffset + Wire.ipv4AddressSize)
-    bytes[Wire.kindOffset] = 200
+    let unknownKind: UInt8 = 200
+    bytes[Wire.kindOffset] = unknownKind
     let preview = try #require(DatagramPreview(bytes))
 
     #expect(preview.kind == nil)
   }
 
   @Test func `a preview has a sender only if the datagram holds the whole address`() {
-    var shortest = [UInt8](repeating: 32, count: Wire.addressOffset + Wire.ipv6AddressSize)
+    let filler: UInt8 = 32
+    var shortest = [UInt8](repeating: filler, count: Wire.addressOffset + Wire.ipv6AddressSize)
     shortest[Wire.addressOffset] = Wire.ipv6Family
 
     #expect(DatagramPreview(shortest)?.sender != nil)

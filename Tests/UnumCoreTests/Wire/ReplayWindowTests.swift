@@ -1,4 +1,7 @@
 // Which numbered datagrams a node accepts: each one once, and none that is too old to check.
+//
+// A datagram is *fresh* if it echoes the receiver's nonce, so that it cannot be a replay. Lower numbers are refused
+// from then on, apart from a short grace period. `start` is time zero.
 
 import Testing
 
@@ -41,6 +44,7 @@ struct ReplayWindowTests {
 
   /// A number near `highest` or far from it. Two of three are below it.
   private func randomNumber(around highest: UInt64, using generator: inout Generator) -> UInt64 {
+    // Within a 64-bit block, across blocks, about the window's size of 1,024, and far beyond it.
     let spans = [3, 70, 1100, 5000]
     let span = spans[generator.below(spans.count)]
     let offset = generator.below(span) - span * 2 / 3
@@ -61,6 +65,7 @@ struct ReplayWindowTests {
         let modelAccepts = model.recordIfNew(number, at: now)
         #expect(windowAccepts == modelAccepts, "step \(step), number \(number)")
 
+        // Halfway through, a datagram proves to be fresh.
         if step == 1000 {
           window.markFresh(number, at: now)
           model.markFresh(number, at: now)
@@ -74,7 +79,7 @@ struct ReplayWindowTests {
     var window = ReplayWindow(at: 500)
     let proofTime = start + .milliseconds(20)
     #expect(window.recordIfNew(499, at: proofTime) == true)
-    #expect(window.recordIfNew(0, at: proofTime) == false)
+    #expect(window.recordIfNew(0, at: proofTime) == false, "numbers begin at 1")
 
     window.markFresh(500, at: proofTime)
     let graceEnd = proofTime + Self.gracePeriod

@@ -49,6 +49,7 @@ struct RoomToGrowTests {
 
   /// The offset of a record's first byte, which holds the length of the rest.
   private static func offset(ofRecord index: Int, in message: Message) -> Int {
+    // A message's size excludes its records, which come just before the checksum.
     var offset = Wire.size(of: message) - Wire.checksumSize
     for record in message.rumours.prefix(index) { offset += Wire.size(of: record) }
     return offset
@@ -134,7 +135,7 @@ struct RoomToGrowTests {
   @Test(arguments: [0, 0xAB] as [UInt8])
   func `any number of extra bytes in a body is ignored`(filler: UInt8) {
     let messages = GoldenDatagramsTests.all.map(\.message).flatMap(Self.withOptionalFields)
-    // No version adds bytes to the body of an ack that withholds its alarms.
+    // Skip the ack that withholds its alarms (nil): extra bytes would be read as alarms, so no version may add any.
     for message in messages where message.alarms != nil {
       let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
       let misreadCounts = (1...room).filter { count in
@@ -206,7 +207,8 @@ struct RoomToGrowTests {
     let addressOffset = lengthOffset + Wire.recordLengthSize
     let stateOffset = addressOffset + Wire.ipv4AddressSize + Wire.incarnationSize
 
-    let withUnknownFamily = Self.decode(message) { $0[addressOffset] = 9 }
+    let unknownFamily: UInt8 = 9
+    let withUnknownFamily = Self.decode(message) { $0[addressOffset] = unknownFamily }
     #expect(withUnknownFamily == .success(withoutFirstRecord))
 
     let withEmptyRecord = Self.decode(message) { bytes in
@@ -249,7 +251,7 @@ struct RoomToGrowTests {
     }
   }
 
-  /// It may come from a member of a later version, which may ask something that we cannot respond to.
+  /// A member of a later version may send such a datagram. Kinds from 128 on are critical.
   @Test func `a member's datagram of unknown kind delivers its stamp and news, and is not dropped`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
@@ -260,7 +262,7 @@ struct RoomToGrowTests {
 
     let effects = fixture.handle(.received(ofUnknownKind, from: Peer(1).address))
     #expect(fixture.node.stamp == Stamp(generation: 9, value: 99))
-    #expect(effects.sent(.ping, to: Peer(2).address).count == 1)
+    #expect(effects.sent(.ping, to: Peer(2).address).count == 1, "the node verifies the rumour")
     #expect(DropReason.allCases.allSatisfy { fixture.node.outbox.counters.dropCount($0) == 0 })
 
     let ofCriticalKind = Self.encode(message) { $0[Wire.kindOffset] = 200 }

@@ -11,6 +11,7 @@ struct WireTests {
   static let cluster = Hash.of("unum")
   private static let v4 = Address(ipv4: 0x0A00_0001, port: 7946)
   private static let v6 = Address(high: 0xFD00_0000_0000_0000, low: 0x1234, port: 65_535)
+  /// The longest name: 64 bytes of UTF-8.
   private static let longName = String(repeating: "é", count: 32)
 
   /// Positions in a datagram from an IPv4 sender, without a timer. The header of `Wire.swift` describes them.
@@ -135,6 +136,7 @@ struct WireTests {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       #expect(try Wire.decode(bytes, cluster: Self.cluster) == message)
 
+      // A message's size excludes its records.
       let recordSizes = message.rumours.map { Wire.size(of: $0) }
       let size = Wire.size(of: message) + recordSizes.reduce(0, +)
       #expect(bytes.count == size)
@@ -157,6 +159,7 @@ struct WireTests {
     for body in requests {
       var message = Self.sample
       message.body = body
+      // The sample's record does not fit beside the longest pull.
       if body.kind == .pull { message.rumours = [] }
       let unpaddedSize = Wire.size(of: message)
 
@@ -178,6 +181,8 @@ struct WireTests {
     }
   }
 
+  /// A pull has 128 digests, its *buckets*. Each *folding* halves their number. In the pull's first byte, bit 0 says
+  /// that an address follows, and bits 1 to 3 count the foldings.
   @Test(
     arguments: [
       (after: nil, addressFlag: 0),
@@ -208,7 +213,7 @@ struct WireTests {
     for message in Self.messages {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       var lengths = Array(bytes.indices)
-      // A sample is enough for long messages, which differ from short ones only in their buckets.
+      // Long messages differ from short ones only in their buckets, so three of every 97 lengths are enough.
       if bytes.count >= 300 { lengths = lengths.filter { $0 % 97 < 3 } }
       for length in lengths {
         #expect(Self.dropReason(Array(bytes[..<length])) != nil)
@@ -290,6 +295,7 @@ struct WireTests {
 
   @Test func `a record's impossible fields are refused`() {
     let ack = Self.ack(withRecordNamed: "ab")
+    // After its length byte the record has 24 bytes: 19 up to the name, 2 of the name, and 3 of the version.
     let cases: [(flaw: String, offset: Int, bytes: [UInt8], reason: DropReason?)] = [
       ("none: the true length", RecordOffset.length, [24], nil),
       ("it ends within the name", RecordOffset.length, [20], .malformed),
@@ -330,9 +336,10 @@ struct WireTests {
       let random = (0..<generator.below(200)).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
       #expect(Self.dropReason(random) != nil)
 
-      // With a correct header and checksum, whatever decodes is a message like any other.
+      // With a correct header and checksum the bytes may decode. The message must then round-trip.
       let kind = UInt8(1 + generator.below(11))
       let senderFlags = UInt8(generator.below(4))
+      // Zeros keep the incarnation below its limit, so that the decoder reads on.
       let incarnationHighBytes: [UInt8] = [0, 0]
       var bytes = Array(Wire.encode(Self.sample, cluster: Self.cluster)[..<Wire.kindOffset])
       bytes += [kind, senderFlags] + incarnationHighBytes + random
@@ -345,6 +352,7 @@ struct WireTests {
   }
 
   @Test func `long names are cut at a whole character`() {
+    // The limit is 64 bytes, and "é" takes two.
     #expect(Wire.truncated("short") == "short")
     #expect(Wire.truncated(String(repeating: "a", count: 65)).utf8.count == 64)
     #expect(Wire.truncated("a" + String(repeating: "é", count: 40)).utf8.count == 63)

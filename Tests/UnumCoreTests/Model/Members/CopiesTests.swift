@@ -1,4 +1,7 @@
 // What a node knows of each member's copy of the value: only what that member said itself, in its listed incarnation.
+//
+// A member is *current* if it has reported the node's stamp, *behind* if it has reported an older one since the node's
+// stamp changed, and otherwise *unheard*. A plain `Peer(n)` sends the initial stamp.
 
 import Testing
 
@@ -11,8 +14,10 @@ struct CopiesTests {
   private static func fixture() -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }
     fixture.join([Peer(1), Peer(2), Peer(3)], responding: false)
+    // A node without seeds holds back writes for its first 1.5 seconds.
     fixture.advance(by: .milliseconds(1_600))
     fixture.requestSet(7)
+    // Only datagrams that come strictly after the write can show that a member is behind.
     fixture.skipTime(.microseconds(10))
     fixture.receive(from: peerWithWrite())
     return fixture
@@ -66,6 +71,7 @@ struct CopiesTests {
   @Test func `a member that responds from elsewhere gets the newer stamp at the address we pinged`() throws {
     var fixture = Self.fixture()
     let elsewhere = Address(text: "203.0.113.1:40000")!
+    // The node probes a member every 400 ms.
     let pings = fixture.advance(by: .milliseconds(450)).sent(.ping)
     let ping = try #require(pings.last)
     let peer = Peer(at: ping.to)

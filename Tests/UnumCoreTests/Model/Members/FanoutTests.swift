@@ -1,5 +1,7 @@
 // How members are drawn at random, for pushes and as helpers. A draw finds as many active members as it needs,
 // however many tombstones the list holds, and each member has the same chance.
+//
+// `Peer(0)` is the node itself. `start` is time zero.
 
 import Testing
 
@@ -25,10 +27,13 @@ struct FanoutTests {
 
   /// A node that has seen the rollout, and has passed on all news of it.
   private static func fixtureAfterRollout() -> NodeFixture {
+    // A writer in a small cluster sends to every member. A size limit of 0 makes the node draw its receivers.
     var fixture = NodeFixture.preloaded(peers: rollout.count) { $0.smallCluster = 0 }
     let records = zip(fixture.responding, rollout).map { peer, state in peer.record(state) }
-    for first in stride(from: 1, to: records.count, by: 20) {
-      let batch = records[first...].prefix(20)
+    // The first record is that of peer 1, which reports the others' goodbyes.
+    let recordsPerDatagram = 20
+    for first in stride(from: 1, to: records.count, by: recordsPerDatagram) {
+      let batch = records[first...].prefix(recordsPerDatagram)
       fixture.receive(from: Peer(1), rumours: batch.filter { $0.state == .left })
     }
     fixture.responding = records.filter { $0.state == .alive }.map { Peer(at: $0.address) }
@@ -42,11 +47,14 @@ struct FanoutTests {
     let responding = fixture.responding
     fixture.responding = []
     var helpers: [Address] = []
-    for _ in 0..<700 where helpers.count < 3 {
+    let deadline = fixture.elapsed + .milliseconds(700)
+    while helpers.count < 3, fixture.elapsed < deadline {
       helpers += fixture.advance(by: .milliseconds(1)).sent(.pingRequest).map(\.to)
     }
+
+    // Let the probe end, and undo any suspicion that the silence has caused.
     fixture.responding = responding
-    fixture.advance(by: .milliseconds(400))
+    fixture.advance(by: Settings().period)
     fixture.node.detector.suspicions.removeAll()
     return Set(helpers)
   }
@@ -72,10 +80,11 @@ struct FanoutTests {
   @Test(arguments: [1, 3, 4, 20, 21])
   func `as many active members are found as are wanted, however many tombstones lie between them`(wanted: Int) {
     let list = Self.list(Self.rollout)
+    let activePeers = 20
     var generator = Generator(seed: 1)
     for _ in 0..<500 {
       let chosen = list.random(wanted, using: &generator) { $0.address != Peer(0).address }
-      #expect(Set(chosen).count == min(wanted, 20))
+      #expect(Set(chosen).count == min(wanted, activePeers))
       #expect(chosen.allSatisfy { list[list.index(of: $0)!].isActive })
     }
   }
@@ -100,11 +109,13 @@ struct FanoutTests {
     (members: 40, spacing: 1),
   ])
   func `every eligible member, and every pair of them, is chosen equally often`(members: Int, spacing: Int) {
-    let eligible = Set(stride(from: 1, through: members, by: spacing))
+    let states = Self.states(count: members, aliveEvery: spacing)
+    let aliveIndices = states.indices.filter { states[$0] == .alive }
+    let eligible = Set(aliveIndices.map { $0 + 1 })  // Peers are numbered from 1.
     let pairCount = eligible.count * (eligible.count - 1) / 2
 
     // The other members are either tombstones, or alive and excluded only by the filter.
-    let withTombstones = Self.list(Self.states(count: members, aliveEvery: spacing))
+    let withTombstones = Self.list(states)
     let allAlive = Self.list(Array(repeating: .alive, count: members))
 
     for list in [withTombstones, allAlive] {
@@ -120,11 +131,15 @@ struct FanoutTests {
         }
       }
 
-      #expect(
-        Self.chiSquare(drawsByMember.values, cells: eligible.count) < Self.maximumChiSquare(degrees: eligible.count - 1)
-      )
-      #expect(Self.chiSquare(drawsByPair.values, cells: pairCount) < Self.maximumChiSquare(degrees: pairCount - 1))
+      Self.expectUniform(drawsByMember.values, cells: eligible.count)
+      Self.expectUniform(drawsByPair.values, cells: pairCount)
     }
+  }
+
+  private static func expectUniform(_ nonzeroCounts: some Collection<Int>, cells: Int) {
+    let statistic = chiSquare(nonzeroCounts, cells: cells)
+    let limit = maximumChiSquare(degrees: cells - 1)
+    #expect(statistic < limit, "\(cells) cells")
   }
 
   /// The chi-square statistic against a uniform distribution over so many cells.
@@ -173,6 +188,7 @@ struct FanoutTests {
       if grows { _ = list.insert(MemberEntry(record: record, since: start)) }
       return
     }
+    // A step that may shrink the list removes the peer one time in three. All other steps update its state.
     if !grows, generator.below(3) == 0 {
       list.remove(at: index)
     } else {
@@ -184,6 +200,8 @@ struct FanoutTests {
   private static func member(atOffset offset: Int, after origin: Address, among active: [Address]) -> Address? {
     guard active.count > 1 else { return nil }
     let ring = active.filter { $0 > origin } + active.filter { $0 < origin }
+    // Offsets wrap at the number of peers that an active member has. If the origin is a tombstone, the ring is one
+    // longer than that, and its last member is never reached.
     return ring[offset % (active.count - 1)]
   }
 }

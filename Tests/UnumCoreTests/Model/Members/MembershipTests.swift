@@ -1,4 +1,7 @@
 // The member list: its digest, its memory use, and the ways to find members in it.
+//
+// A member is *active* if it is alive or suspect, and otherwise a *tombstone*. The *walk* is the order in which a node
+// probes the others: by address, starting after its own. `start` is time zero.
 
 import Testing
 
@@ -76,6 +79,7 @@ struct MembershipTests {
     #expect(!member.hasAcknowledged)
 
     let highest = Stamp(generation: 1 << 53, value: .min)
+    // The extreme times and stamps. `Int64.min` itself stands for "never".
     let observations: [(time: Int64, stamp: Stamp)] = [(.min + 1, .initial), (0, highest), (.max, .initial)]
     for (time, stamp) in observations {
       member.forgetStamp()
@@ -107,6 +111,7 @@ struct MembershipTests {
     var maximumRatio = 0.0
     for number in 1...2000 {
       _ = list.insert(MemberEntry(record: Peer(number).record(), since: start))
+      // In a short list, even a few spare entries are a large share.
       if number > 100 { maximumRatio = max(maximumRatio, Double(list.capacity) / Double(list.count)) }
     }
 
@@ -130,7 +135,7 @@ struct MembershipTests {
     }
     #expect(listedNumbers() == Array(stride(from: 2, through: 200, by: 4)))
 
-    #expect(list.activeCount == 51)
+    #expect(list.activeCount == 51, "50 peers and this node")
   }
 
   @Test func `the count of active members follows every change of state`() {
@@ -154,6 +159,7 @@ struct MembershipTests {
     let walked = (0..<6).map { list.activeMember(atOffset: $0, after: Peer(0).address) }
     #expect(walked == [1, 2, 4, 5, 1, 2].map { Peer($0).address })
     #expect(list.activeMember(atOffset: 1, after: Peer(4).address) == Peer(0).address)
+    // There are four other active members, so this offset wraps round to 1.
     #expect(list.activeMember(atOffset: 1_000_000_000_001, after: Peer(2).address) == Peer(5).address)
     #expect(Self.list([]).activeMember(atOffset: 3, after: Peer(0).address) == nil)
     #expect(Self.list([dead]).activeMember(atOffset: 3, after: Peer(0).address) == nil)
@@ -190,7 +196,7 @@ struct MembershipTests {
 
     #expect(counts.count == 58, "57 alive peers and this node")
     #expect(counts.values.reduce(0, +) == 1_500)
-    // About 26 each; the seed is fixed.
+    // 500 draws of three among 58 members make about 26 for each. The seed is fixed.
     #expect(counts.values.allSatisfy { (8...50).contains($0) })
     #expect(list.random(3, using: &generator) { $0.state == .left }.isEmpty)
   }
@@ -199,9 +205,11 @@ struct MembershipTests {
     var counts = [Int](repeating: 0, count: Wire.bucketCount)
     for number in 1...1280 { counts[Membership.bucket(of: Peer(number).address)] += 1 }
 
+    // Each of the 128 buckets should get about 10.
     #expect(counts.allSatisfy { (1...25).contains($0) })
   }
 
+  /// A member is *indirect-only* until it has responded to this node directly.
   @Test(arguments: [
     (others: 1, indirectOnly: 0, mayListAnother: true),
     (others: 4, indirectOnly: 1, mayListAnother: false),
@@ -249,7 +257,9 @@ struct MembershipTests {
 
   @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
     var members = Context.withPeers(4).members
-    for (index, generation) in zip(1...4, [7, 101, 9, 5] as [UInt64]) {
+    // With a ceiling of 100, the greatest that counts is 7: 101 is too high, and the member with 9 dies.
+    let generations: [UInt64] = [7, 101, 9, 5]
+    for (index, generation) in zip(1...4, generations) {
       members.updateObservations(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)

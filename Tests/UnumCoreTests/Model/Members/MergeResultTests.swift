@@ -1,4 +1,8 @@
 // What becomes of a claim: every claim against every record that a node can hold, without a node.
+//
+// A *claim* is a record that arrives by gossip. It is *first-hand* if it comes from the member that it describes. A
+// *hint* changes nothing, but makes the node ping the member. The *ceiling* is the highest incarnation that is accepted
+// second-hand. In `record(.dead, 2)`, the number is the incarnation.
 
 import Testing
 
@@ -43,9 +47,9 @@ struct MergeResultTests {
     }
   }
 
-  /// Whether the claim says that a member runs which we list as gone. Such a claim only makes us ping the member.
+  /// Whether the claim says that a dead or departed member is running.
   private func reportsReturn(_ claim: Record, over held: Record) -> Bool {
-    guard held.state >= .dead, claim.state < .dead else { return false }
+    guard held.state.isTombstone, !claim.state.isTombstone else { return false }
     if claim.state == .alive { return claim.incarnation >= held.incarnation }
     return claim.outranks(held)
   }
@@ -64,7 +68,7 @@ struct MergeResultTests {
       if shouldChange, held.state == .alive, claim.state == .dead {
         #expect(result == .suspect(isReportedDead: true))
       }
-      if result == .stillDead { #expect(held.state >= .dead) }
+      if result == .stillDead { #expect(held.state.isTombstone) }
     }
   }
 
@@ -75,6 +79,7 @@ struct MergeResultTests {
     }
     #expect(merge(record(.dead, 2), over: record(.left, 2)) == .outdated)
     #expect(merge(record(.suspect, 2), over: record(.left, 2)) == .outdated)
+    // A later incarnation may be running again.
     #expect(merge(record(.suspect, 3), over: record(.left, 2)) == .hint)
   }
 
@@ -97,6 +102,7 @@ struct MergeResultTests {
   }
 
   @Test func `a member's own name and port replace those of an earlier incarnation`() {
+    // The record held may have a new incarnation, but still the name and port of the one before.
     var renamed = record(.alive, 2)
     renamed.name = "new"
     var withNewPort = record(.alive, 2)
@@ -131,6 +137,7 @@ struct MergeResultTests {
     #expect(merge(claim, over: nil, ceiling: 2) == .implausible)
     #expect(merge(claim, over: record(.alive, 2), ceiling: 2) == .implausible)
     #expect(merge(claim, over: record(.alive, 2), isFirstHand: true, ceiling: 2) == .alive)
+    // The incarnation that is listed already is always plausible.
     #expect(
       merge(record(.suspect, 3), over: record(.alive, 3), ceiling: 2) == .suspect(isReportedDead: false))
     #expect(merge(claim, over: nil, ceiling: 3) == .hint)

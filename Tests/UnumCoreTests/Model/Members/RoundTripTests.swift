@@ -1,4 +1,7 @@
 // The estimate of a member's round trip, and its upper bound, which is in microseconds.
+//
+// As in TCP, the bound is the estimate plus four deviations. The first measurement sets the deviation to half of
+// itself, so the first bound is three times that measurement. `start` is time zero.
 
 import Testing
 
@@ -22,7 +25,7 @@ struct RoundTripTests {
     trip.addSample(.milliseconds(16))
 
     #expect(trip.estimate == .milliseconds(9))
-    let deviation: Int64 = 5_000
+    let deviation: Int64 = 5_000  // A quarter of the way from 4 ms to the 8 ms by which the ack was late.
     #expect(trip.bound == 9_000 + 4 * deviation)
   }
 
@@ -33,7 +36,7 @@ struct RoundTripTests {
     trip.addSample(.milliseconds(8))
 
     #expect(trip.estimate == .milliseconds(12))
-    let deviation: Int64 = 6_000
+    let deviation: Int64 = 6_000  // A quarter of the way from 8 ms to zero.
     #expect(trip.bound == 12_000 + 4 * deviation)
   }
 
@@ -52,6 +55,7 @@ struct RoundTripTests {
     let resumed = start + .seconds(1)
     trip.recordInterruption(at: resumed)
 
+    // Both pings were sent before the interruption ended, which normally disqualifies their acks.
     let isFirstCounted = trip.addMeasurement(.seconds(1), at: resumed)
     let isSecondCounted = trip.addMeasurement(.seconds(1), at: resumed)
 
@@ -60,11 +64,12 @@ struct RoundTripTests {
     #expect(trip.estimate != nil)
   }
 
-  /// Several acks count as one only if they were held up together.
+  /// Only an unexpectedly slow ack marks a stall, and so disqualifies the slow acks of pings that were sent before it.
   @Test func `a slow ack counts, although a quick one came after its request`() {
     var trip = RoundTrip()
     trip.addMeasurement(.milliseconds(50), at: start + .milliseconds(1_000))
 
+    // This ping was sent at 950 ms, before the quick ack arrived.
     let isCounted = trip.addMeasurement(.milliseconds(100), at: start + .milliseconds(1_050))
 
     #expect(isCounted)
@@ -89,6 +94,7 @@ struct RoundTripTests {
 
   @Test func `an ack after a day counts as one after a minute`() throws {
     let day = Duration.seconds(86_400)
+    // An estimate of a minute, plus four deviations of a minute.
     let maximumBound = Duration.seconds(300).microseconds
 
     var steady = RoundTrip()
@@ -100,6 +106,7 @@ struct RoundTripTests {
 
     // Alternating extremes give the greatest bound.
     var erratic = RoundTrip()
+    // A measurement is capped at twice the bound, so it takes several to reach a minute.
     for _ in 0..<12 { erratic.addSample(day) }
     for _ in 0..<200 {
       erratic.addSample(.zero)

@@ -12,6 +12,7 @@ struct SoftwareVersionTests {
 
   @Test func `only three numbers that fit a byte are a version`() {
     #expect(SoftwareVersion(text: "1.20.255").text == "1.20.255")
+    // "0.0.0" is reserved for an unknown version.
     for wrong in ["", "1.2", "1.2.3.4", "1.2.256", "1.2.x", "0.0.0"] {
       #expect(SoftwareVersion(text: wrong).text == nil)
     }

@@ -12,6 +12,7 @@ struct TombstoneIndexTests {
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
 
     fixture.advance(until: Peer(2), is: .dead, within: .seconds(10))
+    // Stop shortly before the hour is over. The list begins with the node itself.
     fixture.advance(by: .seconds(3_580))
     #expect(fixture.status.members.map(\.status) == [.alive, .left, .dead, .alive, .alive])
 
@@ -28,6 +29,7 @@ struct TombstoneIndexTests {
     var fixture = NodeFixture.settled(peers: 1)
     var peer = Peer(2)
     let clockError = Duration.seconds(daysAhead * 86_400)
+    // A member's first incarnation is its clock at the start, in microseconds.
     peer.incarnation = NodeFixture.wall + UInt64(clockError.microseconds)
     fixture.join([peer], responding: false)
 

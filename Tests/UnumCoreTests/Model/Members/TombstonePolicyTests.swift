@@ -1,10 +1,13 @@
 // When a tombstone leaves the member list.
+//
+// A tombstone is the record of a member that died or left. `Peer(0)` is the node itself. `start` is time zero.
 
 import Testing
 
 @testable import UnumCore
 
 struct TombstonePolicyTests {
+  /// The highest plausible incarnation. Incarnations begin as start times, so this is a reading of the clock.
   private static let ceiling = NodeFixture.wall
 
   /// We have left, at the start. Peer 1 is alive, peer 2 died after 20 s, and peer 3 left after 10 s.
@@ -42,6 +45,7 @@ struct TombstonePolicyTests {
 
   @Test func `each tombstone expires after its own lifetime, and our own record never does`() {
     var members = Self.members()
+    // The lifetime is 3,600 s. It began at second 10 for p3, and at second 20 for p2.
     let steps: [(second: Int, forgotten: [String])] = [
       (3610, []), (3611, ["p3"]), (3620, []), (3621, ["p2"]), (99_999, []),
     ]

@@ -5,6 +5,7 @@ import Testing
 
 @testable import UnumCore
 
+private let localNode = Peer(0)
 /// The member that the claims are about.
 private let subject = Peer(1)
 /// The member that sends second-hand claims.
@@ -12,6 +13,7 @@ private let reporter = Peer(2)
 private let otherMember = Peer(3)
 private let unverifiedPeer = Peer(9)
 private let firstIncarnation = Int(subject.incarnation)
+/// The highest incarnation that the node accepts second-hand: its clock plus a day, in microseconds.
 private let ceilingAtStart = Int(NodeFixture.wall) + TwinValue.day
 
 struct TwinMemberTests {
@@ -47,10 +49,11 @@ struct TwinMemberTests {
     let initial = NodeAndTwin(holding: state)
     var incarnations = [ceilingAtStart, 1 << 60, 1 << 62]
 
-    // The node's ceiling has risen during the set-up, which takes a second, or longer for a dead subject.
+    // The ceiling rises with the clock. The set-up takes one second, so the ceiling at 1.1 seconds is just too high.
+    // Only the set-up of a dead subject takes longer, and has to skip this case.
     let currentCeiling = Int(initial.fixture.now.wall) + TwinValue.day
-    let justAboveCeiling = ceilingAtStart + 1_100_000
-    if justAboveCeiling > currentCeiling { incarnations.append(justAboveCeiling) }
+    let laterCeiling = ceilingAtStart + Int(Duration.milliseconds(1_100).microseconds)
+    if laterCeiling > currentCeiling { incarnations.append(laterCeiling) }
 
     for sent in SentClaim.all(incarnations: incarnations) {
       var pair = initial
@@ -91,16 +94,16 @@ struct TwinMemberTests {
     for first in claims {
       var fixture = initial
       var twin = TwinSelf(incarnation: ownIncarnation)
-      fixture.receive(first, about: Peer(0))
+      fixture.receive(first, about: localNode)
       twin.merge(first.claim, from: first.sender)
       #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(first)")
 
       for second in claims {
         var fixture = fixture
         var twin = twin
-        fixture.receive(second, about: Peer(0))
+        fixture.receive(second, about: localNode)
         twin.merge(second.claim, from: second.sender)
-        // Refutations back off, so the second one may wait for two periods.
+        // Refutations back off, so the second one may wait for two probe periods of 400 ms.
         fixture.advance(by: .milliseconds(900))
         #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(first), then \(second)")
         #expect(fixture.ownRecord.state == .alive, "\(first), then \(second)")
@@ -119,13 +122,13 @@ struct TwinMemberTests {
       var fixture = leaving
       var twin = TwinSelf(incarnation: ownIncarnation)
 
-      let effects = fixture.receive(sent, about: Peer(0))
+      let effects = fixture.receive(sent, about: localNode)
       twin.merge(sent.claim, from: sent.sender, isLeaving: true)
 
       #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(sent)")
       #expect(fixture.ownRecord.state == .left, "\(sent)")
       let isOutbid = twin.incarnation > ownIncarnation
-      if isOutbid { #expect(effects.rumours(about: Peer(0).address).contains(fixture.ownRecord), "\(sent)") }
+      if isOutbid { #expect(effects.rumours(about: localNode.address).contains(fixture.ownRecord), "\(sent)") }
     }
   }
 
@@ -135,7 +138,7 @@ struct TwinMemberTests {
     var twin = TwinSelf(incarnation: Int(fixture.ownRecord.incarnation))
     let claim = TwinClaim(incarnation: incarnation, state: .alive)
 
-    fixture.receive(SentClaim(claim: claim, sender: .member), about: Peer(0))
+    fixture.receive(SentClaim(claim: claim, sender: .member), about: localNode)
     twin.merge(claim, from: .member)
 
     #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation))

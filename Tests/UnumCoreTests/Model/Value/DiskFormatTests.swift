@@ -2,6 +2,9 @@
 // stamp that was synced or the one that was being written. Otherwise it refuses the file, and never guesses.
 //
 // `UNUM_IMAGES=2000000 swift test --filter DiskFormatTests` looks at that many images drawn at random.
+//
+// The file has three slots, which records use in turn, and a second copy of all slots at 64 KiB. `DiskFormat.next` only
+// makes a record's bytes; the tests write them into the file. An *image* is one possible content of the file.
 
 import Dispatch
 import Foundation
@@ -24,6 +27,7 @@ struct DiskFormatTests {
     return (store, file)
   }
 
+  /// The stamp of the record with this index. The sign alternates, so that consecutive values differ at both ends.
   private func stamp(_ number: Int) -> Stamp {
     let value = number.isMultiple(of: 2) ? Int64.min + Int64(number) : Int64(number)
     return Stamp(generation: UInt64(number) + 1, value: value)
@@ -51,6 +55,7 @@ struct DiskFormatTests {
 
   /// Writes a random share of a record's words, in both copies.
   private func tear(_ record: BlockWrite, in file: inout [UInt8], _ generator: inout Generator) {
+    // From none of the words to all of them, in eighths.
     let share = Double(generator.below(9)) / 8
     let wordCount = record.block.count / wordSize
     for offset in copyOffsets(of: record) {
@@ -82,15 +87,15 @@ struct DiskFormatTests {
     for records in 0..<5 {
       let (store, file) = makeStore(records: records)
       #expect(file.count == DiskFormat.size)
-      let (read, isDamaged) = try DiskFormat.reading(file, cluster: Self.cluster)
-      #expect(read.last == store.last)
+      let (reopened, isDamaged) = try DiskFormat.reading(file, cluster: Self.cluster)
+      #expect(reopened.last == store.last)
       #expect(!isDamaged)
       if records == 0 {
-        #expect(read.last.stamp == .initial)
-        #expect(read.last.lineage == .unknown)
+        #expect(reopened.last.stamp == .initial)
+        #expect(reopened.last.lineage == .unknown)
       } else {
-        #expect(read.last.stamp == stamp(records - 1))
-        #expect(read.last.lineage == Lineage(recent: UInt64(records), older: 7))
+        #expect(reopened.last.stamp == stamp(records - 1))
+        #expect(reopened.last.lineage == Lineage(recent: UInt64(records), older: 7))
       }
     }
   }
@@ -109,7 +114,8 @@ struct DiskFormatTests {
     }
   }
 
-  /// The words that differ between records: sequence, stamp, lineage and checksum.
+  /// The indices of the words that differ between records: sequence (4), stamp (5, 6), lineage (7, 8) and checksum
+  /// (63).
   private let varyingWords = [4, 5, 6, 7, 8, 63]
 
   /// Writes part of a record. `subset` has a bit for each varying word of each copy, which is set if it is written.
@@ -121,7 +127,10 @@ struct DiskFormatTests {
         if subset & bit != 0 {
           file.replaceSubrange(bytes, with: record.block[range(ofWord: word)])
         } else {
-          for index in bytes { file[index] = filling.byte(old: file[index], noise: (index &* 193) ^ subset) }
+          for index in bytes {
+            let arbitraryNumber = (index &* 193) ^ subset
+            file[index] = filling.byte(old: file[index], noise: arbitraryNumber)
+          }
         }
         bit <<= 1
       }
@@ -138,7 +147,7 @@ struct DiskFormatTests {
     for records in 0..<3 {
       let (before, file) = makeStore(records: records)
       var after = before
-      let record = after.next(stamp(records), .unknown)
+      let record = after.next(stamp(records), Lineage.unknown)
       for filling in Filling.allCases {
         for subset in 0..<subsetCount {
           var torn = file
@@ -150,6 +159,7 @@ struct DiskFormatTests {
         }
       }
     }
+    // Guards against a search that has shrunk: 3 stores, 4 fillings and 4,096 subsets make 49,152 images.
     return images >= 49_000 ? nil : "only \(images) images"
   }
 
@@ -165,7 +175,7 @@ struct DiskFormatTests {
       let records = image % 5
       let (synced, file) = makeStore(records: records)
       var killed = synced
-      let unsynced = killed.next(stamp(records), .unknown)
+      let unsynced = killed.next(stamp(records), Lineage.unknown)
       var restarted = killed
       let repeated = restarted.repeatLast(identityLow: 1, identityHigh: 2)
 
@@ -187,10 +197,11 @@ struct DiskFormatTests {
   private func firstMisreadBitFlip() -> String? {
     let (store, file) = makeStore(records: 5)
     let copyDistance = 65_536
-    let usedBlockSize = 1024
+    let testedBytesPerBlock = 1024
     for byte in file.indices {
-      // The rest of a block and the gap between the copies are never read.
-      guard byte % DiskFormat.blockSize < usedBlockSize else { continue }
+      // Skip most of what is never read: a block's padding after its record of 512 bytes, and the gap between the
+      // copies.
+      guard byte % DiskFormat.blockSize < testedBytesPerBlock else { continue }
       guard byte % copyDistance < DiskFormat.copySize else { continue }
       for bit in 0..<8 {
         var damaged = file
@@ -225,7 +236,7 @@ struct DiskFormatTests {
       write(store.repeatLast(identityLow: identity, identityHigh: 7), to: &file)
       let found = try read(file).get()
       #expect(found == store.last)
-      #expect(found.votes == VoterRecord(identity: identity | 1), "the lowest bit is always set")
+      #expect(found.votes == VoterRecord(identity: identity | 1), "a voter's identity is made odd, so it is never 0")
       #expect(found.stamp == before.stamp)
     }
   }
@@ -234,7 +245,7 @@ struct DiskFormatTests {
     var (store, file) = makeStore(records: 0)
     var votes = store.last.votes
     votes.promised = Ballot(counter: 1, proposer: 0)
-    write(store.next(.initial, .unknown, votes: votes), to: &file)
+    write(store.next(Stamp.initial, Lineage.unknown, votes: votes), to: &file)
 
     write(store.repeatLast(identityLow: 10, identityHigh: 7), to: &file)
 
@@ -269,7 +280,7 @@ struct DiskFormatTests {
       let records = image % 4
       let (before, file) = makeStore(records: records)
       var after = before
-      let record = after.next(stamp(records), .unknown)
+      let record = after.next(stamp(records), Lineage.unknown)
 
       var torn = file
       tear(record, in: &torn, &generator)
@@ -288,6 +299,7 @@ struct DiskFormatTests {
   }
 
   @Test func `a record is zero where later versions will write more`() {
+    // The bytes between the lineage and the checksum. This record has no votes and no timer to put there.
     let reservedBytes = makeStore(records: 3).file[72..<504]
     #expect(reservedBytes.allSatisfy { $0 == 0 })
   }

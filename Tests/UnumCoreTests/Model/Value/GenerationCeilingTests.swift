@@ -1,4 +1,7 @@
 // The highest generation that a node accepts, which follows the clock.
+//
+// The ceiling is the clock in microseconds since 1970, plus a margin: a day for unverified peers, and two years and two
+// days for members. A clock before the program's release date counts as that date.
 
 import Testing
 
@@ -6,9 +9,10 @@ import Testing
 
 struct GenerationCeilingTests {
   private static let released: UInt64 = 1_795_219_200_000_000
+  private static let year2200: UInt64 = 7_258_118_400_000_000
   /// Readings of the wall clock, in microseconds and in ascending order.
   private static let wallClocks: [UInt64] = [
-    0, 1, released - 1, released, released + 1, released + 1_000_000, 7_258_118_400_000_000, 1 << 62, .max,
+    0, 1, released - 1, released, released + 1, released + 1_000_000, year2200, 1 << 62, .max,
   ]
 
   private func ceiling(_ wall: UInt64) -> GenerationCeiling { GenerationCeiling(wall: wall, released: Self.released) }
@@ -26,10 +30,10 @@ struct GenerationCeilingTests {
   }
 
   @Test func `an unverified peer's highest stamp leaves room for writes, even on a clock two years behind`() {
-    let twoYears = Duration.seconds(731 * 86_400)
+    let twoYearsAndADay = Duration.seconds(731 * 86_400)
     for wall in Self.wallClocks {
       let room = ceiling(wall).forMembers - ceiling(wall).forUnverifiedPeers
-      #expect(room == UInt64(twoYears.microseconds))
+      #expect(room == UInt64(twoYearsAndADay.microseconds))
     }
   }
 

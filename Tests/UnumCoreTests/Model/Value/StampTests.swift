@@ -30,12 +30,14 @@ struct StampTests {
   }
 
   @Test func `merging is commutative, associative and idempotent`() {
+    // The third stamp is one of only four: the least, two in between, and the greatest.
     let sample = [0, 7, 20, 35].map { Self.stamps[$0] }
     for a in Self.stamps {
       #expect(Self.merged(a, a) == Self.merged(a))
       for b in Self.stamps {
         #expect(Self.merged(a, b) == Self.merged(b, a))
         for c in sample {
+          // Generation 0 means that nothing was written, so a register ignores such a stamp.
           let written = [a, b, c].filter { $0.generation > 0 }
           let greatest = written.max() ?? .initial
           #expect(Self.merged(a, b, c) == greatest)
@@ -45,9 +47,8 @@ struct StampTests {
     }
   }
 
-  @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `the text of a stamp without a timer has exactly two numbers`(
-    text: String
-  ) {
+  @Test(arguments: ["7", "7.5.1", "7.", ".5"])
+  func `the text of a stamp without a timer has exactly two numbers`(text: String) {
     #expect(Stamp(text: text) == nil)
     #expect(Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
   }

@@ -1,4 +1,7 @@
 // A timer in each form that a stamp takes: in its order, as text, in a datagram and on the disk.
+//
+// A timed stamp holds its value for a duration, of 1 second to 30 days, and then changes to the value `then`. Its text
+// is `generation.value.milliseconds.then`.
 
 import Testing
 
@@ -9,9 +12,11 @@ struct TimerFormatTests {
 
   @Test func `stamps that differ only in their timers have an order and different hashes`() {
     let ascending = [
-      Stamp(generation: 7, value: 1), .timed(generation: 7, value: 1, seconds: 1, then: 4),
-      .timed(generation: 7, value: 1, seconds: 1, then: 5),
-      .timed(generation: 7, value: 1, seconds: 2, then: 0), Stamp(generation: 7, value: 2),
+      Stamp(generation: 7, value: 1),
+      Stamp.timed(generation: 7, value: 1, seconds: 1, then: 4),
+      Stamp.timed(generation: 7, value: 1, seconds: 1, then: 5),
+      Stamp.timed(generation: 7, value: 1, seconds: 2, then: 0),
+      Stamp(generation: 7, value: 2),
     ]
     for (lower, higher) in zip(ascending, ascending.dropFirst()) {
       #expect(lower < higher)
@@ -24,7 +29,15 @@ struct TimerFormatTests {
     #expect(stamp.text == "7.-1.1800000.-9223372036854775808")
     let weakETag = "W/\"\(stamp.text)-gzip\""
     #expect(Stamp(text: weakETag) == stamp)
-    for invalid in ["7.1.1000", "7.1.999.0", "7.1.2592000001.0", "7.1.1000.0.0", "7.1.1000."] {
+
+    let invalidTexts = [
+      "7.1.1000",  // No value after the timer.
+      "7.1.999.0",  // Shorter than a second.
+      "7.1.2592000001.0",  // Longer than 30 days.
+      "7.1.1000.0.0",  // A fifth number.
+      "7.1.1000.",  // An empty fourth number.
+    ]
+    for invalid in invalidTexts {
       #expect(Stamp(text: invalid) == nil, "\(invalid)")
     }
   }
@@ -60,7 +73,8 @@ struct TimerFormatTests {
 
     let timed = Wire.encode(peer.message(.gossip), cluster: 1)
 
-    #expect(timed.count == untimed.count + 16)
+    let timerSize = 16  // The duration (4), the value after it (8), and the time left (4).
+    #expect(timed.count == untimed.count + timerSize)
     #expect(timed.count == Wire.size(of: peer.message(.gossip)))
     #expect(try Wire.decode(timed, cluster: 1) == peer.message(.gossip))
   }
@@ -78,7 +92,8 @@ struct TimerFormatTests {
     var votes = store.last.votes
     votes.state = largestState
 
-    _ = store.next(stamp, .unknown, timeLeft: .seconds(5), votes: votes)
+    // Write a record, and then write it again, as a restarted process does with a newly drawn identity.
+    _ = store.next(stamp, Lineage.unknown, timeLeft: .seconds(5), votes: votes)
     _ = store.repeatLast(identityLow: 5, identityHigh: 6)
 
     let read = try DiskFormat.reading(store.image, cluster: 1).store.last
@@ -88,9 +103,10 @@ struct TimerFormatTests {
   }
 
   private var largestState: ConsensusState {
-    let seats = (1...5).map {
-      Seat(
-        holder: UInt64($0), round: 1, batch: 2, before: .timed(generation: 3, value: 4, seconds: $0, then: Int64($0)))
+    let maximumVoters = 5
+    let seats = (1...maximumVoters).map { (number: Int) -> Seat in
+      let stampWithOwnTimer = Stamp.timed(generation: 3, value: 4, seconds: number, then: Int64(number))
+      return Seat(holder: UInt64(number), round: 1, batch: 2, before: stampWithOwnTimer)
     }
     return ConsensusState(round: 9, stamp: stamp, seats: seats)
   }
