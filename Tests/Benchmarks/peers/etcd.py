@@ -1,178 +1,124 @@
-"""A member of etcd, and just enough of gRPC to ask it.
+"""A member of etcd, and the messages that read, write and increment a number under one key."""
 
-Rejected: etcd's JSON gateway, which costs it much of its speed; and a gRPC library for Python, which would be slower than etcd.
-"""
-
+import contextlib
 import os
-import socket
-import struct
 import subprocess
 
+from peers.grpc_client import Channel, bytes_field, enum_field, parse_fields
 from unum_harness.commands import require_tool
+from unum_harness.hosts.namespaces import Host
 
 PROGRAM = os.environ.get("ETCD", "etcd")
-CLIENT_PORT, PEER_PORT = 2379, 2380
-PUT, RANGE, TXN, STATUS = (f"/etcdserverpb.{name}" for name in ("KV/Put", "KV/Range", "KV/Txn", "Maintenance/Status"))
-# Kinds of frames in HTTP/2, and their flags.
-DATA, HEADERS, RESET, SETTINGS, PING, WINDOW = 0, 1, 3, 4, 6, 8
-END_STREAM, ACK, END_HEADERS = 1, 1, 4
+CLIENT_PORT = 2379
+PEER_PORT = 2380
+KEY = b"n"
+
+# Methods.
+PUT = "/etcdserverpb.KV/Put"
+RANGE = "/etcdserverpb.KV/Range"
+TXN = "/etcdserverpb.KV/Txn"
+STATUS = "/etcdserverpb.Maintenance/Status"
+
+# Field numbers from etcd's rpc.proto and kv.proto. Each name is the message, followed by the field.
+PUT_KEY = 1
+PUT_VALUE = 2
+RANGE_KEY = 1
+RANGE_RESPONSE_KVS = 2
+KV_VALUE = 5
+COMPARE_TARGET = 2
+COMPARE_KEY = 3
+COMPARE_VALUE = 7
+OP_RANGE = 1
+OP_PUT = 2
+TXN_COMPARE = 1
+TXN_SUCCESS = 2
+TXN_FAILURE = 3
+TXN_RESPONSE_SUCCEEDED = 2
+TXN_RESPONSE_OPS = 3
+STATUS_HEADER = 1
+STATUS_LEADER = 4
+HEADER_MEMBER_ID = 2
+
+# The case of the enum `CompareTarget` that compares a key's value.
+TARGET_VALUE = 3
+RANGE_REQUEST = bytes_field(RANGE_KEY, KEY)
 
 
-def field(number, content):
-    """A field of a protocol buffer, with fewer than 128 bytes."""
-    return bytes([number << 3 | 2, len(content)]) + content
+def put_request(value: int) -> bytes:
+    return bytes_field(PUT_KEY, KEY) + bytes_field(PUT_VALUE, b"%d" % value)
 
 
-def fields(message):
-    """The numbers and bytes in a protocol buffer, by field."""
-    found, at = {}, 0
-
-    def number():
-        nonlocal at
-        value = shift = 0
-        while True:
-            value, shift, at = value | (message[at] & 127) << shift, shift + 7, at + 1
-            if message[at - 1] < 128:
-                return value
-
-    while at < len(message):
-        tag, value = number(), number()
-        if tag & 7 == 2:
-            value, at = message[at : at + value], at + value
-        found[tag >> 3] = value
-    return found
+def increment_request(expected: int) -> bytes:
+    """A transaction that writes `expected + 1` if the value is `expected`, and otherwise reads the value."""
+    condition = enum_field(COMPARE_TARGET, TARGET_VALUE)
+    condition += bytes_field(COMPARE_KEY, KEY)
+    condition += bytes_field(COMPARE_VALUE, b"%d" % expected)
+    write = bytes_field(OP_PUT, put_request(expected + 1))
+    read = bytes_field(OP_RANGE, RANGE_REQUEST)
+    return bytes_field(TXN_COMPARE, condition) + bytes_field(TXN_SUCCESS, write) + bytes_field(TXN_FAILURE, read)
 
 
-KEY = field(1, b"n")
+def value_in(range_response: bytes) -> int:
+    entry = parse_fields(range_response)[RANGE_RESPONSE_KVS]
+    return int(parse_fields(entry)[KV_VALUE])
 
 
-def put(value):
-    return KEY + field(2, b"%d" % value)
+def conflicting_value(increment_response: bytes) -> int | None:
+    """The value that a failed increment has read; None if the increment succeeded."""
+    assert increment_response, "etcd refused a transaction"
+    transaction = parse_fields(increment_response)
+    if transaction.get(TXN_RESPONSE_SUCCEEDED):
+        return None
+    operation = parse_fields(transaction[TXN_RESPONSE_OPS])
+    return value_in(operation[OP_RANGE])
 
 
-def increment(value):
-    """A transaction that puts one more if the key has this value, and otherwise brings the present one along."""
-    has_value = b"\x10\x03" + field(3, b"n") + field(7, b"%d" % value)
-    return field(1, has_value) + field(2, field(2, put(value + 1))) + field(3, field(1, KEY))
-
-
-def value_in(response):
-    """The value in the response to a read."""
-    return int(fields(fields(response)[2])[5])
-
-
-def framed(message):
-    """A message as gRPC sends it."""
-    return struct.pack(">BI", 0, len(message)) + message
-
-
-def frame(kind, flags, stream, content=b""):
-    return struct.pack(">IBI", len(content) << 8 | kind, flags, stream) + content
-
-
-class Calls:
-    """A connection for any number of calls of one method at once."""
-
-    def __init__(self, member, method, timeout=5):
-        self.socket = socket.create_connection((member.address, CLIENT_PORT), timeout)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.stream, self.input, self.bodies = -1, b"", {}
-        self.output = (
-            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-            + frame(SETTINGS, 0, 0)
-            + frame(WINDOW, 0, 0, struct.pack(">I", 1 << 30))
-        )
-        head = {
-            ":method": "POST",
-            ":scheme": "http",
-            ":path": method,
-            ":authority": member.name,
-            "content-type": "application/grpc",
-        }
-        # The first call enters its fields in the connection's table, and later ones name them by number.
-        self.first_head = b"".join(
-            b"\x40%c%s%c%s" % (len(key), key.encode(), len(text), text.encode()) for key, text in head.items()
-        )
-        self.head = bytes(0x80 | 62 + index for index in reversed(range(len(head))))
-
-    def begin(self, message):
-        self.stream += 2
-        self.output += frame(HEADERS, END_HEADERS, self.stream, self.head if self.stream > 1 else self.first_head)
-        self.output += frame(DATA, END_STREAM, self.stream, framed(message))
-
-    def flush(self):
-        self.socket.sendall(self.output)
-        self.output = b""
-
-    def responses(self):
-        """Reads once, and returns the response of each call that has ended. A call that failed has an empty one."""
-        if not (piece := self.socket.recv(1 << 16)):
-            raise OSError("closed")
-        self.input, ended = self.input + piece, []
-        while len(self.input) >= (end := 9 + int.from_bytes(self.input[:3], "big")):
-            kind, flags, stream = struct.unpack_from(">BBI", self.input, 3)
-            content, self.input = self.input[9:end], self.input[end:]
-            if kind == DATA:
-                self.bodies[stream] = self.bodies.get(stream, b"") + content
-            elif kind == RESET or kind == HEADERS and flags & END_STREAM:
-                ended.append(self.bodies.pop(stream, b"")[5:])
-            elif kind in (SETTINGS, PING) and not flags & ACK:
-                self.output += frame(kind, ACK, 0, content if kind == PING else b"")
-        return ended
-
-    def call(self, message):
-        self.begin(message)
-        while True:
-            self.flush()
-            if ended := self.responses():
-                return ended[0]
-
-    def close(self):
-        self.socket.close()
+def peer_url(host: Host) -> str:
+    return f"http://{host.address}:{PEER_PORT}"
 
 
 class Member:
-    """A member on one of these hosts, with etcd's defaults."""
+    """A member with etcd's default settings."""
 
-    def __init__(self, host, hosts):
-        self.host, self.hosts, self.name, self.address, self.process = host, hosts, host.name, host.address, None
+    def __init__(self, host: Host, cluster_hosts: list[Host]) -> None:
+        self.host = host
+        self.cluster_hosts = cluster_hosts
+        self.name = host.name
+        self.endpoint = (str(host.address), CLIENT_PORT)
+        self.url = f"http://{host.address}:{CLIENT_PORT}"
 
-    def start(self):
-        url = lambda host, port: f"http://{host.address}:{port}"
-        self.process = self.host.spawn(
-            [
-                os.path.abspath(require_tool(PROGRAM)),
-                "--name",
-                self.name,
-                "--data-dir",
-                self.host.sandbox.directory / self.name,
-                "--listen-client-urls",
-                url(self, CLIENT_PORT),
-                "--advertise-client-urls",
-                url(self, CLIENT_PORT),
-                "--listen-peer-urls",
-                url(self, PEER_PORT),
-                "--initial-advertise-peer-urls",
-                url(self, PEER_PORT),
-                "--initial-cluster",
-                ",".join(f"{host.name}={url(host, PEER_PORT)}" for host in self.hosts),
-            ],
-            stderr=subprocess.DEVNULL,
-        )
+    def start(self) -> None:
+        peers = ",".join(f"{host.name}={peer_url(host)}" for host in self.cluster_hosts)
+        command = [
+            os.path.abspath(require_tool(PROGRAM)),
+            f"--name={self.name}",
+            f"--data-dir={self.host.sandbox.directory / self.name}",
+            f"--listen-client-urls={self.url}",
+            f"--advertise-client-urls={self.url}",
+            f"--listen-peer-urls={peer_url(self.host)}",
+            f"--initial-advertise-peer-urls={peer_url(self.host)}",
+            f"--initial-cluster={peers}",
+        ]
+        self.process = self.host.spawn(command, stderr=subprocess.DEVNULL)
 
-    def kill(self):
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
 
-    def call(self, method, message=b""):
-        """The response; empty if there is none."""
+    def connect(self, method: str, timeout: float = 5) -> Channel:
+        return Channel(self.endpoint, self.name, method, timeout)
+
+    def call(self, method: str, message: bytes = b"") -> bytes:
+        """Makes one call on a new connection. The response is empty if the call fails."""
         try:
-            calls = Calls(self, method)
-            with calls.socket:
-                return calls.call(message)
+            with contextlib.closing(self.connect(method)) as channel:
+                return channel.call(message)
         except OSError:
             return b""
 
-    def leads(self):
-        status = fields(self.call(STATUS))
-        return 4 in status and status[4] == fields(status[1])[2]
+    def is_leader(self) -> bool:
+        status = parse_fields(self.call(STATUS))
+        if STATUS_LEADER not in status:
+            return False
+        header = parse_fields(status[STATUS_HEADER])
+        return bool(status[STATUS_LEADER] == header[HEADER_MEMBER_ID])

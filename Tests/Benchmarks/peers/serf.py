@@ -1,7 +1,7 @@
 """Serf's agent in the place of a node, to measure a known peer on the same machine in the same run.
 
-Serf logs what it sees, one line per event, and the time of the line is the time of the event. Asking it for its members
-starts a process each time, so this script only does that where a second more or less does not matter.
+An event's time is the moment at which the agent logs it. Asking for the member list starts a process, which is too
+slow for timing.
 """
 
 import json
@@ -9,78 +9,93 @@ import re
 import subprocess
 import threading
 import time
+from collections.abc import Iterable, Iterator
 
-from unum_harness.commands import require_tool
+from scenarios import lan
+from unum_harness.commands import Result, require_tool
+from unum_harness.hosts.namespaces import Host
 from unum_harness.waiting import until
 
-EVENTS = 10  # Enough for a median, and each takes up to a second.
+EVENT_COUNT = 10  # Enough for a median, and each takes up to a second.
+RPC_PORT = 7373
 
 
-def agent_command(name, address, seeds):
-    """An agent with its defaults for a local network."""
+def agent_command(name: str, address: str, seeds: list[str]) -> list[str]:
+    """The command for an agent with Serf's defaults for a LAN."""
+    identity = [f"-node={name}", f"-bind={address}", f"-rpc-addr={address}:{RPC_PORT}"]
     joins = [f"-retry-join={seed}" for seed in seeds if seed != address]
-    return [
-        require_tool("serf"),
-        "agent",
-        f"-node={name}",
-        f"-bind={address}",
-        f"-rpc-addr={address}:7373",
-        "-retry-interval=1s",
-        *joins,
-    ]
+    return [require_tool("serf"), "agent", *identity, "-retry-interval=1s", *joins]
 
 
 class Agent:
-    """It has those methods of a `Node` that the scenarios use."""
+    """Implements `lan.Member`."""
 
-    def __init__(self, host, seeds):
-        self.host, self.name, self.seeds = host, host.name, seeds
-        self.process, self.failures, self.events = None, {}, {}
+    def __init__(self, host: Host, seeds: list[str]) -> None:
+        self.host = host
+        self.name = host.name
+        self.seeds = seeds
+        # The Unix time at which each member was last declared failed.
+        self.failure_times: dict[str, float] = {}
+        # The monotonic time at which each user event first arrived.
+        self.event_times: dict[str, float] = {}
 
-    def start(self, wait):
-        command = agent_command(self.name, self.host.address, self.seeds)
+    def start(self, *, wait: bool) -> None:
+        command = agent_command(self.name, str(self.host.address), self.seeds)
         self.process = self.host.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        threading.Thread(target=self.watch, args=(self.process.stdout,), daemon=True).start()
+        threading.Thread(target=self._follow_log, args=[self.process.stdout], daemon=True).start()
         if wait:
-            until(self.statuses, description=f"{self.name} answers")
+            until(self.statuses, description=f"{self.name} responds")
 
-    def kill(self):
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
 
-    def watch(self, lines):
-        """Records when each member was last called failed, and when each event arrived."""
+    def statuses(self) -> dict[str, str]:
+        result = self._run("members", "-format=json")
+        if result.returncode != 0:
+            return {}
+        members = json.loads(result.stdout)["members"]
+        return {member["name"]: member["status"] for member in members}
+
+    def time_of_death(self, name: str) -> float:
+        return self.failure_times.get(name, 0)
+
+    def send_event(self, name: str) -> None:
+        result = self._run("event", "-coalesce=false", name)
+        assert result.returncode == 0, result
+
+    def _run(self, subcommand: str, *arguments: str) -> Result:
+        command = ["serf", subcommand, f"-rpc-addr={self.host.address}:{RPC_PORT}", *arguments]
+        return subprocess.run(command, capture_output=True, text=True)
+
+    def _follow_log(self, lines: Iterable[str]) -> None:
         for line in lines:
-            failed = re.search(r"EventMemberFailed: (\S+)", line)
-            if failed:
-                self.failures[failed.group(1)] = time.time()
-            event = re.search(r"user-event: (\S+)", line)
+            failure = re.search(r"EventMemberFailed: (?P<member>\S+)", line)
+            if failure:
+                self.failure_times[failure["member"]] = time.time()
+            event = re.search(r"user-event: (?P<name>\S+)", line)
             if event:
-                self.events.setdefault(event.group(1), time.monotonic())
-
-    def command(self, *words):
-        return subprocess.run(
-            ["serf", words[0], f"-rpc-addr={self.host.address}:7373", *words[1:]], capture_output=True, text=True
-        )
-
-    def statuses(self):
-        said = self.command("members", "-format=json")
-        return {m["name"]: m["status"] for m in json.loads(said.stdout)["members"]} if said.returncode == 0 else {}
-
-    def logged_death(self, name):
-        return self.failures.get(name, 0)
+                self.event_times.setdefault(event["name"], time.monotonic())
 
 
-def converge(agents):
-    """Milliseconds from just before an event is sent, without coalescing, until the last log has it."""
-    for number in range(EVENTS):
-        name, start = f"event{number}", time.monotonic()
-        done = agents[number % len(agents)].command("event", "-coalesce=false", name)
-        assert done.returncode == 0, done
+def start_cluster(hosts: list[Host]) -> list[Agent]:
+    agents = [Agent(host, lan.seeds(hosts)) for host in hosts]
+    lan.start(agents)
+    return agents
+
+
+def convergence_times(agents: list[Agent]) -> Iterator[float]:
+    """Yields the milliseconds until all agents have logged each event."""
+    for index in range(EVENT_COUNT):
+        name = f"event{index}"
+        sender = agents[index % len(agents)]
+        start = time.monotonic()
+        sender.send_event(name)
         until(
-            lambda: all(name in agent.events for agent in agents),
+            lambda: all(name in agent.event_times for agent in agents),
             timeout=30,
             description=f"{name} on all nodes",
             interval=0.01,
         )
-        yield (max(agent.events[name] for agent in agents) - start) * 1000
+        last_arrival = max(agent.event_times[name] for agent in agents)
+        yield (last_arrival - start) * 1000

@@ -1,149 +1,208 @@
-"""What many watchers cost a server, and its other clients. This thread must run on the server's host."""
+"""What many watchers cost a server and its other clients. The calling thread must run on the server's host."""
 
 import contextlib
-import pathlib
+import os
 import select
 import subprocess
 import time
 from statistics import median
 
-from peers.pubsub import PORT, SPARE, Exchange
-from scenarios.measuring import PROGRAM, compile_c, skim
+from peers.pubsub import PORT, SPARE_CONNECTIONS, Exchange, Server
+from scenarios.measuring import OWN_MEMORY, PROGRAM, compile_c, read_response
 from unum_harness.client import Connection, request
 from unum_harness.hosts.loopback import Loopback
-from unum_harness.processes import state_of
+from unum_harness.node import Node
+from unum_harness.processes import Process, Sandbox, state_of
 from unum_harness.waiting import repeating, until
 
 ROUNDS = 7  # A median of seven survives three bad rounds.
 IDLE_SECONDS = 3  # One period of Unum's heartbeats.
-WRITE_SECONDS = 3  # Several fan-outs to 10,000.
-READ_PAUSE = 0.005  # Dozens of reads in one fan-out.
-PATIENCE = 60  # Seconds for a round, which takes less than one.
-PREFIX = 987654321  # Values begin with these digits, which occur nowhere else in a response.
+WRITE_SECONDS = 3  # Long enough for several fan-outs to 10,000 watchers.
+READ_INTERVAL = 0.005  # Short enough for dozens of reads in one fan-out.
+TIMEOUT = 60  # A round takes less than a second.
+VALUE_PREFIX = 987654321  # Values begin with these digits, which occur nowhere else in a response.
+RUNNABLE_STATE = "R"
 
 
 class Subscribers:
-    """The process of subscribers.c, once all have subscribed."""
+    """The process of subscribers.c. The initialiser waits until all have subscribed."""
 
-    def __init__(self, sandbox, port, count, subscribe, polls=False):
+    def __init__(self, sandbox: Sandbox, port: int, count: int, subscribe: Exchange, polls: bool = False) -> None:
         program = compile_c("scenarios/subscribers.c", sandbox.directory)
-        command = [program, port, count, *map(bytes.decode, subscribe), PREFIX, "poll" if polls else "stream"]
-        self.process, self.round = (
-            sandbox.spawn(command, log=sandbox.directory / "subscribers.log", stdout=subprocess.PIPE),
-            0,
+        mode = "poll" if polls else "stream"
+        self.process = sandbox.spawn(
+            [program, port, count, subscribe.request.decode(), subscribe.confirmation.decode(), VALUE_PREFIX, mode],
+            log=sandbox.directory / "subscribers.log",
+            stdout=subprocess.PIPE,
         )
+        self.round = 0
         self.await_round()
 
     @property
-    def next_value(self):
-        return int(f"{PREFIX}{self.round:06}")
+    def next_value(self) -> int:
+        return int(f"{VALUE_PREFIX}{self.round:06}")
 
-    def await_round(self):
-        """The time at which the last of them got `next_value`."""
-        line = select.select([self.process.stdout], [], [], PATIENCE)[0] and self.process.stdout.readline()
-        assert line, f"not all subscribers reached round {self.round}"
+    def await_round(self) -> float:
+        """Returns the time at which the last subscriber received `next_value`."""
+        assert self.process.stdout
+        readable, _, _ = select.select([self.process.stdout], [], [], TIMEOUT)
+        assert readable, f"not all subscribers reached round {self.round}"
+        line = self.process.stdout.readline()
+        assert line, f"the subscribers exited in round {self.round}"
         self.round += 1
         return float(line)
 
 
-def connect():
-    """None while the server does not listen."""
-    with contextlib.suppress(ConnectionRefusedError):
-        return Connection(("127.0.0.1", PORT), timeout=PATIENCE)
+def connect() -> Connection:
+    return Connection(("127.0.0.1", PORT), timeout=TIMEOUT)
 
 
-def time_exchange(connection, exchange):
-    began, response = time.monotonic(), b""
+def try_connect() -> Connection | None:
+    try:
+        return connect()
+    except ConnectionRefusedError:
+        return None
+
+
+def time_exchange(connection: Connection, exchange: Exchange) -> float:
+    """Sends the request, and returns the seconds until its confirmation."""
+    start = time.monotonic()
     connection.write(exchange.request)
+    response = b""
     while exchange.confirmation not in response:
         piece = connection.input.read1()
-        assert piece, f"the connection ended after {response}"
+        assert piece, f"the connection ended after {response!r}"
         response += piece
-    return time.monotonic() - began
+    return time.monotonic() - start
 
 
-def is_idle(process):
-    """Whether it uses less than a tenth of a core for a moment, and not because it waits for one."""
-    before = process.cpu_seconds()
-    time.sleep(0.02)
-    threads = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return process.cpu_seconds() - before < 0.002 and all(state_of(thread.name) != "R" for thread in threads)
+def is_idle(process: Process) -> bool:
+    """Whether the process uses less than a tenth of a core for a moment, and no thread is waiting for a core."""
+    sample_seconds = 0.02
+    meter = CpuMeter(process)
+    time.sleep(sample_seconds)
+    if meter.cpu_seconds() >= sample_seconds / 10:
+        return False
+    try:
+        thread_ids = os.listdir(f"/proc/{process.pid}/task")
+        return all(state_of(thread_id) != RUNNABLE_STATE for thread_id in thread_ids)
+    except (FileNotFoundError, ProcessLookupError):  # A thread has just exited.
+        return False
 
 
-def load_during(action, process):
-    """The share of a core that the process uses, the seconds, and the action's result."""
-    began, before = time.monotonic(), process.cpu_seconds()
-    result = action()
-    seconds = time.monotonic() - began
-    return (process.cpu_seconds() - before) / seconds, seconds, result
+class CpuMeter:
+    """Measures a process's CPU time and the elapsed time, from the meter's creation."""
+
+    def __init__(self, process: Process) -> None:
+        self.process = process
+        self.started_at = time.monotonic()
+        self.cpu_at_start = process.cpu_seconds()
+
+    def elapsed_seconds(self) -> float:
+        return time.monotonic() - self.started_at
+
+    def cpu_seconds(self) -> float:
+        return self.process.cpu_seconds() - self.cpu_at_start
 
 
 class FanOut:
-    """A server with its subscribers."""
+    """A server with `count` subscribers."""
 
-    def __init__(self, sandbox, server, count):
-        self.server, self.count = server, count
-        time_exchange(until(connect, description="the server listens"), server.read)
-        self.empty = server.process.memory_mib("RssAnon")
+    def __init__(self, sandbox: Sandbox, server: Server, count: int) -> None:
+        self.server = server
+        self.count = count
+        first_connection = until(try_connect, description="the server listens")
+        time_exchange(first_connection, server.read)
+        first_connection.close()
+        self.baseline_mib = server.process.memory_mib(OWN_MEMORY)
+
         self.subscribers = Subscribers(sandbox, PORT, count, server.subscribe, server.polls)
-        # The few responses to the writer fit its socket, so nobody reads them.
+        # The writer's few responses fit into its socket buffer, so they need not be read.
         self.writer = connect()
-        # The first write allocates buffers.
+        # Warm up, because the first write allocates buffers.
         self.deliver()
 
-    def deliver(self):
-        """Seconds from a write until the last has it. It returns later, so that the next requests of long polls count as its cost."""
-        began = time.monotonic()
-        self.writer.write(self.server.write(self.subscribers.next_value))
-        seconds = self.subscribers.await_round() - began
-        until(lambda: is_idle(self.server.process), timeout=PATIENCE, description="the server is idle", interval=0)
-        return seconds
+    def deliver(self) -> float:
+        """Writes a value, and returns the seconds until the last subscriber has it."""
+        start = time.monotonic()
+        self.writer.write(self.server.encode_write(self.subscribers.next_value))
+        delivered_at = self.subscribers.await_round()
+        # Long polls now send their next requests, which belong to the CPU cost of this write.
+        until(lambda: is_idle(self.server.process), TIMEOUT, description="the server is idle", interval=0)
+        return delivered_at - start
 
-    def slowest_read(self):
+    def slowest_read(self) -> float:
         """The seconds of another client's slowest read during one fan-out."""
-        with contextlib.closing(connect()) as reader:
-            time_exchange(reader, self.server.read)
-            times = []
-            with repeating(lambda: times.append(time_exchange(reader, self.server.read)), interval=READ_PAUSE):
-                until(lambda: times, interval=READ_PAUSE)
+        reader = connect()
+        times: list[float] = []
+
+        def read() -> None:
+            seconds = time_exchange(reader, self.server.read)
+            times.append(seconds)
+
+        with contextlib.closing(reader):
+            time_exchange(reader, self.server.read)  # A warm-up, which is not counted.
+            with repeating(read, interval=READ_INTERVAL):
+                until(lambda: len(times) > 0, interval=READ_INTERVAL)
                 self.deliver()
         return max(times)
 
-    def measure(self):
-        """Reads have rounds of their own, and the idle load is taken off, so that neither counts as the cost of deliveries."""
-        process = self.server.process
-        reads = [self.slowest_read() for _ in range(ROUNDS)]
-        load, seconds, times = load_during(lambda: [self.deliver() for _ in range(ROUNDS)], process)
-        idle, _, _ = load_during(lambda: time.sleep(IDLE_SECONDS), process)
+    def idle_load(self) -> float:
+        """The share of a core that the server uses without writes."""
+        meter = CpuMeter(self.server.process)
+        time.sleep(IDLE_SECONDS)
+        return meter.cpu_seconds() / meter.elapsed_seconds()
+
+    def measure(self) -> dict[str, float]:
+        # Reads have separate rounds, so that they do not count towards the cost of deliveries.
+        read_times = [self.slowest_read() for _ in range(ROUNDS)]
+
+        meter = CpuMeter(self.server.process)
+        delivery_times = [self.deliver() for _ in range(ROUNDS)]
+        elapsed_seconds = meter.elapsed_seconds()
+        cpu_seconds = meter.cpu_seconds()
+
+        idle_load = self.idle_load()
+        cpu_above_idle = cpu_seconds - idle_load * elapsed_seconds
+        delivery_count = ROUNDS * self.count
+        added_mib = self.server.process.memory_mib(OWN_MEMORY) - self.baseline_mib
         return {
-            "processor µs a delivery": (load - idle) * seconds / ROUNDS / self.count * 1e6,
-            "ms until the last has it": median(times) * 1000,
-            "ms for the slowest read": median(reads) * 1000,
-            "own KiB each": (process.memory_mib("RssAnon") - self.empty) * 1024 / self.count,
-            "idle % of a core": idle * 100,
+            "processor µs a delivery": cpu_above_idle / delivery_count * 1e6,
+            "ms until the last has it": median(delivery_times) * 1000,
+            "ms for the slowest read": median(read_times) * 1000,
+            "own KiB each": added_mib * 1024 / self.count,
+            "idle % of a core": idle_load * 100,
         }
 
 
-def write_rate(node):
-    connection, began, done = node.connect(timeout=PATIENCE), time.monotonic(), 0
-    while (seconds := time.monotonic() - began) < WRITE_SECONDS:
-        response = skim(connection.send(f"POST /set/{done}"))
-        assert response[0] == 200, response
-        done += 1
-    return done / seconds
+def write_rate(node: Node) -> float:
+    connection = node.connect(timeout=TIMEOUT)
+    start = time.monotonic()
+    write_count = 0
+    while time.monotonic() - start < WRITE_SECONDS:
+        connection.send(f"POST /set/{write_count}")
+        response = read_response(connection)
+        assert response.status == 200, response
+        write_count += 1
+    return write_count / (time.monotonic() - start)
 
 
-def agreed_writes(host, count):
-    """One client's rate at the proposer of three voters, before and after that node gets the streams."""
-    cluster = Loopback(host.sandbox).voters("", program=PROGRAM)
-    for name in "abc":
-        cluster.start(name, "--watchers", count + SPARE)
-    node = cluster[cluster.await_voters().proposer()]
-    alone = write_rate(node)
-    subscribers = Subscribers(host.sandbox, node.port, count, Exchange(request("GET /watch?state")))
-    beside = write_rate(node)
+def voter_write_rates(sandbox: Sandbox, count: int) -> dict[str, float]:
+    """One client's write rate at the proposer of three voters, before and after that node gets `count` streams."""
+    cluster = Loopback(sandbox).voters(names=[], program=PROGRAM)
+    for name in ("a", "b", "c"):
+        cluster.start(name, "--watchers", count + SPARE_CONNECTIONS)
+    cluster.await_voters()
+    proposer_name = cluster.proposer()
+    assert proposer_name
+    proposer = cluster[proposer_name]
+
+    without_streams = write_rate(proposer)
+    subscribers = Subscribers(sandbox, proposer.port, count, Exchange(request("GET /watch?state")))
+    with_streams = write_rate(proposer)
+
     # The rate counts only if all streams still work.
-    assert node.write(subscribers.next_value)
+    stamp = proposer.write(subscribers.next_value)
+    assert stamp, "the last write failed"
     subscribers.await_round()
-    return {"writes/s without streams": alone, "writes/s with streams": beside}
+    return {"writes/s without streams": without_streams, "writes/s with streams": with_streams}

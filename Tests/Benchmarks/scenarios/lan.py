@@ -1,68 +1,111 @@
-"""Nodes on hosts of their own, which this script asks from their switch, as a client on another machine would."""
+"""A LAN with one host for each node. The benchmark runs on the switch, like a client on another machine."""
 
 import contextlib
+import datetime
+import re
 import socket
 import tempfile
+from collections.abc import Iterator, Sequence
+from typing import Any, Protocol
 
 from scenarios.measuring import PROGRAM
-from unum_harness.hosts.namespaces import Network
+from unum_harness.hosts.namespaces import Host, Network
 from unum_harness.node import Node
+from unum_harness.processes import Process
 from unum_harness.waiting import until
+
+HTTP_PORT = 8080
+
+
+class Member(Protocol):
+    """A node of Unum, or an agent of Serf."""
+
+    name: str
+    host: Host
+
+    @property
+    def process(self) -> Process: ...
+
+    def start(self, *, wait: bool) -> object: ...
+
+    def kill(self) -> None: ...
+
+    def statuses(self) -> dict[str, str]: ...
+
+    def time_of_death(self, name: str) -> float:
+        """The Unix time at which this member last declared the member `name` dead; 0 if it never has."""
+
+
+class LanNode(Node):
+    """A node that gets its requests over the LAN, and not over its host's loopback."""
+
+    host: Host
+
+    def __init__(self, host: Host, **settings: Any) -> None:
+        super().__init__(host, name=host.name, port=HTTP_PORT, ADVERTISE_ADDR=str(host.address), **settings)
+        self.endpoint = (self.address, HTTP_PORT)
+        self.make_socket = socket.socket
+
+    def time_of_death(self, name: str) -> float:
+        times = re.findall(rf"^(\S+) \S+ Member: {name} \S+ is dead ", self.log(), re.MULTILINE)
+        if not times:
+            return 0
+        return datetime.datetime.fromisoformat(times[-1]).timestamp()
+
+
+def address_in(prefix: str, index: int) -> str:
+    """A distinct address for each index, in a /16 network such as "10.99"."""
+    block, offset = divmod(index, 250)
+    return f"{prefix}.{block}.{offset + 1}"
 
 
 @contextlib.contextmanager
-def hosts(count):
-    """Hosts of a new network. Meanwhile this thread runs on the switch, as do the threads and processes that it starts."""
+def hosts(count: int) -> Iterator[list[Host]]:
+    """The hosts of a new network. Within the context, this thread and all that it starts run on the switch."""
     with tempfile.TemporaryDirectory() as directory, Network(directory) as network:
         for index in range(count):
-            network.host(f"10.99.{index // 250}.{index % 250 + 1}/16")
+            network.host(address_in("10.99", index) + "/16")
         network.switch.run("ip address add 10.99.255.254/16 dev br0")
         network.switch.move_thread_here()
         yield network.hosts
 
 
-def seeds(hosts):
-    """The first two, so that either may be killed. A lone node has none."""
-    return [host.address for host in hosts[:2]] if len(hosts) > 1 else []
+def seeds(hosts: list[Host]) -> list[str]:
+    """The addresses of the first two hosts, so that either may be killed. A lone node has no seeds."""
+    if len(hosts) == 1:
+        return []
+    return [str(host.address) for host in hosts[:2]]
 
 
-def unum_nodes(hosts, **settings):
+def unum_nodes(hosts: list[Host], **settings: Any) -> list[LanNode]:
     """A node for each host. They do not run yet, so that their start can be timed."""
-    settings = {"program": PROGRAM, "CLUSTER_ADDR": ",".join(seeds(hosts))} | settings
-    nodes = [Node(host, name=host.name, port=8080, ADVERTISE_ADDR=host.address, **settings) for host in hosts]
-    for node in nodes:
-        node.endpoint, node.make_socket = (node.address, node.port), socket.socket
+    settings.setdefault("program", PROGRAM)
+    settings.setdefault("CLUSTER_ADDR", ",".join(seeds(hosts)))
+    return [LanNode(host, **settings) for host in hosts]
+
+
+def start_cluster(hosts: list[Host]) -> list[LanNode]:
+    nodes = unum_nodes(hosts)
+    start(nodes)
     return nodes
 
 
-def start(nodes, among=None):
-    """Starts these nodes at once, and waits until each node of their cluster lists all as alive, and nobody else.
+def start(nodes: Sequence[Member], cluster: Sequence[Member] | None = None) -> None:
+    """Starts the nodes at once, and waits until their cluster has formed. By default they are the whole cluster.
 
-    Unlike `Cluster.await_whole` it asks a node no more once its list is whole, because the requests would slow the others down.
+    Unlike `Cluster.await_formed`, it stops polling a node whose list is complete, so as not to slow the others down.
     """
+    cluster = cluster or nodes
     for node in nodes:
         node.start(wait=False)
-    expected = {node.name: "alive" for node in among or nodes}
-    for node in among or nodes:
-        until(
-            lambda: statuses(node) == expected,
-            timeout=60,
-            description=f"{node.name} lists all {len(expected)} as alive",
-            interval=0.01,
-        )
+    all_alive = {node.name: "alive" for node in cluster}
+    for node in cluster:
+        description = f"{node.name} lists all {len(cluster)} as alive"
+        until(lambda: try_statuses(node) == all_alive, timeout=60, description=description, interval=0.01)
 
 
-def statuses(node):
-    """None while the node does not listen."""
-    with contextlib.suppress(ConnectionError):
+def try_statuses(node: Member) -> dict[str, str] | None:
+    try:
         return node.statuses()
-
-
-def datagrams_sent(metrics):
-    counts = [
-        count
-        for name, count in metrics.items()
-        if name.startswith("unum_datagrams_total") and 'direction="sent"' in name
-    ]
-    assert counts, "the node does not tell how many datagrams it sent"
-    return sum(counts)
+    except ConnectionError:  # The node does not listen yet.
+        return None

@@ -1,66 +1,134 @@
-"""What all benchmarks share: the optimised program, load generators, and ways to measure that cost little themselves."""
+"""What all benchmarks share: the optimised program, a load generator, cheap ways to measure, and Markdown tables."""
 
+import argparse
 import os
-import pathlib
 import re
 import shutil
+import statistics
 import subprocess
 import sys
+import time
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import NamedTuple
 
 from unum_harness import project
+from unum_harness.client import Connection
 from unum_harness.commands import run
+from unum_harness.processes import Process
 
 # Tests default to the debug build, whose figures would mean nothing.
 PROGRAM = project.PROGRAM if os.environ.get("UNUM_BIN") else str(project.ROOT / ".build/release/unum")
-HEAD = re.compile(rb"(?is)\r\ncontent-length: (\d+).*?\r\n\r\n")
+# The concurrent clients in every measurement of throughput.
+CLIENT_COUNT = 64
+MEGABYTE = 10**6
+MEBIBYTE = 2**20
+# The fields of /proc/<pid>/status for all resident memory, and for the part that no file backs.
+RESIDENT_MEMORY = "VmRSS"
+OWN_MEMORY = "RssAnon"
+
+RESPONSE_HEAD = re.compile(
+    rb"HTTP/1\.[01] (?P<status>\d+).*?\r\ncontent-length: (?P<length>\d+).*?\r\n\r\n", re.IGNORECASE | re.DOTALL
+)
 
 
-def build():
+class RawResponse(NamedTuple):
+    status: int
+    body: bytes
+
+
+class Traffic(NamedTuple):
+    bytes: int
+    packets: int
+
+
+class Throughput(NamedTuple):
+    per_second: float
+    request_count: int
+
+
+def argument_parser(description: str | None) -> argparse.ArgumentParser:
+    return argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+
+
+def build() -> None:
     """Builds `PROGRAM`, unless UNUM_BIN names it."""
     if not os.environ.get("UNUM_BIN"):
-        subprocess.run(
-            ["swift", "build", "-c", "release", "--product", "unum"], cwd=project.ROOT, check=True, stdout=sys.stderr
-        )
+        command = ["swift", "build", "-c", "release", "--product", "unum"]
+        subprocess.run(command, cwd=project.ROOT, check=True, stdout=sys.stderr)
 
 
-def compile_c(source, directory):
+def compile_c(source: str, directory: Path) -> Path:
     """Builds a C file of the benchmarks, and returns the program."""
-    program = directory / pathlib.Path(source).stem
+    program = directory / Path(source).stem
     run(["cc", "-O2", "-o", program, f"Tests/Benchmarks/{source}"])
     return program
 
 
-def require(*programs):
-    if missing := [program for program in programs if not shutil.which(program)]:
+def require(*programs: str) -> None:
+    missing = [program for program in programs if not shutil.which(program)]
+    if missing:
         sys.exit(f"Missing: {', '.join(missing)}. The head of {sys.argv[0]} says what it needs.")
 
 
-def percentile(values, share):
-    ordered = sorted(values)
-    return ordered[min(len(ordered) - 1, int(share * len(ordered)))]
+def extract(pattern: str, text: str) -> str:
+    """The text of the pattern's only group. The pattern must match."""
+    match = re.search(pattern, text, re.MULTILINE)
+    assert match, f"nothing matches {pattern} in: {text}"
+    return match[1]
 
 
-def skim(connection):
-    """The status and the body of the one response that is due. `Connection.response` parses every field, which would show in the times."""
+def percentile(values: Sequence[float], share: float) -> float:
+    index = min(int(share * len(values)), len(values) - 1)
+    return sorted(values)[index]
+
+
+def milliseconds_since(start: float) -> float:
+    return (time.monotonic() - start) * 1000
+
+
+def median_memory_bytes(processes: Iterable[Process], field: str) -> float:
+    return statistics.median(process.memory_mib(field) for process in processes) * MEBIBYTE
+
+
+def read_response(connection: Connection) -> RawResponse:
+    """Reads the only pending response. `Connection.response` parses every header, which would show in the times."""
     data = b""
-    while not (head := HEAD.search(data)) or len(data) < head.end() + int(head[1]):
-        if not (piece := connection.socket.recv(65_536)):
-            raise ConnectionError(f"the connection ended after {data}")
+    while piece := connection.socket.recv(65_536):
         data += piece
-    return int(data[9:12]), data[head.end() :]
+        head = RESPONSE_HEAD.match(data)
+        if head:
+            body = data[head.end() :]
+            if len(body) >= int(head["length"]):
+                return RawResponse(int(head["status"]), body)
+    raise ConnectionError(f"the connection ended after {data!r}")
 
 
-def sent(interface, pid="self"):
-    """The bytes and the packets that an interface has sent, in the network namespace of this process."""
-    counts = re.search(rf"(?m)^ *{interface}:(.*)", pathlib.Path(f"/proc/{pid}/net/dev").read_text())[1].split()
-    return int(counts[8]), int(counts[9])
+def sent(interface: str, pid: int | str = "self") -> Traffic:
+    """What an interface has sent, in the network namespace of the process `pid`."""
+    table = Path(f"/proc/{pid}/net/dev").read_text()
+    columns = extract(rf"^ *{interface}:(.*)", table).split()
+    receive_column_count = 8
+    sent_bytes, sent_packets, *_ = columns[receive_column_count:]
+    return Traffic(int(sent_bytes), int(sent_packets))
 
 
-def wrk(url, seconds, *options, wrapper=()):
-    """Requests a second, requests, and the 99th percentile of the latency in milliseconds. `before` is a command that runs wrk."""
-    said = run([*wrapper, "wrk", "-t1", "-c64", "--latency", f"-d{seconds}s", *options, url])
-    assert not re.search("Non-2xx or 3xx responses|Socket errors", said), said
-    number, unit = re.search(r"99%\s+([\d.]+)(us|ms|s)", said).groups()
-    rate = float(re.search(r"Requests/sec:\s+([\d.]+)", said)[1])
-    requests = int(re.search(r"(\d+) requests in", said)[1])
-    return rate, requests, float(number) * {"us": 1e-3, "ms": 1, "s": 1e3}[unit]
+def wrk(url: str, seconds: int, *options: str, wrapper: Sequence[str] = ()) -> Throughput:
+    """Runs the load generator wrk, under a `wrapper` such as nsenter. Every request must succeed."""
+    output = run([*wrapper, "wrk", "-t1", f"-c{CLIENT_COUNT}", f"-d{seconds}s", *options, url])
+    assert "Non-2xx or 3xx responses" not in output, output
+    assert "Socket errors" not in output, output
+    return Throughput(
+        per_second=float(extract(r"Requests/sec:\s+([\d.]+)", output)),
+        request_count=int(extract(r"(\d+) requests in", output)),
+    )
+
+
+def print_row(*cells: str) -> None:
+    print("|", " | ".join(cells), "|", flush=True)
+
+
+def print_header(*titles: str) -> None:
+    print()
+    print_row(*titles)
+    print("|---" * len(titles) + "|")

@@ -1,70 +1,83 @@
-"""What membership costs while nothing happens, how soon a node is ready, and how soon all detect its crash."""
+"""What an idle cluster costs, and how soon all nodes detect a crash."""
 
-import datetime
+import dataclasses
 import random
-import re
 import time
+from collections.abc import Iterator, Sequence
+from typing import Literal
 
 from scenarios import lan
 from scenarios.measuring import sent
+from unum_harness.hosts.namespaces import Host
 from unum_harness.waiting import until
 
-KILLS = 8  # The simulation shows the tail; this checks that real processes agree with it.
-STARTS = 5  # The median survives two starts that something else disturbed.
-SETTLE_SECONDS = 10  # News of the joins still travels for a few seconds.
-IDLE_SECONDS = 30  # Each monitored connection gets a post in this time, and Serf exchanges its whole state once.
+KILL_COUNT = 8  # The simulation shows the tail; this checks that real processes agree with it.
+SETTLE_SECONDS = 10  # Gossip about the joins goes on for a few seconds.
+IDLE_SECONDS = 30  # In this time Unum uses each monitored connection, and Serf exchanges its whole state, once.
 
 
-def idle(nodes):
-    """What a node sends and computes in an idle second: Ethernet bytes, packets, and processor seconds."""
+@dataclasses.dataclass(frozen=True)
+class Usage:
+    sent_bytes: float  # Including Ethernet headers.
+    sent_packets: float
+    cpu_seconds: float
 
-    def totals():
-        each = [(*sent("eth0", node.process.pid), node.process.cpu_seconds()) for node in nodes]
-        return [sum(column) for column in zip(*each)]
 
-    start, before = time.monotonic(), totals()
+def total_usage(nodes: Sequence[lan.Member]) -> Usage:
+    interfaces = [sent("eth0", node.process.pid) for node in nodes]
+    return Usage(
+        sent_bytes=sum(interface.bytes for interface in interfaces),
+        sent_packets=sum(interface.packets for interface in interfaces),
+        cpu_seconds=sum(node.process.cpu_seconds() for node in nodes),
+    )
+
+
+def idle_usage(nodes: Sequence[lan.Member]) -> Usage:
+    """The mean usage of one node in one idle second."""
+    start = time.monotonic()
+    before = total_usage(nodes)
     time.sleep(IDLE_SECONDS)
     node_seconds = (time.monotonic() - start) * len(nodes)
-    return [(last - first) / node_seconds for first, last in zip(before, totals())]
+    after = total_usage(nodes)
+    return Usage(
+        sent_bytes=(after.sent_bytes - before.sent_bytes) / node_seconds,
+        sent_packets=(after.sent_packets - before.sent_packets) / node_seconds,
+        cpu_seconds=(after.cpu_seconds - before.cpu_seconds) / node_seconds,
+    )
 
 
-def logged_death(node, name):
-    """When a node last declared this member dead; 0 if it never has."""
-    times = re.findall(rf"(?m)^(\S+) \S+ Member: {name} \S+ is dead ", node.log())
-    return datetime.datetime.fromisoformat(times[-1]).timestamp() if times else 0
-
-
-def set_link(host, state):
-    """Sets the switch's end of the cable "up" or "down"."""
+def set_switch_port(host: Host, state: Literal["up", "down"]) -> None:
     host.sandbox.switch.run(f"ip link set {host.name}-eth0 {state}")
 
 
-def detect(nodes, death=logged_death, vanish=False):
-    """Seconds from kill -9 to when the last other node lists the victim as dead. If it vanishes, nothing of its machine responds."""
-    # The time for a vanished machine varies more, because it depends on whose turn it is to be probed.
-    for victim in random.choices(nodes, k=3 * KILLS if vanish else KILLS):
-        deaths = lambda: [death(node, victim.name) for node in nodes if node is not victim]
+def time_kill(victim: lan.Member, survivors: Sequence[lan.Member]) -> float:
+    """Kills the victim, and returns the seconds until the last survivor has declared it dead."""
+
+    def times_of_death() -> list[float]:
+        return [node.time_of_death(victim.name) for node in survivors]
+
+    killed_at = time.time()
+    victim.kill()
+    # The times come from the logs. Polling more often would take CPU time that the nodes need.
+    time.sleep(1)
+    description = f"all log that {victim.name} is dead"
+    until(lambda: min(times_of_death()) > killed_at, timeout=60, description=description, interval=1)
+    return max(times_of_death()) - killed_at
+
+
+def detection_times(nodes: Sequence[lan.Member], vanish: bool = False) -> Iterator[float]:
+    """Kills and restarts random nodes, and yields the seconds until all others have detected each kill.
+
+    With `vanish`, the victim's host is disconnected first, so that its kernel cannot close the connections.
+    """
+    for victim in random.choices(nodes, k=KILL_COUNT):
         if vanish:
-            set_link(victim.host, "down")
-        start = time.time()
-        victim.kill()
-        # The logs give the times. Polling more often would take processor time that the nodes need.
-        time.sleep(1)
-        until(lambda: min(deaths()) > start, timeout=60, description=f"all log that {victim.name} is dead", interval=1)
-        seconds = max(deaths()) - start
-        set_link(victim.host, "up")
-        lan.start([victim], among=nodes)
-        # A restart is news. The next crash must meet a cluster at rest, at a random moment of the period.
+            set_switch_port(victim.host, "down")
+        survivors = [node for node in nodes if node is not victim]
+        seconds = time_kill(victim, survivors)
+
+        set_switch_port(victim.host, "up")
+        lan.start([victim], cluster=nodes)
+        # Let the gossip about the restart end, and put the next kill at a random moment of the probe period.
         time.sleep(random.uniform(2, 3))
         yield seconds
-
-
-def restarts(nodes):
-    """Milliseconds from the start of the last node's process to the first 200 of /readyz, including `setpriv` and `nsenter`."""
-    *others, node = nodes
-    for _ in range(STARTS):
-        node.kill()
-        until(lambda: not others or others[0].statuses()[node.name] == "dead", description=f"{node.name} is dead")
-        start = time.monotonic()
-        until(node.start(wait=False).is_ready, description=f"{node.name} is ready", interval=0.001)
-        yield (time.monotonic() - start) * 1000

@@ -1,101 +1,131 @@
-"""The situations in which `counters` measures a process's own memory: the part that no file backs, and no process shares.
+"""The situations in which `counters` measures a process's own memory: the part that no file backs.
 
-Each situation is a function that starts its processes on a host, and returns the one to measure.
+Each situation is a function that starts its processes on a host, and returns the process to measure.
 """
 
 import ctypes
-import pathlib
-import re
 import tempfile
 import time
+from pathlib import Path
+from typing import Any
 
-from scenarios.measuring import skim
+from scenarios.measuring import extract, read_response
 from unum_harness.commands import run
 from unum_harness.hosts.loopback import Loopback
-from unum_harness.processes import Sandbox
+from unum_harness.node import Node
+from unum_harness.processes import Process, Sandbox
 from unum_harness.waiting import until
 
-WRITES = 30_000  # Enough to fill the trace several times.
-WATCHERS = 1000  # Nearly all that a node takes by default.
+WRITE_COUNT = 30_000  # Enough to fill the trace several times.
+WATCHER_COUNT = 1000  # Just below a node's default limit.
 SETTLE_SECONDS = 12  # A node returns free memory every ten seconds, and reads its certificate every two.
 
 PR_SET_THP_DISABLE = 41
 
 
-def serve(host, program, *options, **settings):
+def start_node(host: Loopback, program: str, *options: str, **settings: Any) -> Node:
     node = host.start(*options, program=program, **settings)
     until(node.is_ready, description=f"{node.name} is ready")
     return node
 
 
-def serve_as_voter(host, program):
-    """A voter with keys, tokens and a certificate; and the option that names these secrets."""
-    secrets = pathlib.Path(tempfile.mkdtemp(dir=host.sandbox.directory), "secrets")
+def create_secrets(host: Loopback, program: str) -> Path:
+    """Creates a directory with keys, tokens and a certificate."""
+    secrets = Path(tempfile.mkdtemp(dir=host.sandbox.directory)) / "secrets"
     run([program, "keygen", secrets])
-    run(
-        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=unum -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt",
-        cwd=secrets,
-    )
-    option = f"--secrets-dir={secrets}"
-    return serve(host, program, "--voters=a", "--initial=0", "--https=127.0.0.1:0", option, name="a", disk=True), option
+    subject = "-subj /CN=unum -addext subjectAltName=IP:127.0.0.1"
+    run(f"openssl req -x509 -newkey rsa:2048 -nodes {subject} -keyout tls.key -out tls.crt", cwd=secrets)
+    return secrets
 
 
-def serve_watchers(host, program):
-    node = serve(host, program)
-    for _ in range(WATCHERS):
+def start_voter(host: Loopback, program: str, secrets: Path) -> Node:
+    options = ["--voters=a", "--initial=0", "--https=127.0.0.1:0", f"--secrets-dir={secrets}"]
+    return start_node(host, program, *options, name="a", disk=True)
+
+
+def start_watched_node(host: Loopback, program: str) -> Node:
+    node = start_node(host, program)
+    for _ in range(WATCHER_COUNT):
         node.watch()
     return node
 
 
-def after_writes(host, program):
-    node = serve(host, program)
+def idle_node(host: Loopback, program: str) -> Process:
+    return start_node(host, program).process
+
+
+def after_writes(host: Loopback, program: str) -> Process:
+    node = start_node(host, program)
     connection = node.connect()
-    for value in range(WRITES):
-        status, body = skim(connection.send(f"POST /set/{value}"))
-        assert status == 200, body
+    for value in range(WRITE_COUNT):
+        connection.send(f"POST /set/{value}")
+        response = read_response(connection)
+        assert response.status == 200, response
     return node.process
 
 
-def after_watchers(host, program):
-    node = serve_watchers(host, program)
+def with_watchers(host: Loopback, program: str) -> Process:
+    return start_watched_node(host, program).process
+
+
+def after_watchers(host: Loopback, program: str) -> Process:
+    node = start_watched_node(host, program)
     node.disconnect()
     return node.process
 
 
-def lock_with_tls(host, program):
-    node, secrets = serve_as_voter(host, program)
-    command = [program, "lock", secrets, f"https://127.0.0.1:{node.https_port}", "--", "sleep", "600"]
-    return host.spawn(command, log=node.directory / "lock.log")
+def voter_with_tls(host: Loopback, program: str) -> Process:
+    secrets = create_secrets(host, program)
+    return start_voter(host, program, secrets).process
+
+
+def lock_with_tls(host: Loopback, program: str) -> Process:
+    secrets = create_secrets(host, program)
+    voter = start_voter(host, program, secrets)
+    url = f"https://127.0.0.1:{voter.https_port}"
+    command = [program, "lock", f"--secrets-dir={secrets}", url, "--", "sleep", "600"]
+    return host.spawn(command, log=voter.directory / "lock.log")
 
 
 SITUATIONS = {
-    "idle-node": lambda host, program: serve(host, program).process,
+    "idle-node": idle_node,
     "after-writes": after_writes,
-    "with-watchers": lambda host, program: serve_watchers(host, program).process,
+    "with-watchers": with_watchers,
     "after-watchers": after_watchers,
-    "voter-with-tls": lambda host, program: serve_as_voter(host, program)[0].process,
+    "voter-with-tls": voter_with_tls,
     "lock-with-tls": lock_with_tls,
 }
-# The situations that are measured in several processes, because one node in five keeps up to 2.5 MiB more after its watchers than
-# the others. The smallest shows a small leak in all processes, and the largest a large leak in some.
-COPIES = {"after-watchers": 5}
+# The situations that need several processes. After its watchers have left, one node in five keeps up to 2.5 MiB more
+# than the others. The smallest process shows a small leak in all of them, and the largest shows a large leak in some.
+PROCESS_COUNTS = {"after-watchers": 5}
 
 
-def measure(program, names):
-    """The kibibytes of own memory of the processes in each of these situations, once all have settled."""
-    # Some systems give each thread's stack a huge page, of 2 MiB. Children inherit the setting.
-    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
+def disable_huge_pages() -> None:
+    """Some systems give each thread's stack a huge page, of 2 MiB. Child processes inherit this setting."""
+    disable = ctypes.c_ulong(1)
+    unused = ctypes.c_ulong(0)
+    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, disable, unused, unused, unused)
+
+
+def own_memory_kib(process: Process) -> int:
+    """Counts the pages. `Process.memory_mib` reads a running total, which may lag by more than a limit's headroom."""
+    assert not process.has_exited(), process.output()
+    mappings = Path(f"/proc/{process.pid}/smaps_rollup").read_text()
+    return int(extract(r"^Anonymous:\s+(\d+) kB", mappings))
+
+
+def measure(program: str, names: list[str]) -> dict[str, list[int]]:
+    """The own memory of each process, in KiB, by the name of its situation."""
+    disable_huge_pages()
     with tempfile.TemporaryDirectory() as directory, Sandbox(directory) as sandbox:
-        measured = {
-            name: [SITUATIONS[name](Loopback(sandbox), program) for _ in range(COPIES.get(name, 1))] for name in names
-        }
+        processes = {}
+        for name in names:
+            start_situation = SITUATIONS[name]
+            process_count = PROCESS_COUNTS.get(name, 1)
+            processes[name] = [start_situation(Loopback(sandbox), program) for _ in range(process_count)]
         time.sleep(SETTLE_SECONDS)
-        return {name: list(map(kibibytes, processes)) for name, processes in measured.items()}
 
-
-def kibibytes(process):
-    """This counts the pages. The kernel's running total, which `Process.mebibytes` reads, may lag by more than a limit's headroom."""
-    assert process.poll() is None, process.output()
-    return int(
-        re.search(r"(?m)^Anonymous:\s+(\d+) kB", pathlib.Path(f"/proc/{process.pid}/smaps_rollup").read_text())[1]
-    )
+        sizes = {}
+        for name in names:
+            sizes[name] = [own_memory_kib(process) for process in processes[name]]
+        return sizes
