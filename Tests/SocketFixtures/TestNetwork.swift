@@ -6,7 +6,7 @@ import TestHelpers
 package import Testing
 
 package enum TestNetwork {
-  /// A random address in 127.0.0.0/8. A port that is freed there can go only to a socket for all addresses.
+  /// A random address in 127.0.0.0/8. Only a wildcard socket can take a port that a test has freed there.
   /// The address must not follow from a seed, or two runs at once would share it. Only Linux has all of that network.
   package static func randomHost() -> String {
     guard TestMachine.isLinux else { return "127.0.0.1" }

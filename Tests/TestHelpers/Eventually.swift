@@ -28,5 +28,6 @@ package func waitFor<Value>(_ what: String, within limit: Duration = .seconds(90
 package func eventually(_ what: String, within limit: Duration = .seconds(90), _ condition: () async throws -> Bool)
   async throws
 {
+  // `waitFor` polls until it gets any value, so false must become nil.
   _ = try await waitFor(what, within: limit) { try await condition() ? true : nil }
 }

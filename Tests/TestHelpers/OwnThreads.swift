@@ -24,7 +24,7 @@ package struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
   package func provideScope(
     for test: Test, testCase: Test.Case?, performing function: @concurrent @Sendable () async throws -> Void
   ) async throws {
-    // Tests that hold one slot and wait for a second could block each other for ever.
+    // Tests that hold one slot and wait for another slot could block each other for ever.
     guard !Self.isInScope else { return try await function() }
     try await withTaskExecutorPreference(threads) {
       try await limit.withSlot {
@@ -43,7 +43,7 @@ extension Trait where Self == OwnThreads {
 
 /// Some threads that take jobs from one queue.
 private final class Threads: TaskExecutor {
-  /// More than there are cores, because some of these tests compute for a second.
+  /// Four threads even on a machine with fewer cores, so that a test that computes does not hold up all the others.
   static let sockets = Threads(count: 4)
   static let simulations = Threads(count: ProcessInfo.processInfo.activeProcessorCount)
 

@@ -21,6 +21,7 @@ struct ChangeTests {
     #expect(try change("off --bit 0") == .setBit(0, to: false))
   }
 
+  /// A timer lasts from 1 s to 30 days, and `--then` needs one. A bit (0 to 63) takes `on` or `off`, and no timer.
   @Test(arguments: [
     (line: "1 --then 0", wrongWords: "--then 0"),
     (line: "1 --for 999ms", wrongWords: "--for 999ms"),

@@ -1,4 +1,7 @@
 // How long a waiter for the lock backs off.
+//
+// A delay is a random number of slots: 0 to 3 after two lost races, and 0 to 15 after more. A slot lasts as long as the
+// shortest lost race, but 30 ms at most.
 
 import Testing
 
@@ -25,6 +28,6 @@ struct ContentionBackoffTests {
   }
 
   @Test func `many slow losses cost less than half a second`() {
-    #expect(delays(afterLosses: Array(repeating: 60_000, count: 100)).max() == 450)
+    #expect(delays(afterLosses: Array(repeating: 60_000, count: 100)).max() == 450, "15 slots of 30 ms")
   }
 }

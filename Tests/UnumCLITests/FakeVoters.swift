@@ -70,6 +70,7 @@ final class FakeVoters: ValueStore, LeaseStore {
   func readLinearizable(timeout: Duration?) -> Stamp { stamp }
   func watch() -> StampSequence { StampSequence(AsyncStream { nil }) }
 
+  /// Repeats the attempt at once until it succeeds, as if the cluster had one node. The interval is only recorded.
   func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
     onFailure: (StoreError, Bool) throws -> Void
@@ -106,11 +107,13 @@ final class FakeVoters: ValueStore, LeaseStore {
       hungWrites.continuation.yield()
       try? await Task.sleep(for: .unreached)
     }
+    // In the last three cases, the caller gets no response.
     throw StoreError(.unknown, "unknown")
   }
 
   func takeDelayedWrite() -> Write? { state.withLockedValue { $0.delayedWrite.take() } }
 
+  /// Applies a write if its condition is the current stamp.
   func apply(_ write: Write) throws(StoreError) -> WriteResult {
     guard write.condition == stamp else { throw StoreError(.conditionFailed, "no", current: stamp) }
     var next = Stamp(generation: stamp.generation + 1, value: 0)

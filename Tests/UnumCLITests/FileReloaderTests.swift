@@ -1,4 +1,6 @@
 // What reloaders do while a read hangs.
+//
+// A reloader reads the files of one secret again, and applies them if they have changed.
 
 import Dispatch
 import NIOConcurrencyHelpers
@@ -30,6 +32,7 @@ import Testing
   private func following(_ reloaders: [FileReloader], _ body: () async throws -> Void) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
+        // Each element stands for a SIGHUP, which makes the reloaders read their files.
         let endlessHangUps = AsyncStream<Void>(unfolding: { try? await Task.sleep(for: .milliseconds(100)) })
         await FileReloader.follow(reloaders, hangUps: endlessHangUps) { _, message in messages.add(message) }
       }

@@ -21,6 +21,7 @@ struct HealthCommandTests {
     #expect(try target(flags: ["http": "[fd00::1]:81"], environment: ["HTTP_ADDR": "ignored"]) == "[fd00::1]:81")
   }
 
+  /// With port 0 the system chooses the node's port, which the command cannot know.
   @Test(arguments: ["nonsense", "10.0.0.300", "127.0.0.1:0"])
   func `an address that cannot be asked is a wrong option`(address: String) {
     #expect(throws: ConfigurationError.self) { try target(flags: ["http": address]) }

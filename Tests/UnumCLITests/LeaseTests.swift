@@ -1,6 +1,10 @@
 // How `unum lock` takes, renews and releases its lease, while writes to the voters fail or come late.
 //
 // A lease lasts 100 s here. After 60 s without a renewal the command must stop, and after 80 s it must be killed.
+//
+// The lock is free while the value is 0, and a holder writes a random value. The voters begin at generation 1, and each
+// applied write adds one: taking the lock makes it 2, and the first renewal 3. The generation at which the lock was
+// taken is the holder's fencing token.
 
 import TestHelpers
 import Testing
@@ -42,6 +46,7 @@ import Testing
     voters.failNextWrites(.slow(.seconds(30)))
     let lease = try await heldLease()
 
+    // The write took 30 s, so the checks below are at 59, 60, 79 and 80 s.
     voters.advance(by: .seconds(29))
     #expect(lease.permission() == .mayRun)
     voters.advance(by: .seconds(1))
@@ -99,6 +104,7 @@ import Testing
     try await lease.renew()
 
     #expect(voters.lastHedgeInterval == .seconds(10))
+    // Of the 60 s until the command must stop, 20 s passed before the renewal and 7 s in its first attempt.
     #expect(voters.lastWriteTimeout == .seconds(60 - 20 - 7))
   }
 
@@ -107,7 +113,7 @@ import Testing
     _ = try await lease.take(on: voters.stamp)
     try await lease.renew()
 
-    #expect(voters.lastHedgeInterval == .seconds(360))
+    #expect(voters.lastHedgeInterval == .seconds(360), "a tenth of the lease")
     #expect(voters.lastWriteTimeout == .seconds(120))
   }
 
@@ -127,6 +133,7 @@ import Testing
     #expect(try attemptsUntilTimeout() <= HedgeSchedule.maximumOpenAttempts)
   }
 
+  /// The renewal is first sent at 20 s and confirmed at 50 s, so the command must stop at 80 s.
   @Test func `a renewal whose response was lost counts from its first sending`() async throws {
     let lease = try await heldLease()
     voters.advance(by: .seconds(20))
@@ -175,6 +182,7 @@ import Testing
     voters.advance(by: runTime)
     try await lease.renew()
 
+    // The minimum time is 30 s, counted from taking the lock.
     await lease.release(after: .seconds(30))
 
     #expect(voters.stamp == Stamp(generation: 4, value: holder, timer: Stamp.Timer(duration: keptFor, then: 0)))
@@ -190,6 +198,7 @@ import Testing
     #expect(voters.stamp == Stamp(generation: 4, value: 0))
   }
 
+  /// The release writes in either case. Its new generation makes the condition of a delayed attempt fail.
   @Test(arguments: [(applied: true, finalGeneration: 3), (applied: false, finalGeneration: 2)])
   func `an attempt that is open when the wait is cancelled leaves no lock`(applied: Bool, finalGeneration: UInt64)
     async throws

@@ -1,4 +1,6 @@
 // Durations, counts and switches as people type them.
+//
+// A time without a unit is in seconds. The tests allow times of up to one day.
 
 import Testing
 import UnumCore

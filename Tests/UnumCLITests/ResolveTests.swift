@@ -203,6 +203,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     #expect(try agent(["notify": text]).notify == hosts)
   }
 
+  /// The last two cases exceed the limits of 253 characters in a name and 64 hosts in a list.
   @Test(arguments: [
     "a b", "a:0", "a:x", "a:65536", ":7946", "10.0.0.300", "10.0.0.1:0", "0.0.0.0", "[::]:1", "ff02::1", "224.0.0.1",
     "http://a:8080", "a/b", "a:1:2", "1:2:3", "[a]:1", "a;b", "ok,10.0.0.256", "a:+1", "12345", "é.org",
@@ -227,6 +228,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     }
   }
 
+  /// `--join none` also makes the node forget the members that its disk remembers.
   @Test(arguments: [(setting: "join", forgetsMembers: true), (setting: "notify", forgetsMembers: false)])
   func `the word none overrides the hosts of a variable`(setting: String, forgetsMembers: Bool) throws {
     let node = try configuration([setting: "none"], environment: [variable(of: setting): "a"]).node
@@ -310,12 +312,14 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     #expect(try configuration(["voters": "none"], environment: ["VOTERS": "a,b,c"]).node.voters == [])
   }
 
+  /// Voters are one, three or five distinct names.
   @Test(arguments: ["", " , ", "3", "a,,", "a,b", "a,a,b", "a,b,c,d,e,f,g"])
   func `a wrong list of voters is refused, and never means none`(text: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": text]) }
     #expect(error?.given.hasPrefix("--voters") == true)
   }
 
+  /// A stamp is written `generation.value`, or `generation.value.milliseconds.then` if it has a timer.
   @Test(arguments: [
     (text: "7.-5", stamp: Stamp(generation: 7, value: -5)),
     (text: "\"7.5\"", stamp: Stamp(generation: 7, value: 5)),
@@ -339,7 +343,13 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     #expect(untimedError?.remedy.hasSuffix("needs --voters") == true)
   }
 
-  @Test(arguments: ["7.", "-1.5", "1000000000000001.5", "0.1.1800000.0", "7.1.999.0"])
+  @Test(arguments: [
+    "7.",  // No value.
+    "-1.5",  // A negative generation.
+    "1000000000000001.5",  // A generation that is too high.
+    "0.1.1800000.0",  // A timer in generation 0.
+    "7.1.999.0",  // A timer below one second.
+  ])
   func `an initial stamp that no write could make is refused`(text: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
     #expect(error?.given == "--initial \(text)")
@@ -367,6 +377,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
 
   /// A user may type `KEY_FILE=$(unum keygen)` by mistake, and the error would put that key into a log.
   @Test func `a secret in place of the name of its file is not repeated`() throws {
+    // The second key begins with a slash, like a path.
     for secret in ["OZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8=", "/ZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8="] {
       #expect(try configuration(environment: ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
     }

@@ -1,4 +1,7 @@
 // When the command of `unum watch --exec` runs.
+//
+// With `--file`, the watch also writes each value to a file. A running command may read that file at any moment, so it
+// may have seen a value that was taken back.
 
 import Testing
 import Unum
@@ -56,6 +59,7 @@ final class RunScheduleTests {
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
 
+    // The file has the value again, after a write to it had failed.
     schedule.fileRecovered()
     #expect(beginRun() == 10)
   }

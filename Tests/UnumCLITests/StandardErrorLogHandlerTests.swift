@@ -24,7 +24,7 @@ import Unum
       writer = ends[1]
       // By default a pipe holds 16 pages, which are larger on some arm64 systems. Swift lacks the name F_SETPIPE_SZ.
       let setPipeSize: CInt = 1031
-      _ = fcntl(writer, setPipeSize, 1 << 16)
+      _ = fcntl(writer, setPipeSize, 64 * 1024)
     }
 
     /// Closes the writing end, and returns what has been written.
@@ -36,7 +36,7 @@ import Unum
     /// Everything that is written until the writing end is closed.
     func readToEnd() -> String {
       var bytes: [UInt8] = []
-      var buffer = [UInt8](repeating: 0, count: 1 << 16)
+      var buffer = [UInt8](repeating: 0, count: 64 * 1024)
       while true {
         let count = unsafe read(reader, &buffer, buffer.count)
         guard count > 0 else { break }
@@ -73,6 +73,7 @@ import Unum
     return pipe.closeAndRead()
   }
 
+  /// The message already says what `event` and `value` say, so the text format leaves them out.
   @Test func `only JSON repeats the fields of an event`() {
     let body = { (log: Logger) in log.info("NewVal: 5", metadata: ["event": "e", "value": "5", "client": "c"]) }
     #expect(written(.text, body).hasSuffix(" info NewVal: 5 client=c\n"))
@@ -104,6 +105,7 @@ import Unum
   /// The system tests check that other outputs get no priorities.
   @Test func `the journal gets the priority of each line of text`() throws {
     let pipe = Pipe()
+    // systemd identifies the journal's stream as `device:inode`. Here the pipe plays that stream.
     let file = try SystemPackage.FileDescriptor(rawValue: pipe.writer).stat()
     let writer = LogWriter(
       descriptor: .init(rawValue: pipe.writer), journal: "\(file.deviceID.rawValue):\(file.inode.rawValue)")
@@ -133,7 +135,7 @@ import Unum
 
   @Test func `logging never waits for a blocked reader, and drops only what does not fit`() async throws {
     let pipe = Pipe()
-    let capacity = 1 << 20
+    let capacity = 1024 * 1024
     let writer = LogWriter(descriptor: .init(rawValue: pipe.writer), capacity: capacity)
     let log = logger(.text, writer)
 
@@ -167,6 +169,7 @@ import Unum
     let descriptor = unsafe open("/dev/null", O_RDONLY)
     let writer = LogWriter(descriptor: .init(rawValue: descriptor), capacity: 10)
     for _ in 0..<3 {
+      // The queue has room for only one such line.
       writer.write("8 bytes.")
       flush(writer)
     }
@@ -216,6 +219,7 @@ import Unum
     writer.write(String(repeating: "x", count: 100_000) + "\n")
     try await eventually("the pipe is full") {
       var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+      // Poll one descriptor without waiting. A result of 0 means that it is not writable.
       return unsafe poll(&request, 1, 0) == 0
     }
     writer.write("lost as well\n")

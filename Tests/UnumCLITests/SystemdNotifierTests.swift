@@ -37,7 +37,8 @@ struct SystemdNotifierTests {
   func `the watchdog is notified at half its timeout, unless it watches another process`(
     watched: String?, interval: Duration?
   ) {
-    let notifier = notifier(timeout: "30000000", watched: watched)
+    let thirtySecondsInMicroseconds = "30000000"
+    let notifier = notifier(timeout: thirtySecondsInMicroseconds, watched: watched)
 
     #expect(notifier?.socket == Self.socket)
     #expect(notifier?.watchdogInterval == interval)

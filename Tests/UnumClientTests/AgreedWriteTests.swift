@@ -1,4 +1,7 @@
 // The client's requests to a cluster with voters. Above all, a write that may have been applied is never sent again.
+//
+// An ETag is a stamp, written `generation.value`. A `FakeNode` gives a fixed reply: `.value(5)` is the value 5 of
+// generation 1, and `.hold("")` never responds.
 
 import TestHelpers
 import Testing
@@ -47,6 +50,7 @@ import UnumClient
     .close(""),
     .notANode(503),
     .notANode(412),
+    // A body that is not the expected JSON, and a refusal that is cut short.
     .node(200, "6"),
     .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
   ])

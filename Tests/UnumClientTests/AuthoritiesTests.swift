@@ -7,7 +7,7 @@ import Testing
 import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct AuthoritiesTests {
-  /// It is only parsed, so its dates do not matter.
+  /// A certificate that is only parsed, so its dates do not matter.
   private let certificate = """
     -----BEGIN CERTIFICATE-----
     MIHSMIGFAhQC24MA3Ct/5bJT6+KPgHniZQMBpjAFBgMrZXAwDDEKMAgGA1UEAwwB
@@ -22,6 +22,7 @@ import UnumClient
   func `the connections of old authorities are closed`(host: String) async throws {
     let body = #"{"generation":1,"value":5}"#
     let head = "HTTP/1.1 200 X\r\nUnum-State: ready\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
+    // Neither the node nor an idle timeout closes a connection, so only the replacement can.
     let node = try await FakeNode(host: "127.0.0.1") { _ in .hold(head + body) }
     let client = try client(node.address.replacing("127.0.0.1", with: host)) {
       $0.http.connectionPool.idleTimeout = TimeAmount(Duration.unreached)

@@ -1,4 +1,8 @@
 // Which responses the client accepts, and where it sends a write, among nodes that fail in every way.
+//
+// A node is connected in the state "ready", and cut off from the majority in the state "alone". With several addresses,
+// the client probes a node's `/readyz` before it sends a write there. A `FakeNode` gives a fixed reply: `.value(5)` is
+// the value 5 of generation 1, and `.hold("")` never responds.
 
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -33,7 +37,7 @@ import UnumText
     let text = try #require(error).description
     #expect(text.contains("nobody listens at \(FakeNode.unusedAddress). \(bad.address)"), "\(text)")
     #expect(text.contains(reason), "\(text)")
-    #expect(bad.requests.count == 2)
+    #expect(bad.requests.count == 2, "one request from each client")
     #expect(good.requests.count == 1)
   }
 
@@ -69,6 +73,7 @@ import UnumText
   }
 
   @Test func `a write that certainly was not applied goes to the next node`() async throws {
+    // The proxy already fails the probe, so it never gets the write.
     let proxy = try await FakeNode(always: .notANode(502))
     let overloaded = try await FakeNode(.problem(503, "overloaded"))
     let good = try await FakeNode(.value(5))
@@ -227,6 +232,7 @@ import UnumText
   }
 
   @Test func `a node that drains gets a write like any other`() async throws {
+    // A draining node fails `/readyz`, but its state is still "ready".
     let draining = try await FakeNode(.value(5), readyz: .problem(503, "not_ready"))
     let other = try await FakeNode(.value(5))
 
@@ -236,6 +242,7 @@ import UnumText
     #expect(other.requests.isEmpty)
   }
 
+  /// `stateLifetime` is how long the client trusts the state that a node has reported.
   @Test(arguments: [(Duration.unreached, 1), (.zero, 3)])
   func `a write needs a probe only if its node has not just been probed`(stateLifetime: Duration, probes: Int)
     async throws
@@ -341,6 +348,7 @@ import UnumText
     #expect(error?.code.wasWritten == true)
     #expect(error?.receipt?.copies == 1)
     #expect(client.lastSeen == Stamp(generation: 3, value: 5))
+    // A wait for copies has a timeout of 2 s by default.
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
@@ -433,6 +441,7 @@ import UnumText
 
   @Test func `a truncated trace yields its lines, and then throws`() async throws {
     let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
+    // One chunk with two lines. The final, empty chunk is missing.
     let chunk = "4\r\na\nb\n\r\n"
     let node = try await FakeNode(.close(head + chunk))
     var lines: [String] = []
@@ -443,6 +452,7 @@ import UnumText
     }
 
     #expect(lines == ["a", "b"])
+    // A trace covers the last minute by default.
     #expect(node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
   }
 
@@ -466,6 +476,7 @@ import UnumText
 
   @Test func `a node that is cut off gets a write if the connected one has no working disk`() async throws {
     let alone = try await FakeNode(always: .value(9, state: "alone"))
+    // A node with a failed disk refuses writes, but its state is still "ready".
     let broken = try await FakeNode(.problem(503, "not_ready"))
 
     try await client(alone.address, broken.address).set(5)

@@ -44,7 +44,7 @@ final class FakeNode: Sendable {
     }
   }
 
-  /// The cluster's name in each response.
+  /// The cluster's name in each response. It has characters that a URL must encode.
   static let cluster = "a &+"
   static let encodedCluster = "a%20%26%2B"
   /// Nobody listens here.
@@ -117,6 +117,7 @@ final class FakeNode: Sendable {
       case .hold(let text): channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
       case .stream(let text):
         channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+        // A heartbeat is an empty comment of server-sent events. The first failed write ends them.
         channel.eventLoop.scheduleRepeatedAsyncTask(initialDelay: .seconds(1), delay: .seconds(1)) { task in
           channel.writeAndFlush(ByteBuffer(string: ":\n")).recover { _ in task.cancel() }
         }

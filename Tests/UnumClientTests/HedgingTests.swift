@@ -1,4 +1,6 @@
 // Hedged requests, which go to several nodes concurrently, and the choice of a cluster.
+//
+// A `FakeNode` gives a fixed reply: `.value(5)` is the value 5 of generation 1, and `.hold("")` never responds.
 
 import TestHelpers
 import Testing
@@ -6,6 +8,7 @@ import Testing
 @testable import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct HedgingTests {
+  /// The same reply, with another cluster's name in its head.
   private static func fromOtherCluster(_ reply: FakeNode.Reply) -> FakeNode.Reply {
     guard case .close(let text) = reply else { return reply }
     return .close(text.replacing(FakeNode.encodedCluster, with: "other"))
@@ -64,6 +67,7 @@ import Testing
     }
 
     #expect(askedInAMinute(among: [silent]).count == 13)
+    // The silent node is at its limit. The other one never responds either, so it reaches the limit too.
     #expect(askedInAMinute(among: [silent, other]) == Array(repeating: "other", count: 13))
 
     schedule.record(StoreError(.timeout, ""), of: silent)
@@ -123,6 +127,6 @@ import Testing
     #expect(written.stamp.value == 9)
     #expect(otherCluster.writeCount == 0)
     #expect(client.addressInOtherCluster == otherCluster.address)
-    #expect(alone.requests.last?.contains("cluster=a") == true)
+    #expect(alone.requests.last?.contains("cluster=\(FakeNode.encodedCluster)") == true)
   }
 }

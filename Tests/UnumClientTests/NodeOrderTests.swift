@@ -16,8 +16,10 @@ import Testing
     await #expect(throws: NodeError.self) { try await client.ask(hungNode, ClientRequest("get")) }
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [FakeNode.unusedAddress, hung.address])
 
+    // Any response counts, even that of a node that is cut off.
     client.selector.recordState(.alone, of: hungNode)
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [hung.address, FakeNode.unusedAddress])
+    // A fake node stops listening when it is freed.
     withExtendedLifetime(hung) {}
   }
 }

@@ -1,4 +1,7 @@
 // What a client does when nodes are behind the stamp that it has seen.
+//
+// Requests carry that stamp as `seen=generation.value`, and a node that is behind refuses them. A node is connected in
+// the state "ready", and cut off from the majority in the state "alone".
 
 import TestHelpers
 import Testing
@@ -80,6 +83,7 @@ import Testing
     #expect(node.requests.map { $0.contains("seen=") } == sendsSeen)
   }
 
+  /// This node responds with the lower stamp 1.5 instead of refusing, as a node with voters does.
   @Test func `a lower stamp from the voters replaces the one that was seen`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try client(node.address)
@@ -107,6 +111,7 @@ import Testing
     client.recordStamp(stamp, fromCluster: FakeNode.cluster)
 
     #expect(try await client.read().value == 5)
+    // The client asks repeatedly for five seconds, and only then gives up its stamp.
     #expect(connected.requests.count > 2)
     #expect(!alone.requests.isEmpty)
   }

@@ -1,4 +1,7 @@
 // The client as a service.
+//
+// While it runs, it watches the nodes and keeps their value in `current`. A `FakeNode` stops listening when it is
+// freed, so some tests extend its lifetime.
 
 import ServiceLifecycle
 import TestHelpers

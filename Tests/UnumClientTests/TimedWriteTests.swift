@@ -1,4 +1,6 @@
 // Timed writes and single bits as the client sends them, and timers in what it reads.
+//
+// A timed stamp is written `generation.value.milliseconds.then`.
 
 import TestHelpers
 import Testing
@@ -20,6 +22,7 @@ import UnumClient
     #expect(node.targets == targets)
   }
 
+  /// A timer lasts at least a second, and the highest bit is 63.
   @Test(arguments: [Write.Change.setTimed(1, for: .milliseconds(999), then: nil), .setBit(64, to: true)])
   func `a write that is out of range reaches no node`(change: Write.Change) async throws {
     let node = try await FakeNode(.value(5))

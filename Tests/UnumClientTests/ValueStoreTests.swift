@@ -199,7 +199,7 @@ import UnumHTTP
       case .read: #expect(try await store.read() == expected)
       case .write:
         try await store.setBit(2, to: true)
-        expected = Stamp(generation: 2, value: 4)
+        expected = Stamp(generation: 2, value: 0b100)
       case .watch: #expect(try await store.firstWatched() == expected)
       case .current:
         async let _ = client.run()
@@ -224,6 +224,7 @@ import UnumHTTP
     }
   }
 
+  /// A shortfall is a way in which an applied write did less than was asked.
   @Test(arguments: Kind.allCases)
   func `a write reports its shortfalls`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
@@ -269,7 +270,7 @@ import UnumHTTP
   func `with voters a store adds, compares and reads linearizably`(kind: Kind) async throws {
     try await withStore(kind, hasVoters: true) { store, _ in
       let sum = try await store.add(1, ifCurrent: .initial).stamp
-      #expect(sum == Stamp(generation: 1, value: 43))
+      #expect(sum == Stamp(generation: 1, value: 43), "the initial value is 42")
 
       let stale = await #expect(throws: StoreError.self) { try await store.set(5, ifCurrent: .initial) }
       #expect(stale?.code == .conditionFailed)
@@ -279,6 +280,7 @@ import UnumHTTP
     }
   }
 
+  /// No store accepts a negative timeout, or one of more than an hour.
   @Test(arguments: Kind.allCases)
   func `a timeout that is out of range is refused`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
@@ -293,7 +295,7 @@ import UnumHTTP
   func `a write may wait for zero copies, or have a timeout without a wait`(kind: Kind) async throws {
     try await withStore(kind) { store, _ in
       let receipt = try await store.set(5, waitFor: .count(0)).receipt
-      #expect(receipt?.copies == 1)
+      #expect(receipt?.copies == 1, "the node's own copy")
 
       let written = try await store.set(6, timeout: .seconds(5))
       #expect(written.stamp.value == 6)
@@ -392,7 +394,7 @@ extension UnumNode {
   /// Does what `/notify` does.
   fileprivate func notify(_ stamp: Stamp) async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, .unknown, from: "client", via: nil) { continuation.resume(with: $0) }
+      merge(stamp, Lineage.unknown, from: "client", via: nil) { continuation.resume(with: $0) }
     }
   }
 }

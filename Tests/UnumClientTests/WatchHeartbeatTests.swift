@@ -1,4 +1,6 @@
 // A named watch tells its nodes that its reader is running.
+//
+// It promises that with `heartbeats` in its stream's query. Each heartbeat is a separate request, with `alive=NAME`.
 
 import SocketFixtures
 import TestHelpers

@@ -1,4 +1,8 @@
 // What a watch reports, in virtual time.
+//
+// A node is connected if it is `.ready`, and cut off if it is `.alone`. Generation 0 is an initial value, which may
+// differ between nodes. A watch warns once a problem has lasted 2 s. It goes back to a lower stamp once the connected
+// nodes have been behind for 5 s.
 
 import Testing
 
@@ -18,6 +22,7 @@ struct WatchStateMachineTests {
 
     /// - Parameter lastSeen: the stamp that the client has seen before the watch begins.
     init(lastSeen: Stamp? = nil, retriesAtStart: Bool = false) {
+      // A client that has seen a stamp also knows its cluster's name.
       let cluster = lastSeen == nil ? nil : "one"
       machine = WatchStateMachine(cluster: cluster, last: lastSeen, retriesAtStart: retriesAtStart, at: now)
       _ = machine.update(nodes, at: now)
@@ -156,6 +161,7 @@ struct WatchStateMachineTests {
 
   @Test func `a watch begins with an unready node's value after waiting for a minute`() throws {
     var watcher = Watcher()
+    // The minute counts from the first stream, not from the start of the watch.
     #expect(try watcher.events(forSeconds: 100) == [])
 
     try watcher.open(a, generation: 3, state: .unready)
@@ -172,6 +178,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(forSeconds: 1) == [])
 
     try watcher.open(a, generation: 3, state: .unready)
+    // 30 + 1 + 29 seconds complete the minute.
     #expect(try watcher.events(forSeconds: 29).last == .value(stamp(3)))
   }
 
@@ -340,6 +347,7 @@ struct WatchStateMachineTests {
     var watcher = Watcher()
     try watcher.open(a, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
+    // Causes that differ only in a number count as the same, and each is reported once.
     let failures: [(cause: NodeError.Cause, warningCount: Int)] = [
       (.silence(.seconds(5)), 1),
       (.silence(.seconds(7)), 0),
@@ -424,6 +432,7 @@ struct WatchStateMachineTests {
     var watcher = Watcher()
     for generation: UInt64 in 1...30 {
       try watcher.open(a, generation: generation)
+      // The client has just written the next generation.
       watcher.machine.resume(from: stamp(generation + 1))
       let events = try watcher.events(forSeconds: 1)
       #expect(!events.description.contains("behind"))

@@ -19,6 +19,8 @@ struct AccessTokensTests {
     #expect(tokens.map(\.bytes.count) == [Self.token.count, writeToken.count])
   }
 
+  /// A line has a scope, a token, and optionally a name. A token has 22 to 256 characters, but at least 32 if all are
+  /// hexadecimal digits.
   @Test(arguments: [
     ("", "has no token"),
     ("# read \(token)", "has no token"),
@@ -53,6 +55,7 @@ struct AccessTokensTests {
     #expect(text.contains("AccessToken"))
     #expect(text.contains("ClusterKey"))
     #expect(!text.contains("119, 119"))
+    // `dump` lists each element of an array behind a dash.
     #expect(!text.contains("- 119"))
     #expect(!text.contains("wwww"))
   }

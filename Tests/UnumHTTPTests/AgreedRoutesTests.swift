@@ -1,6 +1,9 @@
 // How servers with voters respond.
 //
 // An ETag is a stamp: `generation.value`, or `generation.value.milliseconds.then` for a timed write.
+//
+// A new node holds 0.42. The path of a notify has the other order: `/notify/value/generation`. With `seen=`, a client
+// names the highest stamp that it has seen.
 
 import Foundation
 import SocketFixtures
@@ -54,7 +57,7 @@ private struct TestServer {
     var settings = UnumNode.Configuration.test(name: name, joining: seed?.server.node)
     settings.voters = voters
     settings.dataDirectory = voters.contains(name) ? directory : nil
-    settings.traceMemory = 1 << 20
+    settings.traceMemory = 1024 * 1024
     change(&settings)
     var configuration = UnumServer.Configuration(address: settings.bind)
     configuration.routes.tokens = tokens
@@ -107,6 +110,7 @@ private struct TestServer {
 
     // With a timer, each response has the time left and the next value.
     let etag: Substring = "4.5.3600000.-1"
+    // The hexadecimal number is the bit pattern of -1.
     let written = try await one.send("POST /set/5?for=1h&then=0xffffffffffffffff&wait=1&timeout=2m", acceptJSON)
     let read = try await one.send("GET /get", acceptJSON)
     let refused = try await one.send("POST /set/bit-1/on", acceptJSON)
@@ -137,6 +141,7 @@ private struct TestServer {
     try await one.stop()
   }
 
+  /// A timer lasts from 1 s to 30 days (2,592,000,000 ms), and bits are numbered from 0 to 63.
   @Test(arguments: [
     "set/1?for=999ms", "set/1?for=2592000001ms", "set/1?for=", "set/1?for=1,5h", "set/1?then=0", "set/1?for=1h&then=x",
     "set/bit-3/on?for=1h", "set/bit-64/on", "set/bit-03/on", "set/bit-3/1", "add/1?for=1h", "notify/1/9?for=1h",
@@ -144,6 +149,7 @@ private struct TestServer {
   ])
   func `a request with an invalid timer or bit changes nothing`(target: String) async throws {
     let one = try await start(voters: [])
+    // The node must not adopt the stamp in `seen=` either.
     let separator = target.contains("?") ? "&" : "?"
 
     let response = try await one.send("POST /\(target)\(separator)seen=7.7")
@@ -230,6 +236,7 @@ private struct TestServer {
     let voter = try await start()
     let other = try await start("d", joining: voter)
     try await other.waitForQuorum()
+    // This condition fails, which the metrics must count below.
     _ = try await voter.send("POST /add/1", #"If-Match: "9.9""#)
 
     let members = try await voter.send("GET /members", acceptJSON).body

@@ -18,6 +18,7 @@ private final class Fixture {
 
   let loop = EmbeddedEventLoop()
   let node = UnumNode(logger: Log().logger)
+  /// The closure is the broadcaster's clock.
   lazy var broadcaster = Broadcaster(node: node, loop: loop) { [unowned self] in loop.now + busyTime }
   var watchers: [FakeWatcher] = []
   /// The time that the loop has spent computing.
@@ -70,6 +71,7 @@ struct BroadcasterTests {
     #expect(fixture.visits() == [0, 1])
   }
 
+  /// A slice lasts a quarter of the delay, but at least 0.5 ms and at most 20 ms. A visit takes 0.05 ms.
   @Test(arguments: [(1, 10), (8, 40), (1000, 400)])
   func `on a busy loop a slice grows, up to its limit`(delayMilliseconds: Int64, visitsInSlice: Int) {
     let fixture = Fixture(watchers: 1000)
@@ -88,6 +90,7 @@ struct BroadcasterTests {
 
     fixture.broadcaster.remove(fixture.watchers[1])
     fixture.broadcaster.add(fixture.watchers[1], of: .log)
+    // A pass visits all watchers, whichever topic has changed.
     for topic in [ChangeKinds.log, .value] {
       fixture.node.published.change(topic)
       #expect(fixture.visits() == [0, 1])

@@ -1,4 +1,8 @@
 // A connection without a socket: every event in every state, and what the framer gives the decoder.
+//
+// Actions are compared as text. "decode 3" hands 3 bytes to the decoder, and "last" marks a response that ends its
+// connection. A write is held until the event loop has read all ready sockets, which ends the loop's turn. After a
+// stall of the process it is held longer, to see whether its client has given up.
 
 import HTTPTypes
 import NIOCore
@@ -266,6 +270,7 @@ struct ConnectionStateMachineTests {
     outcomes["closed"] = "closed"
 
     for (name, event) in Self.events {
+      // "any other" stands for all events that the state's row does not name.
       let expected = outcomes[name] ?? outcomes["any other"]
       var connection = Connection.inState(state)
       try #require(connection.state == state)
@@ -322,6 +327,7 @@ struct ConnectionStateMachineTests {
     state: ConnectionState, actionsBeforeTimeout: [String]
   ) {
     var connection = Connection.inState(state)
+    // The broadcaster's visits check the timeouts of polls and watches. Other streams rely on the sweep.
     let tick: Connection.Event = state == .streaming ? .swept : .visited(isOver: false)
     connection.sweep = 100
     connection.handle(.writabilityChanged(false))
@@ -379,6 +385,7 @@ struct ConnectionStateMachineTests {
     #expect(connection.handle(.serverEntered(.finishing)).last == "flush")
   }
 
+  /// The response to HEAD ends with its head. HTTP/1.0 has no chunks, so its stream ends with the connection.
   @Test(arguments: [
     (RequestSummary(isHead: true), "respond chunked bodiless", ConnectionState.idle),
     (RequestSummary(isHead: true, isHTTP10: true), "respond bodiless", ConnectionState.idle),
@@ -426,6 +433,7 @@ struct ConnectionStateMachineTests {
         }
         let piece = framer.takePiece(from: &input)!
         decoded += String(buffer: piece)
+        // The decoder would report the body's length at this point.
         if decoded == head { framer.summary = RequestSummary(bodyLength: contentLength) }
       }
       #expect(decoded == head + body)

@@ -1,4 +1,8 @@
 // Clients that disconnect while their request waits, with the routes mounted in an application's own server.
+//
+// Each waiting request takes a slot. `after=9.9` waits for a stamp that never comes, and `wait=2` for a second copy
+// that a single node never gets. The routes start to detect a disconnect after a request has waited for a second; from
+// then on its connection cannot be reused.
 
 import HTTPTypes
 import Hummingbird
@@ -125,6 +129,7 @@ extension UnumRoutes {
   @Test func `a wait that ends before disconnect detection starts keeps its connection`() async throws {
     try await withConnection(detectionDelay: .unreached) { channel, recorder, _ in
       for count in 1...2 {
+        // This wait is longer than the default delay of the detection.
         try await channel.writeAndFlush(request("GET /get?after=9.9&wait=1100ms"))
         try await eventually("the response arrives") { recorder.text.ranges(of: " 204 ").count == count }
       }

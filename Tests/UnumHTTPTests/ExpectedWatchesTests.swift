@@ -1,4 +1,7 @@
 // When an expected watch counts as running.
+//
+// An operator names the watches that a node should have, and the node raises an alarm for each that is not running. A
+// slot number identifies one open stream.
 
 import Testing
 import Unum

@@ -1,4 +1,7 @@
 // What people and programs see: the list of members, as a table and as JSON.
+//
+// A `Sample` node holds the value 42. Each `Sample.member` runs version 0.1.0, holds the value -5 of generation 3, has
+// a round trip of 1.204 ms, and was last heard 250 ms ago.
 
 import Foundation
 import TestHelpers
@@ -39,7 +42,7 @@ import UnumText
     #expect(members[1]["http_port"] is NSNull)
     #expect(members[1]["generation"] is NSNull)
     #expect(members[1]["rtt_ms"] is NSNull)
-    #expect(json["healthy"] == nil)
+    #expect(json["healthy"] == nil, "the list of members does not judge the cluster's health")
     let node = try #require(json["node"] as? [String: Int])
     #expect(node["overwritten_writes"] == 1)
   }
@@ -76,6 +79,7 @@ import UnumText
   }
 
   @Test func `the last line names a key only if all active members use it`() {
+    // The active members are this node (index 0) and the alive one (index 1).
     var sample = sample([.alive, .dead])
     sample.members[0].encryptionKey = KeyID(1)
     #expect(!text(of: sample).contains("Keys:"))
@@ -92,10 +96,12 @@ import UnumText
     let rows = memberRows(in: text(of: sample))
 
     let showsValue = rows.map { $0.contains(" -5 ") }
+    // The rows are this node, and the members that are behind, unheard and dead.
     #expect(showsValue == [true, true, false, false])
   }
 
   @Test func `a long table has the active members first, and the others only on request`() {
+    // With this node there are 21 members, one more than a short table has.
     let statuses: [MemberStatus] = [.dead, .left, .dead, .suspect] + Array(repeating: .alive, count: 16)
     let active = ["alive", "suspect"] + Array(repeating: "alive", count: 16)
 
@@ -138,6 +144,7 @@ import UnumText
     var sample = Sample()
     sample.members = [Sample.member(name, host: 2), Sample.member("b", host: 3)]
 
+    // Without the title, the lines are the heading and the two members.
     let lines = Array(text(of: sample).split(separator: "\n").dropFirst())
 
     #expect(lines[1].hasPrefix("\(shown)  "))

@@ -28,6 +28,7 @@ import Unum
     #expect(page.value("unum_members", ["status": "alive"]) == 3)
     #expect(page.value("unum_members", ["status": "dead"]) == 1)
     #expect(page.value("unum_members", ["status": "left"]) == 0)
+    // `Sample` marks all other members as current, and has 7 sets and a local health of 2.
     #expect(page.value("unum_members_convergence", ["copy": "current"]) == 3)
     #expect(page.value("unum_sets_total") == 7)
     #expect(page.value("unum_local_health") == 2)
@@ -62,6 +63,7 @@ import Unum
 
     #expect(counts.count == 9)
     #expect(counts["9.0.0"] == 2)
+    // Seven of the 20 rare versions have a series of their own.
     #expect(counts["other"] == 13)
   }
 

@@ -1,4 +1,6 @@
 // The routes, mounted in an application's own router. `Tests/System` tests them as the program serves them.
+//
+// A stamp is written `generation.value`, and a new node holds 0.42. The path of a notify is `/notify/value/generation`.
 
 import HTTPTypes
 import Hummingbird
@@ -40,7 +42,7 @@ extension TestResponse {
   ) async throws {
     var settings = UnumNode.Configuration.test()
     settings.keys = keys
-    settings.traceMemory = 1 << 20
+    settings.traceMemory = 1024 * 1024
     let node = UnumNode(configuration: settings, logger: Log().logger)
     let router = Router()
     router.get("/hello") { _, _ in "hello \(node.current!.value)" }
@@ -82,6 +84,7 @@ extension TestResponse {
       _ = try await client.post("/unum/set/8")
 
       let history = try await client.get("/unum/history").text
+      // Each row has the value, the node and the origin.
       #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by a client/))
     }
   }
@@ -155,6 +158,7 @@ extension TestResponse {
   @Test func `a node with a key accepts a notify only with a signature or a token`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
+    // The lineage is unknown, because the request in `expectNotify` carries none.
     let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: stamp, .unknown, by: "n1")
     let wrongSignature = String(signature.reversed())
     let withTokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
@@ -165,6 +169,7 @@ extension TestResponse {
       try await expectNotify(.refused, keys: keys, access: access, headers: [.unumSignature: wrongSignature])
     }
     try await expectNotify(.accepted, keys: keys, access: withTokens, headers: [.authorization: "Bearer \(token)"])
+    // A node without keys cannot verify the signature.
     try await expectNotify(.refused, keys: nil, access: withTokens, headers: [.unumSignature: signature])
   }
 

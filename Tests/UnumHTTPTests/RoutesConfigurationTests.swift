@@ -9,6 +9,7 @@ struct RoutesConfigurationTests {
   @Test func `a host or an origin that can match no request causes a warning`() {
     let log = Log()
     var configuration = UnumRoutes.Configuration()
+    // The second entry of each list is wrong: a host must have no port, and an origin needs a scheme.
     configuration.allowedHosts = ["unum.example", "unum.example:80"]
     configuration.allowedOrigins = ["https://shop.example", "shop.example"]
 

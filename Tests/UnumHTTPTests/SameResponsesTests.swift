@@ -55,19 +55,23 @@ import UnumText
     Row("HEAD /set/5", [authorization], status: 405),
     Row("DELETE /get", [json], status: 405),
     Row("OPTIONS /set/5", status: 200),
+    // These two need voters, which this node lacks.
     Row("POST /add/1", [authorization], status: 400),
     Row("POST /set/1", [authorization, #"If-Match: "3.50""#], status: 400),
 
-    // Conditions and query parameters. The stamp is now 3.50.
+    // Conditions and query parameters. The stamp is now 3.50: generation 3, value 50.
     Row("GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "3.50""#], status: 304),
     Row("GET /get?after=3.50&wait=1ms", status: 204),
     Row("GET /get?after=1.5&wait=1s", status: 200),
+    // The node is behind the stamp that these two clients have seen.
     Row("GET /get?seen=9.7", status: 503),
     Row("POST /set/1?seen=9.7", [authorization], status: 503),
     Row("GET /get?seen=x", status: 400),
+    // A misspelt parameter, and a repeated one.
     Row("GET /get?sen=1.5", status: 400),
     Row("GET /get?seen=1.5&seen=1.5", status: 400),
     Row("GET /get?cluster=an+other", [json], status: 409),
+    // This is "unum", the node's own cluster.
     Row("GET /get?cluster=%75num", status: 200),
     Row("POST /notify/50/20?notifier=a%20b", [authorization], status: 200),
     Row("POST /notify/1", [authorization], status: 400),
@@ -78,7 +82,7 @@ import UnumText
     Row("GET /get", ["Origin: https://shop.example"], status: 200),
     Row("OPTIONS /get", ["Origin: https://shop.example", "Access-Control-Request-Headers: a, b"], status: 200),
 
-    // Feature flags.
+    // Feature flags. A rollout needs the user from the body; a bit ignores the body.
     Row("\(flags)/rollout", body: user, status: 200),
     Row("\(flags)/rollout", status: 400),
     Row("\(flags)/rollout", body: "{", status: 400),
@@ -121,6 +125,7 @@ import UnumText
 
   /// A body with one part for each of these `Content-Disposition` parameters.
   private static func multipartBody(_ parameters: String...) -> String {
+    // Each part's content resembles a form with `for`, and must be ignored.
     let parts = parameters.map { "--b\r\nContent-Disposition: form-data; \($0)\r\n\r\na&for=1\r\n" }
     return parts.joined() + "--b--\r\n"
   }

@@ -1,4 +1,6 @@
 // A made-up state of a node, for the tests of the status, the member list and the metrics.
+//
+// The numbers are arbitrary, but the tests expect them.
 
 @testable import UnumCore
 

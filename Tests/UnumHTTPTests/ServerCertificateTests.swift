@@ -20,6 +20,7 @@ struct ServerCertificateTests {
     process.standardError = FileHandle.nullDevice
     try process.run()
     let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+    // The output has both the key and the certificate.
     return try ServerCertificate(chain: text, key: text)
   }
 

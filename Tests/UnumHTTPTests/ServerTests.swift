@@ -1,4 +1,6 @@
 // How a server starts, and how it divides its slots among clients. `Tests/System` tests what clients see.
+//
+// Each waiting request takes a slot. `share` is how many slots one client may keep when all are taken.
 
 import Logging
 import NIOConcurrencyHelpers

@@ -23,10 +23,12 @@ struct StatusTextTests {
   private func lines(size: Int? = nil, ownAlarms: [Alarm] = [], voter: VoterState = .voting, note: String? = nil)
     -> [String]
   {
+    // The stamp is generation 7 with the value 5, for 60,000 ms, then 0.
     var status = ClusterStatus(
       cluster: "demo", size: size, stamp: Stamp(text: "7.5.60000.0"), timeLeft: .seconds(30), members: members,
       own: ownAlarms, voters: [VoterStatus(name: "n1", state: voter)], proposer: "n1")
     if let note { status.notes = [note] }
+    // This finds the problems that the text lists.
     status.judge(sizeSetting: "--size", list: UntrustedText.abbreviatedList)
     return StatusText.text(status).split(separator: "\n").map(String.init)
   }
@@ -49,6 +51,7 @@ struct StatusTextTests {
     self["n2"].convergence = .behind
     self["n8"].convergence = .unheard
     self["n9"].status = .dead
+    // Of the 20 expected nodes, 11 are not members. Of the 9 members, all but n2, n8 and n9 have the value.
     let alarm = Alarm(.watchMissing, "few", remedy: "Start them")
 
     let expected = [
@@ -96,6 +99,7 @@ struct StatusTextTests {
 
     let shown = lines(ownAlarms: [Alarm(.cutOff, hostile, remedy: hostile)], note: hostile)
 
+    // The five lines of a healthy cluster, and one for each alarm.
     #expect(shown.count == 7)
     #expect(!shown.joined().contains("\u{1B}"))
   }

@@ -1,4 +1,7 @@
 // Streams and long polls on a connection without a socket, in virtual time. No task runs here.
+//
+// A stamp is written `generation.value`, and a new node holds 0.42. `/get?after=STAMP` is a long poll, which gets 204
+// if no newer stamp comes in time. An event's id is its stamp.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -33,6 +36,7 @@ private final class Fixture {
 
   deinit {
     _ = try? channel.finish()
+    // Let the pending timers run.
     loop.advanceTime(by: .seconds(10))
   }
 
@@ -95,6 +99,7 @@ struct WatcherTests {
   @Test func `a stream ends with the newest value, and its connection stays usable`() throws {
     let fixture = Fixture()
     try fixture.get("/watch")
+    // A heartbeat is due after 3 s.
     #expect(fixture.output(afterMilliseconds: 3001).hasSuffix(heartbeatChunk))
 
     fixture.routes.watchers.cancelAll()
@@ -129,6 +134,7 @@ struct WatcherTests {
     try fixture.get("/watch")
     _ = fixture.output()
 
+    // From now on reading needs a token, and the stream has none.
     fixture.routes.replaceTokens(with: try AccessTokens(text: "read 0123456789abcdefghijklmnopqrstuv\n"))
     fixture.publish(generation: 1)
 
@@ -138,6 +144,7 @@ struct WatcherTests {
   @Test func `an expected watch counts as running from its first heartbeat, which needs no slot`() throws {
     var configuration = UnumRoutes.Configuration()
     configuration.expectedWatches = ["site"]
+    // The stream takes the only slot.
     configuration.watchers = 1
     let routes = UnumRoutes(node: UnumNode(logger: Log().logger), configuration: configuration)
     let stream = Fixture(routes: routes)
@@ -169,6 +176,7 @@ struct WatcherTests {
     }
 
     let first = piece()
+    // A stream with other topics gets its own piece, which does not evict the first.
     #expect(piece([.value, .readiness])?.text.contains("event: state") == true)
     #expect(piece() === first)
     #expect(piece(after: EventEncoder.cacheTime) !== first)
@@ -186,6 +194,7 @@ struct WatcherTests {
     let pieces = (0..<4).map { _ in encoder.advance(&position) }
 
     let counts = pieces.map { $0?.text.ranges(of: "event: member").count }
+    // A piece has at most 32 of the 70 events.
     #expect(counts == [32, 32, 6, nil])
   }
 }

@@ -51,6 +51,7 @@ struct AddressSelectorTests {
 
   struct MoveCase {
     let machine: Machine
+    /// Whether members report that they cannot reach the node at its current address.
     var isRefused = false
     /// The host that the node moves to from 10.0.0.2; nil if the node stays.
     let expected: String?
@@ -111,6 +112,7 @@ struct AddressSelectorTests {
 
     let best = selector.best(of: testCase.machine.interfaces, route: testCase.machine.source)
 
+    // A choice is premature if the node should wait for the network instead.
     if let expected = testCase.expected {
       #expect(!selector.isPremature(best))
       #expect(best?.address.host == expected)
@@ -151,8 +153,9 @@ struct AddressSelectorTests {
 
     #expect(selectedHost(in: .interface("eth1")) == "10.1.0.2")
     #expect(selectedHost(in: .interface("eth1"), seed: "fd00::1") == "fd00::2")
-    #expect(selectedHost(in: .interface("eth2")) == nil)
+    #expect(selectedHost(in: .interface("eth2")) == nil, "eth2 has only a link-local address")
     #expect(selectedHost(in: network("10.1.0.0", length: 16)) == "10.1.0.2")
+    // This network includes both 10.0.0.2 and 10.1.0.2, so the route to the seed decides.
     #expect(selectedHost(in: network("10.0.0.0", length: 15)) == "10.0.0.2")
     #expect(selectedHost(in: network("::", length: 0)) == "fd00::2")
     #expect(selectedHost(in: network("10.2.0.0", length: 15)) == nil)

@@ -8,12 +8,15 @@ import Testing
 import Unum
 import UnumCore
 
+private let defaultPort: UInt16 = 7
+
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct AdvertisedAddressTests {
   private let anyIPv4 = Address(ip: "0.0.0.0", port: 7000)!
   private let anyIPv6 = Address(ip: "::", port: 7000)!
   private let loopbackIPv6 = Address(ip: "::1", port: 7000)!
 
   private func find(configured: String, bound: Address) async throws -> AdvertisedAddress {
+    // Port 0 stands for the bound port.
     let parsed = try #require(HostPort(configured, defaultPort: 0))
     let address = try #require(Address(ip: parsed.host, port: parsed.port))
     return try await AdvertisedAddress.find(
@@ -42,6 +45,7 @@ import UnumCore
   @Test func `an address of the other family is refused`() async throws {
     await #expect(throws: StartError.self) { try await find(configured: "fd00::1", bound: anyIPv4) }
     await #expect(throws: StartError.self) { try await find(configured: "10.1.2.3", bound: loopbackIPv6) }
+    // A socket at :: serves both families.
     #expect(try await find(configured: "10.1.2.3", bound: anyIPv6).source == .configured)
   }
 
@@ -52,7 +56,7 @@ import UnumCore
     #expect(found == AdvertisedAddress(address: bound, source: .bound))
   }
 
-  @Test func `the route to the first seed decides`() async throws {
+  @Test func `the route to the first valid seed decides`() async throws {
     let found = try await find(bound: anyIPv4, seeds: ["not a host", "127.0.0.1:9999", "127.0.0.2"])
 
     let loopback = Loopback.address.with(port: 7000)
@@ -125,16 +129,16 @@ import UnumCore
 
   @Test(
     arguments: [
-      ("10.0.0.1", "10.0.0.1", 7),
+      ("10.0.0.1", "10.0.0.1", defaultPort),
       ("10.0.0.1:80", "10.0.0.1", 80),
-      ("host", "host", 7),
+      ("host", "host", defaultPort),
       ("host:0", "host", 0),
       ("[fd00::1]:80", "fd00::1", 80),
-      ("[fd00::1]", "fd00::1", 7),
-      ("fd00::1", "fd00::1", 7),
+      ("[fd00::1]", "fd00::1", defaultPort),
+      ("fd00::1", "fd00::1", defaultPort),
     ] as [(String, String, UInt16)])
   func `a host and its port are parsed`(text: String, host: String, port: UInt16) throws {
-    let parsed = try #require(HostPort(text, defaultPort: 7))
+    let parsed = try #require(HostPort(text, defaultPort: defaultPort))
     #expect(parsed.host == host)
     #expect(parsed.port == port)
   }
@@ -144,7 +148,7 @@ import UnumCore
     "ho\nst", "[::1",
   ])
   func `a malformed host or port is refused`(text: String) {
-    #expect(HostPort(text, defaultPort: 7) == nil)
+    #expect(HostPort(text, defaultPort: defaultPort) == nil)
   }
 
   @Test(arguments: ["10.0.0.1", "fd00::1:2", "::1", "255.255.255.255", "2001:db8:1:2:3:4:5:6"])

@@ -1,4 +1,7 @@
 // Which health snapshot raises which alarm, and with what text.
+//
+// The node is n3. Its seeds are "a" (index 0), which does not resolve, and "b:8080" (index 1). `activeCount` includes
+// the node itself.
 
 import Foundation
 import SocketFixtures
@@ -13,6 +16,7 @@ struct AlarmFormatterTests {
   private func healthySnapshot() -> HealthSnapshot {
     var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
     health.state.waitReason = nil
+    // The first node of a cluster needs no peers.
     health.state.connectivity = .first
     return health
   }
@@ -192,6 +196,7 @@ struct AlarmFormatterTests {
   }
 
   @Test func `a node says until when it cannot force a write`() {
+    // The node's clock is before the day of the release.
     expectAlarm(faults { $0.cannotForceReason = .beforeRelease }, .cannotForce, containing: "clock is set")
 
     let ahead = faults {

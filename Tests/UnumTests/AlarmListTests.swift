@@ -33,6 +33,7 @@ import UnumCore
   {
     var list = AlarmList()
     let fault = Alarm(kind, "facts")
+    // The gap at 4 s restarts the count, so the five seconds run from 5 s to 10 s.
     let updates: [(milliseconds: Int, faults: [Alarm])] = [
       (0, [fault]), (4_000, []), (5_000, [fault]), (9_999, [fault]),
     ]
@@ -60,6 +61,7 @@ import UnumCore
       if !list.raised.isEmpty { secondsWithAlarm.append(second) }
     }
 
+    // The fault begins at seconds 0 and 7.
     #expect(secondsWithAlarm == [5, 12])
   }
 
@@ -86,7 +88,7 @@ import UnumCore
       if !lines.isEmpty { loggedSeconds.append(second) }
     }
 
-    // The alarm begins and ends twice in the log.
+    // A beginning is logged at most every five seconds (0 and 6), and its end at once (1 and 7).
     #expect(loggedSeconds == [0, 1, 6, 7])
   }
 
@@ -112,6 +114,6 @@ import UnumCore
 
     try await two.stop()
     try await one.stop()
-    #expect(await one.node.agent?.pollMembers() == nil)
+    #expect(await one.node.agent?.pollMembers() == nil, "a stopped node polls nobody")
   }
 }

@@ -1,4 +1,7 @@
 // A node's files on a real disk. Killed processes and failing system calls are tested in `Tests/System`.
+//
+// The store is the file `value` in the data directory. A node checks that this file is still in place, and probes the
+// disk by writing the file `probe`.
 
 import Foundation
 import NIOPosix
@@ -27,6 +30,7 @@ extension Disk {
   private let stamp = Stamp(generation: 7, value: -5)
   private let members = [
     RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
+    // `lost` is when the member was lost, in microseconds since 1970.
     RememberedMember(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
   ]
 
@@ -191,7 +195,7 @@ extension Disk {
     try files.removeItem(atPath: directory)
     try files.createSymbolicLink(atPath: directory, withDestinationPath: directory)
     let results = Collected<DiskError?>()
-    disk.store(stamp, .unknown) { results.add($0) }
+    disk.store(stamp, Lineage.unknown) { results.add($0) }
 
     await disk.close()
 
@@ -203,6 +207,7 @@ extension Disk {
   @Test func `a failed probe is a fault that refuses no write, and is repeated without waiting`() async throws {
     let disk = try open()
     let probePath = directory + "/probe"
+    // A probe is due every 30 s.
     let dueAt = Instant.sinceBoot + .seconds(30)
     try block(probePath)
     disk.probe.startIfDue(at: dueAt)
@@ -233,6 +238,7 @@ extension Disk {
     #expect(second.lastSeen == members)
 
     let allActive = members.map { RememberedMember(address: $0.address, lost: nil) }
+    // The first two lists are overwritten by the third, and the empty one is ignored.
     second.storeMembers(members.reversed())
     second.storeMembers(allActive)
     second.storeMembers(members)
@@ -264,6 +270,7 @@ extension Disk {
   /// Makes a store whose list of members cannot be read, because a node follows no link.
   private func makeMembersUnreadable() async throws {
     try await openAndClose()
+    // The link leads to another file of the directory.
     try files.createSymbolicLink(atPath: membersPath, withDestinationPath: "cluster")
   }
 

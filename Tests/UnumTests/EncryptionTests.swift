@@ -1,4 +1,7 @@
 // Encrypted datagrams with real cryptography: what they look like, and which are dropped.
+//
+// A boot id identifies one run of a process, so each node and each restart needs its own `boot`. The drop reason
+// `.encrypted` means an unknown key, and `.forged` a failed authentication.
 
 import Foundation
 import TestHelpers
@@ -43,6 +46,7 @@ final class EncryptedNode {
   private var encryption: Encryption<ClusterKey>
   private var now = Instant(microseconds: 0)
 
+  /// `senders` limits the table of senders that the node keeps to detect replays.
   init(_ ring: KeyRing<ClusterKey>, boot: UInt64 = 1, cluster: String = "unum", senders: Int = 100) {
     encryption = Encryption(ring, cluster: Hash.of(cluster), boot: BootID(high: boot, low: 7), senders: senders)
   }
@@ -83,6 +87,7 @@ final class EncryptedNode {
         name: "a", address: Address(ipv4: 0x0A00_0001, port: 7946), status: .alive, incarnation: 1,
         isSelf: false)
     ]
+    // This fills in each member's `encryptionKey`.
     encryption.keysInUse.add(to: &members)
     return members[0].encryptionKey
   }
@@ -113,6 +118,7 @@ final class EncryptedNode {
   @Test(arguments: [0, Wire.maximumPlainSize])
   func `encryption hides the body, adds a fixed overhead, and is reversible`(paddedSize: Int) throws {
     let plain = EncryptionFixtures.datagram(paddedSize: paddedSize)
+    // Any range behind the header would do.
     let partOfBody = plain[20..<60]
 
     let encrypted = try sender.send(plain)
@@ -146,6 +152,7 @@ final class EncryptedNode {
       reasons.insert(reason)
     }
 
+    // A changed key id names an unknown key, and a changed marker of encryption makes the datagram look plain.
     #expect(reasons == [.forged, .encrypted, .unencrypted])
     #expect(receiver.dropReason(onReceiving: encrypted) == nil)
   }
@@ -195,6 +202,7 @@ final class EncryptedNode {
 
     let encrypted = [try one.send(), try one.send(), try other.send(), try copy.send(salt: 2)]
 
+    // The last 80 bytes lie behind the clear fields, which would differ anyway.
     let bodiesAndTags = Set(encrypted.map { $0.suffix(80) })
     #expect(bodiesAndTags.count == 4)
   }

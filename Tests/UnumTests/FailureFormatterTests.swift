@@ -9,6 +9,7 @@ struct FailureFormatterTests {
   @Test(arguments: [(true, ["force"]), (false, [])])
   func `a node advises forcing a write only if it can force one`(canForce: Bool, advisedOptions: [String]) {
     var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
+    // A forced write takes its generation from the clock, so a clock before the release date prevents it.
     health.cannotForceReason = canForce ? nil : .beforeRelease
     let formatter = FailureFormatter(name: "n1", health: health)
 

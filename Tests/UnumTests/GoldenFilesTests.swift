@@ -1,5 +1,7 @@
 // What releases wrote on their disks, encrypted and signed. The files are in `Tests/Golden`, and never change: every
 // later version must read the same meaning from them. `GoldenDatagramsTests` has the meaning of the plain datagrams.
+//
+// The expected values are those that the files were written with. `ring(1)` has their key, the test key number 1.
 
 import Foundation
 import NIOPosix
@@ -26,6 +28,7 @@ import Testing
 
     let bytes = Array(try #require(FileManager.default.contents(atPath: copy + "/value")))
     let written = try DiskFormat.reading(bytes, cluster: Hash.of(settings.clusterIdentity)).store.image
+    // The file has two copies of three slots, each one block long. The newest record is in the middle slot.
     let newestSlot = 1
     for copyOffset in DiskFormat.copyOffsets {
       let start = copyOffset + newestSlot * DiskFormat.blockSize
@@ -44,6 +47,7 @@ import Testing
     let disk = try await open("plain")
     #expect(disk.restored.stamp == plain)
     #expect(disk.restored.timeLeft == nil)
+    // The node has never voted, so its record has nothing but an identity.
     #expect(disk.restored.votes == VoterRecord(identity: disk.restored.votes.identity))
     #expect(disk.lastSeen.map(\.address.description) == ["10.0.0.1:7946", "[fd00::1234]:65535"])
     #expect(disk.lastSeen.map(\.lost) == [nil, 1_795_300_020_000_000])
@@ -75,9 +79,11 @@ import Testing
       let encrypted = try datagrams(in: "\(release)/encrypted.txt")
       for (name, plain) in try datagrams(in: "\(release)/datagrams.txt") {
         let ring = try EncryptionFixtures.ring(1)
+        // Only the failure message uses this, to show the line that a new release must add.
         let suggestion = try EncryptedNode(ring).send(plain).hexadecimal
         let golden = try #require(encrypted[name], "\(release)/encrypted.txt lacks the line: \(name) \(suggestion)")
 
+        // The receiver needs another boot id than the sender's 1, or it would take the datagram for its own.
         let decrypted = EncryptedNode(ring, boot: 2).receive(golden)
 
         #expect(decrypted == .success(plain), "\(name) of \(release)")

@@ -1,6 +1,10 @@
 // How the history folds repetitions, merges, and is saved. `Tests/System` tests it with real processes.
 //
 // Stamps are written as in an ETag: `generation.value`, or `generation.value.milliseconds.then` for a timed write.
+//
+// A repetition is a stamp with the same value and timer as the previous one. Folding counts it in an existing entry:
+// the summary "2.5 job +7" is the stamp 2.5, written with the token "job" and repeated 7 times. The writer of a stamp
+// from another node shows as "notifier".
 
 import Foundation
 import NIOPosix
@@ -15,6 +19,7 @@ extension History {
   /// Records a client's write. Its time in seconds equals its generation.
   fileprivate mutating func write(_ text: String, as token: String = "job", host: Int = 1, isForced: Bool = false) {
     let stamp = Stamp(text: text)!
+    // The client is at 10.0.0.`host`, and has another port for each write.
     let address = Address(ipv4: 0x0A00_0000 + UInt32(host), port: UInt16(truncatingIfNeeded: stamp.generation))
     add(stamp, from: .client((address, token)), isForced: isForced, at: stamp.generation * 1_000_000)
   }
@@ -89,18 +94,22 @@ struct HistoryTests {
     }
 
     #expect(history.list.summaries == ["1.5 alice +0", "2.5 job +599", "3.5 notifier +599", "4.5 cron +599"])
+    // The last write has generation 1801, so its time is 1801 s.
     #expect(HistoryEntry.table(history.list).contains("repeated 599 times until 1970-01-01T00:30:01.000Z"))
   }
 
   @Test(arguments: [false, true])
   func `repetitions from more than four addresses are folded by their token`(isForced: Bool) {
     var history = History()
+    // Each write comes from a new host, and skips six generations.
     for turn in 1...600 { history.write("\(turn * 7).5", host: turn, isForced: isForced) }
 
     #expect(history.list.map(\.from) == ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", nil])
+    // The fifth write, of generation 5 * 7, begins the entry that the other 595 share.
     #expect(history.list.summaries.last == "35.5 job +595")
   }
 
+  /// Each case skips a generation, in which another node may have written another value.
   @Test(arguments: [["1.5", "3.5"], ["1.5", "3.5", "2.6", "4.6"], ["1.5", "2.5.1000.0", "4.5"]])
   func `a write that may have changed the value is not folded`(writes: [String]) {
     var history = History()
@@ -115,6 +124,7 @@ struct HistoryTests {
       (stamp: "1.5", isSilent: false),
       (stamp: "2.5", isSilent: false),
       (stamp: "3.5.1000.0", isSilent: false),
+      // Generation 4 is reserved for the end of the timer, so this write follows without a gap.
       (stamp: "5.5.1000.0", isSilent: true),
     ]
 
@@ -137,6 +147,7 @@ struct HistoryTests {
 
     let merged = HistoryEntry.merged(beforeRestart.list + afterRestart.list + other.list)
 
+    // Generations 3 to 9 are the seven repetitions.
     #expect(merged.summaries == ["1.5 alice +0", "2.5 job +7"])
     #expect(HistoryEntry.merged(other.list).summaries == ["1.5 alice +0", "9.5 notifier +0"])
   }
@@ -164,7 +175,7 @@ struct HistoryTests {
     #expect(merged.summaries == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
   }
 
-  /// The other side has received the repetitions from the node "b".
+  /// Alice writes on `node`. The other side always receives her repetitions from the node "b".
   @Test(arguments: [("a", "300.1 notifier +1"), ("b", "300.1 alice +1")])
   func `a received repetition names its writer only if it came from the writer's node`(node: String, expected: String) {
     var ours = History()
@@ -191,6 +202,7 @@ struct HistoryTests {
   @Test func `merging keeps a notify's token despite clock skew, and does not fold gossip into the notify`() {
     var ours = History()
     var theirs = History()
+    // Our clock is ahead, so the notify looks later than its gossip, which `receive` records at second 0.
     ours.notify("1.5", notifier: "x", token: "alice", atSecond: 9)
     ours.receive("2.5")
     theirs.receive("1.5")
@@ -220,6 +232,7 @@ struct HistoryTests {
     history.write("2.2")
     history.record(.writeOverwritten(Stamp(generation: 2, value: 2), by: Stamp(generation: 2, value: 3)))
 
+    // Each of these loops reports more losses than the 500 that a history keeps.
     for generation: UInt64 in 3..<600 {
       history.write("\(generation).5")
       history.record(.writesUnknown(1, since: Stamp(generation: generation + 1, value: 5)))
@@ -229,12 +242,14 @@ struct HistoryTests {
       history.record(.writesReplaced(through: Stamp(generation: generation + 1, value: 5)))
     }
 
+    // The entries are 1.1, 2.2, and all writes of the value 5.
     #expect(history.list.map(\.outcome) == [nil, .overwritten, .unknown])
   }
 
   @Test func `an unknown outcome marks only the writes that it was reported for`() {
     var history = History()
     history.write("2.0")
+    // Each report refers to our one latest write below its stamp: here 2.0, and next 53.0.
     history.record(.writesUnknown(1, since: Stamp(generation: 50, value: 1)))
     for write in ["51.0", "52.1", "53.0"] { history.write(write) }
     history.record(.writesUnknown(1, since: Stamp(generation: 90, value: 1)))
@@ -247,6 +262,7 @@ struct HistoryTests {
     var theirs = History()
     for write in ["1.20", "2.21"] { ours.write(write) }
     theirs.write("1.99")
+    // The merged order is 1.20, 1.99, 2.21.
     #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [.unknown, .unknown, nil])
 
     theirs.record(.writeOverwritten(Stamp(generation: 1, value: 99), by: Stamp(generation: 2, value: 21)))
@@ -353,6 +369,7 @@ struct HistoryTests {
         let second = 5 * step
         // A renewal skips one generation, which is reserved for the end of the timer.
         if secondsWithRenewals.contains(second) { history.write("\(2 * step).1.10000.0") }
+        // This report counts as a change.
         if second == 300 { history.record(.writesReplaced(through: .initial)) }
         file.saveIfDue(history, at: start + .seconds(second))
         file.wait()
@@ -362,6 +379,7 @@ struct HistoryTests {
         }
       }
 
+      // The first timed write is a change. The save at 280 has the last renewals.
       #expect(savedSeconds == [100, 160, 220, 280, 300])
     }
   }

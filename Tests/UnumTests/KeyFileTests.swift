@@ -1,4 +1,6 @@
 // The file of keys, and the signatures that its keys make.
+//
+// `ring(2, 1)` has the test keys number 2 and 1, and encrypts with the first of them.
 
 import TestHelpers
 import Testing
@@ -16,7 +18,7 @@ import UnumText
     return Base64.text(bytes)
   }
 
-  private func ring(_ text: String, mode: EncryptionMode = .require) throws(SecretError) -> KeyRing<ClusterKey> {
+  private func parse(_ text: String, mode: EncryptionMode = .require) throws(SecretError) -> KeyRing<ClusterKey> {
     try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
@@ -25,15 +27,16 @@ import UnumText
     let lines = "# ours\n\n \(Self.keyTexts[0])\t\r\n\(Self.keyTexts[1])\n"
     let text = byteOrderMark + lines
 
-    let keys = try ring(text)
+    let keys = try parse(text)
 
-    let first = try ring(Self.keyTexts[0]).first
+    let first = try parse(Self.keyTexts[0]).first
     #expect(keys.keys.count == 2)
     #expect(keys.mode == .require)
     #expect(keys.first == first)
-    #expect(try ring(text + "prefer\n").mode == .prefer)
-    #expect(try ring(text, mode: .accept).mode == .accept)
-    #expect(try ring("require\n" + lines, mode: .accept).mode == .require)
+    #expect(try parse(text + "prefer\n").mode == .prefer)
+    #expect(try parse(text, mode: .accept).mode == .accept)
+    // A mode in the file wins over the caller's.
+    #expect(try parse("require\n" + lines, mode: .accept).mode == .require)
   }
 
   @Test func `a malformed file is refused without being quoted`() throws {
@@ -47,11 +50,12 @@ import UnumText
       ("write " + key, "line 1 is not a single word"),
       (key + "\n" + key, "line 2 repeats a key"),
       ("Accept\n" + key, "line 1 is not a key"),
+      // Without its padding, the text decodes to 33 bytes instead of 32.
       (key.replacing("=", with: "A"), "line 1 is not a key"),
     ]
 
     for (text, problem) in cases {
-      let error = #expect(throws: SecretError.self, "\(text)") { try ring(text) }
+      let error = #expect(throws: SecretError.self, "\(text)") { try parse(text) }
       #expect(error?.problem.hasPrefix(problem) == true, "\(text): \(String(describing: error))")
       #expect(!String(describing: error).contains(key.prefix(8)))
     }
@@ -65,6 +69,7 @@ import UnumText
       #expect(Base64.bytes(Array(text.utf8)) == Array(bytes.utf8))
     }
 
+    // These have wrong padding, unused bits that are not zero, or characters outside the alphabet.
     for text in ["Zg", "Zg=", "Zh==", "Z===", "====", "Zm9v\n", "Zm9=", "Z=9v", "Zm-v", "=m9v"] {
       #expect(Base64.bytes(Array(text.utf8)) == nil, "\(text)")
     }
@@ -72,7 +77,7 @@ import UnumText
 
   @Test func `each new key is different`() throws {
     #expect(ClusterKey.random() != ClusterKey.random())
-    #expect(try ring(Base64.text(ClusterKey.random())).keys.count == 1)
+    #expect(try parse(Base64.text(ClusterKey.random())).keys.count == 1)
   }
 }
 

@@ -163,12 +163,14 @@ import UnumCore
     let stamp = Stamp(generation: 7, value: 5)
     #expect(LogFormatter.written(stamp).withoutMetadata == LogLine(.info, "NewVal: 5 Gen: 7 Notifier: self"))
 
+    // A member that calls itself "self" is shown in quotes.
     let other = Report.valueChanged(from: .initial, to: stamp, notifier: "self")
     let lines = formatter.lines(for: other).map(\.withoutMetadata)
     #expect(lines == [LogLine(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)])
   }
 
   @Test func `a look up failure cannot forge a line`() {
+    // The formatter has no seed with this index, so it shows the number.
     let line = formatter.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
   }

@@ -1,4 +1,6 @@
 // A flood of events is limited to one log line a second, and the log counts the dropped lines.
+//
+// A line with "NewVal" reports a new value. A `reportInterval` of zero turns the periodic reports off.
 
 import Logging
 import TestHelpers
@@ -17,14 +19,15 @@ import UnumCore
   @Test func `a flood is limited to a burst and then one line a second, and the rest is counted`() {
     var limiter = LogRateLimiter()
     let burst = 32
-    let tenSeconds = 0...10_000
+    let milliseconds = 0...10_000
     var admitted = 0
 
-    for millisecond in tenSeconds {
+    for millisecond in milliseconds {
       if limiter.admit("a", level: .info, at: start + .milliseconds(millisecond)) { admitted += 1 }
     }
 
-    let dropped = UInt64(tenSeconds.count - admitted)
+    let dropped = UInt64(milliseconds.count - admitted)
+    // After the burst, each of the ten seconds admits one line.
     #expect(admitted == burst + 10)
     #expect(limiter.takeDropped() == [.info: ["a": dropped]])
     #expect(limiter.takeDropped().isEmpty, "taking the counts resets them")
@@ -115,6 +118,7 @@ import UnumCore
   @Test(arguments: [Duration.zero, .milliseconds(300)])
   func `the node that accepts a write logs it, even if the write had to wait`(wait: Duration) async throws {
     let log = Log()
+    // A node without seeds delays its first write by this timeout.
     let one = try await TestNode.start(log: log) { $0.tuning.firstStampTimeout = wait }
 
     try await one.node.set(5)

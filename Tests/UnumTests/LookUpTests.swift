@@ -37,7 +37,8 @@ import UnumCore
     let finding = Task { try await find(seeds, within: .unreached) }
 
     finding.cancel()
+    // Without the cancellation, this would wait for the hanging look-ups.
     let found = try await finding.value
-    #expect(found.address.port == 7000)
+    #expect(found.address.port == anyIPv4.port)
   }
 }

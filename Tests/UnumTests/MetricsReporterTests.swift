@@ -56,6 +56,7 @@ private final class Backend: MetricsFactory {
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct MetricsReporterTests {
   private let backend = Backend()
+  private let noHelp = ""
 
   @Test func `a counter rises by the difference and survives a restart`() {
     var series = ReportedSeries(factory: backend)
@@ -67,7 +68,7 @@ private final class Backend: MetricsFactory {
     ]
 
     for (total, expected) in updates {
-      series.update([.counter("sets", "", total)])
+      series.update([.counter("sets", noHelp, total)])
       #expect(backend["sets"] == expected)
     }
   }
@@ -75,7 +76,8 @@ private final class Backend: MetricsFactory {
   @Test func `a gauge that is gone is destroyed`() {
     var series = ReportedSeries(factory: backend)
 
-    for key in ["old", "new"] { series.update([.gauge("keys", "", 2, labels: [("key", key)])]) }
+    // Each update has all metrics, so the second one removes the series "old".
+    for key in ["old", "new"] { series.update([.gauge("keys", noHelp, 2, labels: [("key", key)])]) }
 
     #expect(backend["keys old"] == nil)
     #expect(backend["keys new"] == 2)
@@ -88,6 +90,7 @@ private final class Backend: MetricsFactory {
 
     series.update([Metric(name: "t", help: "", times)])
 
+    // A bucket's label is its upper bound, in seconds.
     #expect(backend["t_bucket 0.25"] == 0)
     #expect(backend["t_bucket 0.5"] == 1)
     #expect(backend["t_bucket 10"] == 1)
@@ -118,7 +121,7 @@ private final class Backend: MetricsFactory {
 
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await reporter.run() }
-      try await eventually("it has reported") { backend["unum_value shop"] == 42 }
+      try await eventually("the initial value is reported") { backend["unum_value shop"] == 42 }
       try await one.node.set(5)
       tasks.cancelAll()
     }

@@ -1,4 +1,7 @@
 // The TCP connections that monitor members, and the probes of a suspect's port, on real sockets.
+//
+// A node keeps a connection open to each monitored member, because its end suggests that the member has crashed.
+// `RawHTTPServer` numbers its connections from 1.
 
 import NIOCore
 import NIOPosix
@@ -86,6 +89,7 @@ import UnumSystem
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
 
     server.hold()
+    // From now on, only the wait for a response times out.
     notifier.use(.unreached(response: .milliseconds(1)))
     notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
 

@@ -1,4 +1,6 @@
 // A node inside an application, on real sockets. The tests use the public API where they can.
+//
+// `size` is the expected number of nodes, from which a majority follows. The nodes of a pair are named n1 and n2.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -92,7 +94,7 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `a stamp above the ceiling is refused`() async throws {
+  @Test func `a stamp whose generation is above the ceiling is refused`() async throws {
     let one = try await TestNode.start()
 
     let error = await #expect(throws: StoreError.self) { try await one.node.notify(Stamp(generation: .max, value: 1)) }
@@ -125,9 +127,11 @@ import UnumCore
 
   @Test func `a concurrent write ends the wait for copies`() async throws {
     let one = try await TestNode.start()
+    // A single node never gets two copies, so this write keeps waiting.
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .unreached) }
     try await eventually("it is written") { one.node.current!.value == 5 }
 
+    // Within one generation, the higher value wins.
     try await one.node.notify(Stamp(generation: 1, value: 9))
 
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
@@ -225,7 +229,7 @@ import UnumCore
     #expect(readiness == .unready)
     #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
 
-    // Writes and reads are refused with advice.
+    // Writes and reads are refused. The error lists the options with which a write would have been accepted.
     let timed = Write.Change.setTimed(1, for: .seconds(60), then: nil)
     let cases: [(write: Write, missingOptions: [String])] = [
       (Write(.set(1)), ["force"]),
@@ -329,6 +333,7 @@ import UnumCore
     #expect(log.contains("1 more key is accepted"))
     #expect(!log.contains("warning The new keys open"))
 
+    // The mode `prefer` also accepts plain datagrams.
     try two.node.replaceKeys(with: ClusterKeys(text: key, mode: .prefer))
     #expect(log.contains("warning The new keys open"))
     try await two.stop()
@@ -368,6 +373,7 @@ import UnumCore
     let prefix = "notice Dropped in the last 0.2 s: "
     func loggedCount() -> Int {
       let summaries = log.all.filter { $0.hasPrefix(prefix) }
+      // Each match is a count and a reason, such as "2 oversized".
       let reasons = summaries.flatMap { $0.matches(of: /(?<dropped>\d+) [a-z]{2,}/) }
       return reasons.compactMap { Int($0.dropped) }.reduce(0, +)
     }
@@ -418,7 +424,7 @@ import UnumCore
   }
 
   @Test func `callbacks of cancelled timers do not start extra timers`() async throws {
-    let one = try await TestNode.start { $0.traceMemory = 1 << 24 }
+    let one = try await TestNode.start { $0.traceMemory = 16 * 1024 * 1024 }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { one.node.members.count == 2 }
     let agent = try #require(one.node.agent)
@@ -443,6 +449,7 @@ import UnumCore
     // Only the first seconds count, because ordinary firings go on for as long as this test is kept waiting.
     let times = try await agent.loop.submit(firings).get()
     let earlyFirings = times.count { $0 < times[0] + .seconds(5) }
+    // If each stale callback had started a timer, there would be at least `staleCallbacks` firings.
     #expect(earlyFirings < staleCallbacks / 2)
     try await two.stop()
     try await one.stop()
@@ -477,10 +484,11 @@ import UnumCore
   }
 
   @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
-    let (one, two) = try await TestNode.pair { $0.traceMemory = 1 << 20 }
+    let (one, two) = try await TestNode.pair { $0.traceMemory = 1024 * 1024 }
     try await one.node.set(5, waitFor: .all, timeout: .unreached)
 
     let all = try traceLines(of: one.node)
+    // A trace marks what goes into the core with "<<", and what comes out with ">>".
     let requests = all.filter { $0.hasPrefix("<< request ") }
     let effects = all.filter { $0.hasPrefix(">> ") }
     #expect(requests.contains { $0.hasSuffix(": set 5") }, "\(all)")

@@ -1,4 +1,8 @@
 // How the notifier posts stamps over HTTP, and how it treats each kind of response.
+//
+// A notify is `POST /notify/value/generation`. It goes to a member of the cluster, or to a peer: an extra server from
+// the configuration, given by its index. Only notifies to members cause events. `RawHTTPServer` numbers its connections
+// from 1.
 
 import NIOCore
 import NIOHTTP1
@@ -107,6 +111,7 @@ import UnumSystem
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
 
+    // The second notify goes out on the first connection, and again on a new one.
     #expect(server.requests.all.map(\.connection) == [1, 1, 2])
     #expect(notifier.count(of: .failed) == 0)
     await notifier.close()
@@ -154,7 +159,7 @@ import UnumSystem
     notifier.post(.initial, to: .member(member, http: server.address))
 
     try await eventually("the notify times out") { notifier.count(of: .failed) == 1 }
-    #expect(events.all.isEmpty, "silence is no evidence of anything")
+    #expect(events.all.isEmpty, "a timeout does not show whether the member is alive")
     try await eventually("the connection is closed") { server.closedConnections.all == [1] }
     await notifier.close()
     try await server.close()
@@ -189,9 +194,9 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test func `a peer is found by its name, and causes no event`() async throws {
+  @Test func `a peer is found by its name, an unknown index fails, and neither causes an event`() async throws {
     let server = try await RawHTTPServer(host: "127.0.0.1")
-    let notifier = makeNotifier(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
+    let notifier = makeNotifier(peers: ["localhost:\(server.address.port)"])
 
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
     let unknownPeerIndex = 9
@@ -225,6 +230,7 @@ import UnumSystem
 
   @Test func `notifies in flight to members are limited, and peers do not count towards the limit`() async throws {
     let silent = try await RawHTTPServer(response: nil)
+    // The notifier's limit of notifies in flight. The server never responds, so all stay in flight.
     let limit = 64
     let notifier = makeNotifier(peers: Array(repeating: "\(silent.address)", count: limit))
 

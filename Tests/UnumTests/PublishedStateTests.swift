@@ -1,4 +1,7 @@
 // The readiness and the current value that a node publishes to its application.
+//
+// `show` publishes a state of the core. A new `NodeState` still waits for the cluster's value, and has met no member.
+// `current` is what readers get: nil while a disk or a member may still replace the initial value.
 
 import Testing
 import UnumCore
@@ -30,6 +33,7 @@ struct PublishedStateTests {
     state.show(node)
 
     #expect(state.node.unreadyReason == .leaving)
+    // The end of the wait has changed this from `.unready`. It is `.alone` because the node has met no member.
     #expect(state.node.valueState == .alone)
   }
 

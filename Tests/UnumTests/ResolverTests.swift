@@ -1,4 +1,6 @@
 // How seeds are resolved to addresses, with the system's resolver.
+//
+// `resolve(seed:)` takes an index into the list of seeds. A seed without a port gets the default, 7946.
 
 import NIOCore
 import NIOPosix

@@ -12,6 +12,7 @@ import UnumCore
 struct ReceivedDatagram {
   let bytes: [UInt8]
   let from: Address
+  /// Whether the same read of the socket brought another datagram after this one.
   let moreFollow: Bool
 }
 
@@ -128,7 +129,7 @@ extension UnumNode {
   /// Does what `/notify` does.
   func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, .unknown, from: notifier, via: nil) { continuation.resume(with: $0) }
+      merge(stamp, Lineage.unknown, from: notifier, via: nil) { continuation.resume(with: $0) }
     }
   }
 }

@@ -25,8 +25,10 @@ import UnumCore
 
     try await one.node.set(1, for: .seconds(1))
 
+    // Without `then`, the timer brings back the previous value: the initial 42.
+    let timed = "1.1.1000.42"  // generation.value.milliseconds.then
     try await eventually("the timer ends") {
-      log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write 1.1.1000.42)")
+      log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write \(timed))")
     }
     #expect(log.contains("(for 1s, then 42)"))
     let timedSets = one.node.metrics.first { $0.name == "unum_timed_sets_total" }
@@ -53,13 +55,16 @@ import UnumCore
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(86_400), then: 0))
     let settings = try AgentConfiguration(.test()).settings
-    try await Disk(directory, cluster: settings.clusterIdentity).close(
+    let disk = try Disk(directory, cluster: settings.clusterIdentity)
+    // Closing stores the stamp and its time left, as when a node stops.
+    await disk.close(
       with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .unreached, on: Loopback.group.next())
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
 
     let left = try #require(one.node.timeLeft)
     #expect(one.node.current == stamp)
+    // The lower bound is loose, because the test may be paused.
     #expect(left > .seconds(1800))
     #expect(left <= .seconds(3600))
     #expect(log.contains("has 1 of generation 7 (for 1d, then 0), with 1h 0m 0s left"))
@@ -67,7 +72,8 @@ import UnumCore
   }
 
   @Test func `a signature covers the timer`() throws {
-    let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+    let keyNumber: UInt8 = 1
+    let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(keyNumber), cluster: "unum")
     let timers = [
       Stamp.Timer(duration: .seconds(1), then: 0),
       Stamp.Timer(duration: .seconds(2), then: 0),
@@ -76,7 +82,7 @@ import UnumCore
     ]
     let stamps = timers.map { Stamp(generation: 1, value: 5, timer: $0) }
 
-    let signatures = stamps.map { notifyKeys.signature(of: $0, .unknown, by: "n1") }
+    let signatures = stamps.map { notifyKeys.signature(of: $0, Lineage.unknown, by: "n1") }
 
     #expect(Set(signatures).count == timers.count)
   }

@@ -1,5 +1,7 @@
 // A trace must be plain text, but Swift prints a value without a description as code. These tests describe a sample of
 // every enum case that a trace shows. They also compare the samples with the sources, so that no new case is forgotten.
+//
+// The payloads of the samples are arbitrary.
 
 import TestHelpers
 import Testing
@@ -106,8 +108,8 @@ private var reports: [Report] {
 private var effects: [Effect] {
   var effects: [Effect] = [
     .send([1], to: peer),
-    .notify(.member(peer, http: peer), stamp, .unknown),
-    .notify(.peer(0), stamp, .unknown),
+    .notify(.member(peer, http: peer), stamp, Lineage.unknown),
+    .notify(.peer(0), stamp, Lineage.unknown),
     .keepConnections([peer]),
     .dial(peer, http: peer),
     .publish(stamp),
@@ -115,7 +117,7 @@ private var effects: [Effect] {
     .publishMembers,
     .publishStatus(round: 1),
     .confirmFresh,
-    .store(stamp, .unknown, timeLeft: .seconds(1)),
+    .store(stamp, Lineage.unknown, timeLeft: .seconds(1)),
     .storeVotes(votes, stamp, timeLeft: .seconds(1)),
     .resolve(seed: 0),
     .left(confirmed: 1),
@@ -200,6 +202,7 @@ struct TraceWordingTests {
   ])
   func `the samples have every case that the core declares`(file: String) throws {
     let source = try String(contentsOfFile: "\(repositoryRoot)/Sources/UnumCore/\(file).swift", encoding: .utf8)
+    // The enum that the current line belongs to.
     var type: Substring = ""
     var declared: Set<String> = []
     for line in source.split(separator: "\n") {

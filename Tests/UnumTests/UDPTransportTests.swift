@@ -1,4 +1,6 @@
 // A node's UDP socket: batched reads, send errors, and binding again after the socket is lost.
+//
+// A bound transport reads nothing until it is opened. `sendToItself` is its self-test, and returns an error or nil.
 
 import NIOCore
 import NIOPosix
@@ -53,6 +55,7 @@ import UnumSystem
     try await channel.setOption(.autoRead, value: true).get()
 
     try await eventually("the newest arrives") { received.all.last == newest }
+    // Only full reads are dropped, so the end of the backlog may be delivered with the newest datagram.
     #expect(dropped.all.count >= backlog / 2)
     #expect(dropped.all.count + received.all.count == backlog + 1)
     await transport.close()

@@ -26,6 +26,7 @@ struct UntrustedTextTests {
   }
 
   @Test func `untrusted text is cut between two characters`() {
+    // The limits are in bytes. An é takes two, and 日 takes three.
     #expect(UntrustedText.visible("éé", limit: 3) == "é…")
     #expect(UntrustedText.visible("éé", limit: 4) == "éé")
     #expect(UntrustedText.prefix("日本", bytes: 5) == "日")

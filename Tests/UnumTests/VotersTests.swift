@@ -1,4 +1,6 @@
 // Clusters with voters, on real sockets and disks. The simulation tests faults; these tests cover the library's API.
+//
+// Unless a test says otherwise, the voters are a, b and c. The node d is a follower: a member that does not vote.
 
 import Foundation
 import NIOConcurrencyHelpers
@@ -63,7 +65,7 @@ import UnumCore
       let history = one.node.history
       #expect(history.count(where: \.isWrite) == 25)
       for (entry, next) in zip(history, history.dropFirst()) {
-        #expect(entry.stamp != next.stamp)
+        #expect(entry.stamp != next.stamp, "no stamp is listed twice")
       }
     }
     #expect(log.all.first?.hasSuffix("voters a, b, c: this node does not vote") == true)
@@ -116,6 +118,7 @@ import UnumCore
     try await one.stop()
   }
 
+  /// A timeout must be above zero, and 120 s at most.
   @Test(arguments: [Duration.zero, .seconds(121)])
   func `a timeout that is out of range is refused`(timeout: Duration) async throws {
     let a = try await start("a", voters: ["a"])
@@ -135,6 +138,7 @@ import UnumCore
   @Test func `missing voters are named, before the bootstrap and when the majority is lost`() async throws {
     let log = Log()
     let a = try await start("a", log: log)
+    // b and c wait until their leave is confirmed, so that a is sure to learn of it.
     let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .unreached }
     try await eventually("the log names c") {
       log.contains("have not all met yet, which they must do once (c is away)")
@@ -160,6 +164,7 @@ import UnumCore
     let b = try await start("b", joining: a, on: loops)
     let c = try await start("c", joining: a, on: loops)
     try await waitForQuorum(on: b, c, a)
+    // With b and c blocked, the write cannot reach a quorum.
     let unblock = await loops.block()
     let errors = Collected<StoreError>()
 
@@ -197,7 +202,7 @@ import UnumCore
       }
       #expect(error.cause == .data)
       #expect(error.description.contains(advice))
-      #expect(!error.description.contains("rm -f"))
+      #expect(!error.description.contains("rm -f"), "the error must not advise deleting a voter's data")
     }
 
     let after = try await start("a", voters: ["a"]) { $0.initialGeneration = 70 }
@@ -210,6 +215,7 @@ import UnumCore
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let log = Log()
     let a = try await start("a", voters: ["a"]) { $0.keys = keys }
+    // d expects the voters a, b and c.
     let d = try await start("d", joining: a, log: log) {
       $0.keys = keys
       $0.tuning.joinTimeout = .seconds(1)
