@@ -6,7 +6,7 @@ import Testing
 
 struct AddressClaimsTests {
   /// An address on the node's own machine.
-  private static let loopback = Address(ipv4: 0x7F00_0001, port: 7999)
+  private static let loopback = Address(text: "127.0.0.1:7999")!
 
   private static func claiming(_ address: Address) -> Peer {
     var peer = Peer(9)
@@ -27,7 +27,7 @@ struct AddressClaimsTests {
 
     #expect(effects.sent(to: claimed).isEmpty)
     #expect(fixture.dropCount(.address) == 1)
-    #expect(fixture.status.members.count == 2)
+    #expect(fixture.status.members.count == 2, "this node and peer 1")
     // The sender gets a notice, which repeats the nonce of its join.
     let notices = effects.sent(.notice)
     #expect(notices.map(\.to) == [source])
@@ -58,6 +58,7 @@ struct AddressClaimsTests {
     #expect(fixture.member(peer) == nil)
   }
 
+  /// A join beyond the rate limit usually draws a challenge, which is a ping to the claimed address.
   @Test func `in a flood no challenge goes to our own machine`() {
     var fixture = NodeFixture { $0.unverifiedPeerRate = 1 }
 
@@ -72,6 +73,7 @@ struct AddressClaimsTests {
   func `an unverified peer's short claim does not cut short a request of our own`(hasImpostor: Bool) {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)], responding: false)
+    // Incarnations follow the wall clock, in microseconds.
     let twoDays = UInt64(Duration.seconds(2 * 86_400).microseconds)
     let implausible = Peer(2).record(incarnation: NodeFixture.wall + twoDays)
 
@@ -79,6 +81,7 @@ struct AddressClaimsTests {
     if hasImpostor { fixture.receive(.gossip, from: Peer(2).withUnknownCookie, source: Peer(9).address) }
     effects += fixture.advance(by: .milliseconds(700))
 
+    // All three of our pings go out at full length, whatever the impostor has sent.
     let pings = effects.verifyingPings(to: Peer(2).address)
     #expect(pings.map(\.size) == [Wire.introductionSize, Wire.introductionSize, Wire.introductionSize])
   }

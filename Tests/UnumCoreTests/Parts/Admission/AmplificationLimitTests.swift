@@ -1,5 +1,8 @@
 // How many bytes a node may send because of one datagram from an unverified peer, which "pays" for them with its own
 // size. `UnverifiedPeersTests` adds up what a whole node sends.
+//
+// A *long* datagram is padded to `Wire.introductionSize`. `credit(after:)` is the bytes that are left for pings after a
+// response of the given size. A *notice* tells a newcomer that its address is wrong, and repeats `joinNonce`.
 
 import Testing
 
@@ -9,12 +12,13 @@ struct AmplificationLimitTests {
   private static let unverifiedPeer = Peer(9)
   private static let ping = Message.Body.ping(target: Peer(0).address)
   private static let pingSize = Wire.pingSize(of: unverifiedPeer.address, from: Peer(0).address)
+  private static let nonce: UInt64 = 7
   private static let longSize = Wire.introductionSize
 
   private static func budget(
     _ body: Message.Body, size: Int, rumours: [Record] = [], isListed: Bool = false, wantsIntroduction: Bool = false
   ) -> AmplificationLimit {
-    var message = unverifiedPeer.message(body, nonce: 7, rumours: rumours)
+    var message = unverifiedPeer.message(body, nonce: nonce, rumours: rumours)
     message.sender.wantsIntroduction = wantsIntroduction
     return AmplificationLimit(message, size: size, isListed: isListed, localAddress: Peer(0).address)
   }
@@ -22,7 +26,7 @@ struct AmplificationLimitTests {
   @Test func `only a long join pays for a notice`() {
     let noticeSize = Wire.encode(Peer(0).message(.notice(.unreachable)), cluster: 1).count
     #expect(Self.budget(.join, size: Self.longSize).credit(after: 0) == Self.longSize - noticeSize)
-    #expect(Self.budget(.join, size: Self.longSize).joinNonce == 7)
+    #expect(Self.budget(.join, size: Self.longSize).joinNonce == Self.nonce)
     #expect(Self.budget(.join, size: Self.longSize - 1).joinNonce == nil)
     #expect(Self.budget(Self.ping, size: Self.longSize).joinNonce == nil)
   }

@@ -1,4 +1,9 @@
 // In a large cluster, a newcomer that two members name is listed before our own ping, which still goes out.
+//
+// Such a member is *corroborated*, and counts as *presumed* until it responds to us. A *fake* is an address at which
+// nothing runs. Members spread their pings to a newcomer over a *window* of `turnSpacing` for each member, and our
+// *turn* is a random time in it. A cluster is large if it has over 64 members. By default, `mention` speaks for peers 1
+// and 2, which is enough to corroborate.
 
 import Testing
 
@@ -26,7 +31,7 @@ struct CorroborationTests {
 
     _ = verifier.advance(turn, into: &outbox)
 
-    #expect(verifier.deadline == turn.time + .seconds(8))
+    #expect(verifier.deadline == turn.time + .seconds(8), "one window: 80 members, 100 ms each")
   }
 
   @Test func `the second member that names a newcomer gets it listed and passed on`() {
@@ -37,7 +42,7 @@ struct CorroborationTests {
 
     effects += fixture.mention([Self.newcomer.record()], by: [Peer(2)])
     #expect(fixture.node.context.isPresumed(Self.newcomer.address))
-    #expect(effects.rumours(about: Self.newcomer.address).count == 4)
+    #expect(effects.rumours(about: Self.newcomer.address).count == 4, "one push, to four members")
     #expect(effects.sent(to: Self.newcomer.address).isEmpty)
   }
 
@@ -100,6 +105,7 @@ struct CorroborationTests {
     #expect(fixture.node.activeMembers.count == 80, "this node, and all peers but the one that left")
   }
 
+  /// Our turn comes within one window, and each of our two pings then waits for another.
   @Test func `a fake gets only pings, and is dead after three windows, although nobody probes it`() {
     var fixture = Self.fixture()
     fixture.mention([Self.newcomer.record()])
@@ -122,6 +128,7 @@ struct CorroborationTests {
     fixture.mention([Self.newcomer.record()], by: [Peer(1)])
     let nonce = try #require(relayed.sent(.ping).first).message.nonce
 
+    // Peer 1 uses that nonce to name the newcomer again, posing as peer 3.
     fixture.receive(
       .misdirected, from: impersonated, source: Peer(1).address, nonce: nonce, rumours: [Self.newcomer.record()])
 
@@ -148,6 +155,7 @@ struct CorroborationTests {
     var fixture = Self.fixture()
     fixture.mention([Self.newcomer.record()])
     var effects: [Effect] = []
+    // Wait until the newcomer has missed its pings, and is suspect.
     while effects.changes(of: Self.newcomer).isEmpty, fixture.elapsed < .seconds(60) {
       effects = fixture.advance(by: .milliseconds(50))
     }
@@ -174,13 +182,14 @@ struct CorroborationTests {
     #expect(afterRefutation.changes(of: Self.newcomer) == [.alive])
 
     fixture.responding += fixture.indirectlyReachable
+    // A member that only helpers reach still gets a ping at least every 10 s.
     fixture.advance(by: .seconds(11))
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
   }
 
   @Test(arguments: [(isReal: true, status: MemberStatus.alive), (isReal: false, status: .dead)])
   func `helpers decide between a reported death and a second-hand refutation`(isReal: Bool, status: MemberStatus) {
-    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 0 }  // The node is a bystander.
+    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 0 }  // So the node leaves most pings to others.
     fixture.node.detector.probe.stop()
     let refuted = Self.newcomer.inNextIncarnation
     fixture.indirectlyReachable = isReal ? [refuted] : []
@@ -192,8 +201,9 @@ struct CorroborationTests {
     #expect(effects.changes(of: Self.newcomer) == [status])
   }
 
+  /// The last 16 pings to such a suspect each come with requests to three helpers.
   @Test func `after a second-hand refutation, 48 helpers must miss a corroborated suspect`() {
-    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 0 }  // The node is a bystander.
+    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 0 }  // So the node leaves most pings to others.
     fixture.node.detector.probe.stop()
     let refutation = Self.newcomer.record(incarnation: Self.newcomer.incarnation + 1)
     fixture.mention([Self.newcomer.record()])
@@ -206,7 +216,7 @@ struct CorroborationTests {
   }
 
   @Test func `we relay no pings to a corroborated suspect that has missed our own`() {
-    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 200 }  // All members are witnesses.
+    var fixture = NodeFixture.preloaded(peers: 80) { $0.witnesses = 200 }  // So the node pings each suspect at once.
     fixture.mention([Self.newcomer.record()])
     fixture.mention([Self.newcomer.record(.suspect, accuser: Peer(3).address)], by: [Peer(3)])
     fixture.advance(by: .milliseconds(150))
@@ -217,6 +227,7 @@ struct CorroborationTests {
     #expect(effects.sent(.ping, to: Self.newcomer.address).isEmpty)
   }
 
+  /// Of the newcomers in one datagram, the node pings one, the sample. Its ack usually gets the others listed too.
   @Test func `a sample that responds does not stand for a corroborated member`() {
     let real = Peer.numbered(1001...1020)
     var fixture = NodeFixture.preloaded(peers: 400) { $0.turnSpacing = .milliseconds(10) }
@@ -245,7 +256,7 @@ struct CorroborationTests {
   @Test func `once others accuse a corroborated member, it gets only the pings of that suspicion`() {
     var fixture = NodeFixture.preloaded(peers: 80) {
       $0.turnSpacing = .milliseconds(100)
-      $0.witnesses = 0
+      $0.witnesses = 0  // So the node leaves most pings to others.
     }
     fixture.node.detector.probe.stop()
     fixture.mention([Self.newcomer.record()])
@@ -263,7 +274,7 @@ struct CorroborationTests {
     isReal: Bool
   ) {
     var fixture = Self.fixture()
-    _ = fixture.handle(.statusRequested)
+    _ = fixture.handle(.statusRequested)  // The node polls all members, so each has responded once.
     fixture.advance(by: .seconds(1))
 
     // Of the earlier members, only peer 1 confirms the write.
@@ -278,7 +289,7 @@ struct CorroborationTests {
     var effects = fixture.handle(.copiesWanted(peer.stamp, .all, within: .seconds(9), RequestID(2)))
     effects += fixture.advance(by: .seconds(9))
 
-    #expect(effects.receipts.map(\.copies) == [2])
+    #expect(effects.receipts.map(\.copies) == [2], "this node and peer 1")
   }
 
   @Test func `helpers that lie turn no more fakes into indirect-only members than the limit for those allows`() {
@@ -293,6 +304,7 @@ struct CorroborationTests {
     fixture.advance(by: .seconds(10))
 
     let indirectOnly = fixture.indirectlyReachable.count { fixture.node.context.isIndirectOnly($0.address) }
+    // The limit is about a quarter of the list.
     #expect((20...32).contains(indirectOnly))
   }
 
@@ -304,7 +316,7 @@ struct CorroborationTests {
 
     for fake in Peer.numbered(1000..<1090) { fixture.mention([fake.record()]) }
     let listedFakes = fixture.node.activeMembers.count - 81
-    #expect(listedFakes == 11)
+    #expect(listedFakes == 11, "an eighth of 92 members")
 
     fixture.requestSet(5)
     let written = Stamp(generation: 1, value: 5)
@@ -313,7 +325,8 @@ struct CorroborationTests {
     #expect(effects.receiptOutcomes == [.copied])
   }
 
-  /// - Parameter age: for how many seconds the node has run when 35 newcomers arrive, 50 ms apart.
+  /// After `age` seconds, 35 newcomers arrive 50 ms apart. The first is always pushed. The limit for the others is a
+  /// burst of 20, and then five a second.
   @Test(arguments: [
     (members: 80, age: 20, pushed: 26...30),
     (members: 80, age: 0, pushed: 1...1),
@@ -323,9 +336,9 @@ struct CorroborationTests {
     members: Int, age: Int, pushed: ClosedRange<Int>
   ) {
     var fixture = NodeFixture.preloaded(peers: members) {
-      $0.newsRate = 1000
-      $0.smallCluster = 79
-      $0.pushes = [.zero]
+      $0.newsRate = 1000  // The general limit on news does not interfere.
+      $0.smallCluster = 79  // A cluster of 40 stays small, even with the newcomers.
+      $0.pushes = [.zero]  // No repeats.
     }
     fixture.advance(by: .seconds(age))
 

@@ -1,4 +1,7 @@
 // Two nodes verify each other in three datagrams, and a large cluster takes turns to verify one node.
+//
+// A pings B. B's ack carries a nonce of its own, the *challenge*, and A acks that nonce. An unverified peer gets no
+// more bytes than it sent, so its padding *pays* for the response. Peer 0 is the node under test.
 
 import Testing
 
@@ -11,9 +14,9 @@ struct HandshakeTests {
   private static let ping = Message.Body.ping(target: Peer(0).address)
 
   /// The newcomer pings the node to verify it. The ping pays for the node's record, and for `spareBytes` more.
-  private static func responseToPing(_ fixture: inout NodeFixture, source: Address? = nil, spareBytes: Int = 8) throws
-    -> Message
-  {
+  private static func responseToPing(
+    _ fixture: inout NodeFixture, source: Address? = nil, spareBytes: Int = Wire.challengeSize
+  ) throws -> Message {
     let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.ownRecord) + spareBytes
     let effects = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
     try #require(effects.sent.count == 1)
@@ -92,9 +95,11 @@ struct HandshakeTests {
     #expect(effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
+  /// The digests of an empty list. A pull with these asks for all members.
   private static let emptyBuckets = [UInt64](repeating: 0, count: Wire.bucketCount)
 
-  /// So many newcomers pull at the same moment. Returns the page that each gets.
+  /// `count` newcomers pull at the same moment. Returns the first page that each gets. A page with `more: true` lets
+  /// its receiver go on to pull the whole list.
   private static func pages(forNewcomers count: Int, from fixture: inout NodeFixture, nonce: UInt64 = 1) -> [Message] {
     let pull = Message.Body.pull(after: nil, buckets: emptyBuckets)
     var effects: [Effect] = []
@@ -111,9 +116,11 @@ struct HandshakeTests {
     #expect(pages.count == 22)
     #expect(pages.prefix(2).allSatisfy { $0.body == .page(more: true) })
     #expect(pages.dropFirst(2).allSatisfy { $0.body == .page(more: false) })
+    // The pages are full, and together they cover most of the 200 members.
     #expect(pages.allSatisfy { $0.rumours.count > 30 })
     #expect(Set(pages.flatMap(\.rumours).map(\.address)).count > 170)
 
+    // The offset depends on the pull's nonce.
     let withOtherNonce = Self.pages(forNewcomers: 1, from: &fixture, nonce: 77)
     let withSameNonce = Self.pages(forNewcomers: 1, from: &fixture)
     #expect(withOtherNonce.first?.rumours != withSameNonce.first?.rumours)
@@ -123,6 +130,7 @@ struct HandshakeTests {
     #expect(laterPages.map(\.body) == [.page(more: true), .page(more: false)])
   }
 
+  /// The limit is 6,000 records a second.
   @Test func `only one of two simultaneous pulls gets the whole of a list of thousands`() {
     var fixture = NodeFixture.preloaded(peers: 4000)
     let pages = Self.pages(forNewcomers: 2, from: &fixture)
@@ -161,7 +169,7 @@ struct HandshakeTests {
     for page in singlePages { #expect(page.rumours.count { $0.state == .alive } > 30) }
   }
 
-  /// Each ack has the seed's own record too.
+  /// Each of the four acks also has the seed's own record, so in a large cluster they name 1 + 4 * 2 members.
   @Test(arguments: [
     (members: 60, recordsPerAck: 1, distinctRecords: 1),
     (members: 200, recordsPerAck: 3, distinctRecords: 9),
@@ -184,7 +192,7 @@ struct HandshakeTests {
     #expect(effects.sent(.ping).isEmpty)
   }
 
-  /// When the newcomer gets its first ping, in milliseconds.
+  /// When the newcomer gets its first ping, in milliseconds. The turns of 200 members are spread over about 400 ms.
   private static func firstPingTime(_ fixture: inout NodeFixture) -> Int? {
     let timeline = fixture.timeline(.milliseconds(410))
     return timeline.times { !$0.verifyingPings(to: newcomer.address).isEmpty }.first

@@ -1,4 +1,7 @@
 // What members say about others, and what a lying member can do with that.
+//
+// A *hint* is a member's record of an address that we do not list as active. We ping that address first. If it is
+// silent, we ask other members, the *helpers*, to ping it. Peer 0 is the node under test.
 
 import Testing
 
@@ -15,7 +18,7 @@ struct HintsTests {
     return (first..<first + 40).map { Peer($0).record() }
   }
 
-  /// If the fakes were listed, they would get the pushes, notifies and requests for help, and a write would take seconds.
+  /// Listed fakes would get the pushes, notifies and requests for help, and a write would take seconds.
   @Test func `nobody lists a liar's ten thousand fakes, and they get a few hundred pings`() {
     var fixture = NodeFixture.settled(peers: 3)
 
@@ -29,7 +32,7 @@ struct HintsTests {
     #expect(fixture.status.members.map(\.status) == Array(repeating: .alive, count: 4))
     let toFakes = effects.sent.filter { Self.isFake($0.to) }
     #expect(toFakes.allSatisfy { $0.message.body.kind == .ping })
-    #expect(toFakes.allSatisfy { $0.size < 130 })
+    #expect(toFakes.allSatisfy { $0.size < 130 }, "only as long as an ack with one record")
     #expect((100...500).contains(toFakes.count))
     #expect(effects.notifiedMembers.filter(Self.isFake).isEmpty)
 
@@ -141,11 +144,12 @@ struct HintsTests {
 
   /// A path that loses one packet in five loses both of its first pings now and then.
   @Test func `a member that only others reached is known by its name soon after it responds`() {
-    var fixture = NodeFixture.settled(peers: 8) { $0.period = .seconds(60) }
+    var fixture = NodeFixture.settled(peers: 8) { $0.period = .seconds(60) }  // No probe reaches the member first.
     fixture.indirectlyReachable = [Peer(20)]
 
     fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
     fixture.advance(by: .seconds(3))
+    // Until the member tells us its name, its address stands in.
     #expect(fixture.member(Peer(20))?.name == "\(Peer(20).address)")
 
     fixture.responding.append(Peer(20))
@@ -170,8 +174,9 @@ struct HintsTests {
     let afterJoin = fixture.receiveJoin(from: Peer(1), nonce: 1)
     let ping = try #require(afterJoin.sent(.ping, to: Peer(1).address).first)
     let outdated = Record(address: Peer(0).address, incarnation: 1, state: .suspect, name: "", httpPort: 0)
+    let recordsToFillDatagram = 47
     let response = Peer(2).message(
-      .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: 47))
+      .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: recordsToFillDatagram))
     let bytes = response.encoded(paddedTo: Wire.maximumSize)
 
     let effects = fixture.handle(.received(bytes, from: Peer(1).address))
@@ -189,6 +194,7 @@ struct HintsTests {
     let effects = fixture.receiveJoin(from: Peer(1), source: source)
     #expect(effects.sent(.ack, to: source).count == 1)
 
+    // Nobody acks at the advertised address, and a notice tells the member so.
     let later = fixture.advance(by: .seconds(2))
     #expect(later.sent(.notice, to: source).count == 1)
   }
@@ -220,6 +226,7 @@ struct HintsTests {
   }
 
   @Test func `an honest member can introduce a thousand others in a moment`() {
+    // The cluster counts as small throughout, so the node pings each newcomer at once.
     var fixture = NodeFixture.settled(peers: 3) { $0.smallCluster = 1004 }
     for first in stride(from: 100, to: 1100, by: 20) {
       fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
@@ -240,7 +247,7 @@ struct HintsTests {
   @Test func `a hint about a loopback address is dropped and counted`() {
     var fixture = NodeFixture.settled(peers: 1)
     var loopback = Peer(9)
-    loopback.address = Address(ipv4: 0x7F00_0009, port: 7946)
+    loopback.address = Address(text: "127.0.0.9:7946")!
 
     var effects = fixture.receive(from: Peer(1), rumours: [loopback.record()])
     #expect(fixture.dropCount(.address) == 1)

@@ -1,4 +1,5 @@
-// How a node responds to datagrams that it cannot understand: with its ten-byte header, within a rate limit.
+// How a node responds to datagrams that it cannot understand: with its ten-byte header and a hash of the datagram,
+// within a rate limit. A datagram that is no longer than this response gets none, or two nodes would never stop.
 
 import Testing
 
@@ -14,7 +15,8 @@ struct IncompatibleResponseTests {
     let unverifiedPeer = Peer(7).address
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
       let effects = fixture.handle(.received(bytes, from: unverifiedPeer))
-      let ownHeader = [Wire.version, 0] + NodeFixture.cluster.bigEndianBytes
+      let noFlags: UInt8 = 0
+      let ownHeader = [Wire.version, noFlags] + NodeFixture.cluster.bigEndianBytes
       let requestHash = Hash.of(bytes).bigEndianBytes
       #expect(effects.rawDatagrams(to: unverifiedPeer) == [ownHeader + requestHash])
     }
@@ -33,6 +35,7 @@ struct IncompatibleResponseTests {
       #expect(effects == [])
     }
 
+    // These counts cover both loops. The last two datagrams are the malformed ones.
     #expect(fixture.dropCount(.version) == 2)
     #expect(fixture.dropCount(.cluster) == 4)
     #expect(fixture.dropCount(.malformed) == 2)
@@ -56,7 +59,7 @@ struct IncompatibleResponseTests {
 
     var responses = 0
     for number in 0..<5_000 {
-      let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)
+      let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)  // 100.64.0.0 and up
       let effects = fixture.handle(.received(Self.longOtherVersion, from: source))
       responses += effects.rawDatagrams(to: source).count
     }

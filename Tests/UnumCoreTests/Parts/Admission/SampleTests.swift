@@ -1,4 +1,7 @@
 // In a large cluster one sample stands for the members that a datagram mentions, and each is verified at first use.
+//
+// The node pings one of the newcomers, the *sample*. If the sample responds, the others are *presumed*: they are listed
+// although they have not responded. A *fake* is an address at which nothing runs. Peer 0 is the node under test.
 
 import Testing
 
@@ -44,13 +47,14 @@ struct SampleTests {
     let samples = (1...10).flatMap { seed in
       let (fixture, effects) = Self.afterHints(seed: UInt64(seed))
       #expect(Self.newcomers.allSatisfy { fixture.member($0)?.status == .alive })
-      #expect(Self.presumed(fixture).count == 29)
+      #expect(Self.presumed(fixture).count == 29, "all but the sample")
       return Self.sentToNewcomers(effects).filter(\.message.sender.wantsIntroduction).map(\.to)
     }
     #expect(samples.count == 10)
     #expect(Set(samples).count > 5)
   }
 
+  /// Counting itself, the node must list over 32 members already, and over 64 with the new ones.
   @Test(arguments: [
     (listed: 33, new: 30, shouldPresume: false),
     (listed: 34, new: 30, shouldPresume: true),
@@ -84,7 +88,7 @@ struct SampleTests {
     // In one run of ten, the sample is a running newcomer.
     #expect(runsWithListedFakes <= 5)
     let withOnlyFakes = Self.afterHints(running: 0).fixture
-    #expect(withOnlyFakes.status.members.count == 71)
+    #expect(withOnlyFakes.status.members.count == 71, "this node and its 70 members")
   }
 
   @Test func `a sample that responds late does not stand for those that we have pinged in vain`() throws {
@@ -113,7 +117,7 @@ struct SampleTests {
     fixture.receive(from: Peer(1), rumours: Self.newcomers.map { $0.record() } + doubtful)
     let pinged = fixture.advance(by: .milliseconds(200)).sent(.ping).map(\.to)
 
-    #expect(Self.presumed(fixture).count == 29)
+    #expect(Self.presumed(fixture).count == 29, "all but the sample")
     #expect(doubtful.allSatisfy { pinged.contains($0.address) })
     #expect(fixture.member(Peer(2000)) == nil)
     #expect(fixture.member(Peer(2001)) == nil)
@@ -133,7 +137,7 @@ struct SampleTests {
     }
 
     #expect(fixture.status.members.count == 1071)
-    #expect(pings <= 26)
+    #expect(pings <= 26, "about one for each of the 25 datagrams")
   }
 
   @Test func `presumed members get no pushes and no notifies, and nobody is told of them`() {
@@ -161,7 +165,7 @@ struct SampleTests {
 
     #expect(Self.presumed(fixture).isEmpty)
     #expect(Self.newcomers.allSatisfy { fixture.member($0)?.httpPort == 8080 })
-    // One ping for each probe, and one for the sample.
+    // One ping for each probe, of which 100 s have 250 or 251, and one for the sample.
     #expect(pings.count <= 252)
     #expect(pings.count { $0.message.sender.wantsIntroduction } == 30)
   }
@@ -221,6 +225,7 @@ struct SampleTests {
   }
 
   @Test func `a port that the member's ack does not confirm is dropped`() throws {
+    // The lies outrank the members' own records, so an ack cannot simply replace them.
     var lies = Self.newcomers.map { $0.record(incarnation: $0.incarnation + 1000) }
     for index in lies.indices { lies[index].httpPort = wrongPort }
     var fixture = Self.afterHints(lies).fixture
@@ -250,7 +255,7 @@ struct SampleTests {
   }
 
   @Test func `a presumed suspect that only helpers reach is not declared dead`() throws {
-    var fixture = Self.afterHints { $0.witnesses = 200 }.fixture
+    var fixture = Self.afterHints { $0.witnesses = 200 }.fixture  // So the node pings each suspect at once.
     let peer = try #require(Self.presumed(fixture).first)
     fixture.silence(peer)
     fixture.indirectlyReachable = [peer.inNextIncarnation]
@@ -262,10 +267,10 @@ struct SampleTests {
   }
 
   @Test func `a witness does not try the port of a member that it only presumes`() throws {
-    var fixture = Self.afterHints { $0.witnesses = 200 }.fixture
+    var fixture = Self.afterHints { $0.witnesses = 200 }.fixture  // So the node pings each suspect at once.
     let peer = try #require(Self.presumed(fixture).first)
     var record = peer.record(.suspect, accuser: Peer(1).address)
-    record.hasEvidence = true
+    record.hasEvidence = true  // The accuser says that the member's port refuses connections.
 
     let effects = fixture.receive(from: Peer(1), rumours: [record])
 
@@ -281,11 +286,12 @@ struct SampleTests {
     fixture.responding += Self.newcomers
     effects += fixture.advance(by: .milliseconds(150))
 
+    // The sample gets two pings, and a probe may verify one more newcomer.
     #expect(Self.sentToNewcomers(effects).count(where: \.message.sender.wantsIntroduction) <= 3)
     #expect(Self.presumed(fixture).count >= 28)
   }
 
-  /// All bystanders ping a suspect, and the suspect may only presume most of them.
+  /// All members ping a suspect, and most of them may be only presumed in its list.
   @Test func `five hundred pings a second from presumed members are acknowledged`() {
     var fixture = Self.afterHints().fixture
     let peers = Self.presumed(fixture)
@@ -315,6 +321,7 @@ struct SampleTests {
 
     let context = fixture.node.context
     #expect(fixture.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
+    // Our address is the lowest, so the highest one comes just before us on the ring. That is neighbour number 1.
     let neighbour = others.last!.address
     #expect(context.ringNeighbour(1) == neighbour)
     #expect(!context.isPresumed(neighbour))
@@ -341,6 +348,7 @@ struct SampleTests {
     let didPresume = fixture.advance(atMost: .seconds(1)) { !Self.presumed($0).isEmpty }
     #expect(didPresume)
 
+    // A monitored member would get further pings, so choose another one.
     let monitored = ConnectionMonitor.choose(fixture.node.context)
     let fake = try #require(Self.presumed(fixture).first { !monitored.contains($0.address) })
     fixture.silence(fake)

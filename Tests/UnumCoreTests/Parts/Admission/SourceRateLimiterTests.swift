@@ -1,4 +1,7 @@
 // How a node rate-limits unverified peers, and challenges newcomers during a flood.
+//
+// Unknown senders have a *share* of 100 datagrams a second, and known addresses (seeds and lost members) have another.
+// A newcomer that finds its share used up gets a *challenge*: a ping with a nonce that the node need not store.
 
 import Testing
 
@@ -53,7 +56,7 @@ struct SourceRateLimiterTests {
     fixture.receive(.ack, from: Peer(1), nonce: nonce &+ 1, rumours: [Peer(1).record()])
     fixture.receive(.gossip, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
     #expect(fixture.status.members.count == 1)
-    #expect(fixture.dropCount(.unsolicited) == 2)
+    #expect(fixture.dropCount(.unsolicited) == 2, "the two acks")
 
     for (delay, isValid) in [(Duration.seconds(4), true), (.seconds(9), false)] {
       var later = fixture
@@ -69,6 +72,7 @@ struct SourceRateLimiterTests {
     let afterLaterJoin = fixture.receiveJoin(from: Peer(1))
     #expect(afterLaterJoin.sent.first?.message.nonce != nonce)
 
+    // Zero stands for "no challenge", and is never valid.
     let afterZeroNonce = fixture.receive(.ack, from: Peer(1), nonce: 0)
     #expect(afterZeroNonce.sent.isEmpty)
   }
@@ -99,10 +103,10 @@ struct SourceRateLimiterTests {
 
     var pings = 0
     for number in 0..<8_000 {
-      fixture.skipTime(.microseconds(1_250))
+      fixture.skipTime(.microseconds(1_250))  // 800 joins a second
       // Half of the joins come from one machine, and the others each from another.
-      let source = Peer(number.isMultiple(of: 2) ? 77 : 30_000 + number).address
-      let sent = fixture.receiveJoin(from: victim, source: source, nonce: UInt64(number)).sent
+      let sender = number.isMultiple(of: 2) ? Peer(77) : Peer(30_000 + number)
+      let sent = fixture.receiveJoin(from: victim, source: sender.address, nonce: UInt64(number)).sent
       pings += sent.count { $0.to == victim.address }
     }
 
@@ -139,7 +143,7 @@ struct SourceRateLimiterTests {
   @Test func `one source that floods takes no room from others`() {
     var fixture = NodeFixture()
     for number in 0..<3000 {
-      fixture.skipTime(.microseconds(333))
+      fixture.skipTime(.microseconds(333))  // 3,000 datagrams a second
       let port = UInt16(1024 + number)
       fixture.receive(.gossip, from: Peer(20_000 + number), source: Peer(99).address.with(port: port))
       // A real newcomer joins after every 600 datagrams.
@@ -197,7 +201,7 @@ struct SourceRateLimiterTests {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.resolveSeed(to: (1...3).map { Peer($0).address })
     for _ in 0..<3000 {
-      fixture.skipTime(.microseconds(333))
+      fixture.skipTime(.microseconds(333))  // 3,000 datagrams a second
       fixture.receivePing(from: Peer(1))
     }
 
@@ -232,7 +236,7 @@ struct SourceRateLimiterTests {
       fixture.introduce([peer], after: effects)
     }
     let listed = fixture.status.members.count
-    #expect((50...250).contains(listed))
+    #expect((50...250).contains(listed), "the machine gets only some of its 400 addresses listed")
 
     flood(&fixture)
     let effects = fixture.receiveJoin(from: Peer(2))
@@ -244,12 +248,13 @@ struct SourceRateLimiterTests {
     var fixture = NodeFixture()
     for number in 0..<100 { fixture.receiveJoin(from: Peer(20_000 + number)) }
 
-    // The pause is shorter than a stall, so all second pings are due.
+    // All second pings were due after 200 ms. With a longer pause, the node would detect a stall and postpone them.
     fixture.skipTime(.milliseconds(350))
     var pings = 0
     var events = 0
     while fixture.node.nextDeadline <= fixture.now.monotonic, events < 20 {
       let sent = fixture.handle(.timePassed).sent(.ping)
+      // One event sends at most 32 verifying pings.
       #expect(sent.count <= 40)
       pings += sent.count { $0.message.sender.wantsIntroduction }
       events += 1
@@ -296,6 +301,7 @@ struct SourceRateLimiterTests {
       challenges += effects.sent(.ping).count { $0.size < challengeSizeLimit }
     }
 
+    // At most a burst of 4,000, as many again in the second, and the pings of 200 ordinary verifications.
     #expect((3_000...8_200).contains(challenges))
   }
 }

@@ -1,4 +1,7 @@
 // What an unverified peer gets from a node: no more bytes than it sent, and nothing that it says is merged.
+//
+// A member authenticates its datagrams with a *cookie*, which the node learnt when it verified the member. A sender
+// without that cookie is unverified. Peer 0 is the node under test, and `padded` is a size in bytes (0 for none).
 
 import Testing
 
@@ -26,6 +29,7 @@ struct UnverifiedPeersTests {
   @Test(arguments: requests)
   func `a response to an unverified peer is no larger than its request`(body: Message.Body, padded: Int) {
     var fixture = NodeFixture()
+    // Give the node plenty of records and news that could enlarge a response.
     fixture.join(Peer.numbered(2...40), responding: false)
     fixture.accuse(Peer(3), by: Peer(2))
     fixture.advance(by: .milliseconds(50))
@@ -63,8 +67,8 @@ struct UnverifiedPeersTests {
     }
   }
 
-  /// A join causes an ack, pings to the address that it claims, and a notice if nobody acks those. Their sizes depend on
-  /// the lengths of the names. Peer 1 has left, so datagrams to it would also carry its tombstone.
+  /// A join causes an ack, pings to the address that it claims, and a notice if nobody acks those. Their sizes depend
+  /// on the lengths of the names. Peer 1 has left, so datagrams to it would also carry its tombstone.
   @Test(arguments: [
     (source: 90, claimed: 99),
     (source: 1, claimed: 99),
@@ -119,6 +123,7 @@ struct UnverifiedPeersTests {
   ) {
     var fixture = NodeFixture()
 
+    // 200 peers send five datagrams each.
     let effects = (0..<1_000).flatMap { number in
       fixture.receive(body, from: Peer(10 + number % 200), nonce: 1, padded: padded)
     }
@@ -191,7 +196,8 @@ struct UnverifiedPeersTests {
 
     // The same holds for the ping that checks an implausible incarnation.
     fixture.advance(by: .seconds(5))
-    let later = fixture.receive(from: reporter, rumours: [peer.record(incarnation: 1 << 60)])
+    let implausible = peer.record(incarnation: 1 << 60)
+    let later = fixture.receive(from: reporter, rumours: [implausible])
     let didPingAgain = !later.sent(.ping, to: peer.address).isEmpty
     #expect(didPingAgain == hint.shouldPing)
   }
@@ -199,7 +205,7 @@ struct UnverifiedPeersTests {
   @Test func `a node that joins from its own loopback address becomes a member`() {
     var fixture = NodeFixture()
     var peer = Peer(1)
-    peer.address = Address(ipv4: 0x7F00_0001, port: 7946)
+    peer.address = Address(text: "127.0.0.1:7946")!
 
     fixture.join([peer])
     #expect(fixture.member(peer)?.status == .alive)
@@ -224,13 +230,14 @@ struct UnverifiedPeersTests {
     #expect(forNonMember.sent(to: victim).isEmpty)
     // Without a nack, the member would take our silence for a fault of its own.
     #expect(forNonMember.sent(.nack, to: Peer(1).address).map(\.message.nonce) == [1])
-    #expect(fixture.dropCount(.notMember) == dropsBefore + 1)
+    #expect(fixture.dropCount(.notMember) == dropsBefore + 1, "only the unverified peer's request is dropped")
   }
 
   @Test func `a ping meant for another process gets a misdirected response`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)], responding: false)
-    for peer in [Peer(1), Peer(9)] {
+    let unverifiedPeer = Peer(9)
+    for peer in [Peer(1), unverifiedPeer] {
       let other = fixture.receive(.ping(target: Peer(7).address), from: peer, nonce: 4).sent
       #expect(other.filter { $0.message.nonce == 4 }.map(\.message.body) == [.misdirected])
       let own = fixture.receivePing(from: peer, nonce: 4).sent

@@ -1,4 +1,8 @@
 // What it takes to become a member: a newcomer must respond to our nonce at the address that it claims.
+//
+// If nobody responds there, or another process does, the newcomer gets a *notice*. A process responds *misdirected* to
+// a ping for an address that it does not advertise. Peer 0 has the address of the node under test, and processes at one
+// address are told apart by their incarnations.
 
 import Testing
 
@@ -30,7 +34,7 @@ struct VerificationTests {
     var fixture = NodeFixture()
     var liar = Peer(1)
     let source = liar.address
-    liar.address = Address(ipv4: 0x0A63_6363, port: 7946)
+    liar.address = Address(text: "10.99.99.99:7946")!
 
     var effects = fixture.receiveJoin(from: liar, source: source, nonce: 5)
     for nonce in pingNonces {
@@ -48,7 +52,7 @@ struct VerificationTests {
     #expect(notices.first?.message.nonce == 5)
   }
 
-  /// After 10 ms the second ping is scheduled. After 450 ms the address has missed both pings, and the verifier pauses.
+  /// Pings are 200 ms apart, so at 10 ms the second is 190 ms away. At 450 ms both are missed, and the verifier pauses.
   @Test(arguments: [(elapsedMs: 10, waitMs: 190), (elapsedMs: 450, waitMs: 0)])
   func `a stronger reason to verify an address waits for a scheduled ping, but ends a pause`(
     elapsedMs: Int, waitMs: Int
@@ -124,7 +128,7 @@ struct VerificationTests {
     let effects = fixture.receiveJoin(from: impostor, source: Peer(2).address, nonce: 5)
 
     #expect(effects.sent(.notice).map(\.to) == [Peer(2).address])
-    #expect(fixture.ownRecord.incarnation == NodeFixture.wall)
+    #expect(fixture.ownRecord.incarnation == NodeFixture.wall, "the node keeps its first incarnation")
   }
 
   @Test func `a node reports it when the owner of its address says that the address is taken`() {
@@ -143,6 +147,7 @@ struct VerificationTests {
     #expect(fixture.node.health.state.addressComplaint == AddressComplaint(problem: .taken, reporter: Peer(5).address))
   }
 
+  /// The last case is the control: a padded join draws both.
   @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
     let cases: [(body: Message.Body, padded: Int, source: Peer, pings: Int, notices: Int)] = [
       (.gossip, padded: 0, source: Peer(90), pings: 0, notices: 0),
@@ -180,13 +185,13 @@ struct VerificationTests {
 
     let resolved = fixture.resolveSeed(to: [Peer(0).address])
     let join = try #require(resolved.sent(.join, to: Peer(0).address).first)
-    #expect(fixture.status.state.waitReason != nil)
+    #expect(fixture.status.state.waitReason != nil, "the node is not ready")
 
     var owner = Peer(0)
     owner.incarnation = fixture.ownRecord.incarnation + 5
     fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: join.message.nonce)
     #expect(fixture.node.health.state.addressComplaint == AddressComplaint(problem: .taken, reporter: owner.address))
-    #expect(fixture.status.state.waitReason != nil)
+    #expect(fixture.status.state.waitReason != nil, "the node is not ready")
   }
 
   @Test func `a member that restarted is recognised after its first ping`() {
@@ -194,6 +199,7 @@ struct VerificationTests {
     fixture.responding[0].cookie = 0xABCD
     let restarted = fixture.responding[0]
 
+    // The new cookie is unknown, and the ping's bytes pay only for our verifying ping, not for an ack as well.
     let first = fixture.receivePing(from: restarted, nonce: 5)
     #expect(first.sent.map(\.message.body) == [.ping(target: restarted.address)])
 
@@ -278,6 +284,7 @@ struct VerificationTests {
   // MARK: Without a node
 
   /// Verifies an address that two senders claim, and returns the notices that go out if nobody responds there.
+  /// `join` is the nonce of the sender's join.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
     var context = NodeFixture.settled(peers: 1).node.context
     var verifier = AddressVerifier()
@@ -308,6 +315,7 @@ struct VerificationTests {
     #expect(withoutRetry.map(\.nonce) == [1])
   }
 
+  /// The wait is at least 200 ms, and at most a second.
   @Test(arguments: [
     (roundTripMs: 5, waitMs: 200...200),
     (roundTripMs: 300, waitMs: 300...1_000),

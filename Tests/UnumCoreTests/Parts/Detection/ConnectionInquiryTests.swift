@@ -1,5 +1,8 @@
 // What `ConnectionMonitor` decides after a connection ends, without a node. `ConnectionMonitorTests` tests it in a
 // node.
+//
+// The monitor pings the member and dials its port. `pingsNeeded` missed pings prove a death, and three quarters of them
+// are enough to accuse. A member that is reported as `silent` is not accused, but probed next.
 
 import Testing
 
@@ -35,7 +38,7 @@ struct ConnectionInquiryTests {
     #expect(refused.decisions.accused.count == 1)
     for isOpen in [true, nil] {
       let other = try inquiry(isOpen: isOpen)
-      #expect(other.pings == 5)
+      #expect(other.pings == 5, "four missed pings, and one that goes out with the decision")
       #expect(other.decisions.accused.isEmpty)
       #expect(other.decisions.silent.count == 1)
     }
@@ -51,6 +54,7 @@ struct ConnectionInquiryTests {
     monitor.connectionEnded(to: member, context)
     monitor.dialCompleted(to: member, isOpen: false)
 
+    // Advance until the monitor accuses. The limit only prevents an endless loop.
     while outbox.sent.count < 9 {
       let decisions = monitor.advance(pingsNeeded: 4, context, into: &outbox)
       guard decisions.accused.isEmpty else { break }
@@ -58,7 +62,7 @@ struct ConnectionInquiryTests {
     }
 
     #expect(outbox.sent.count == 3)
-    // The pings are 10 ms apart, and the last one gets 100 ms.
+    // The pings go out at 1000, 1010 and 1020 ms. The last one gets 100 ms: the round trip and a quarter.
     #expect(context.time == start + .milliseconds(1120))
   }
 

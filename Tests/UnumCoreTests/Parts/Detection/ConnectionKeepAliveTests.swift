@@ -1,4 +1,6 @@
 // When a node posts to a monitored member by itself. The ticker is off, and the test plays the member's server.
+//
+// A *post* is a notify over HTTP, which opens a connection or keeps it open. The *ticker* posts to random members.
 
 import Testing
 
@@ -8,7 +10,7 @@ struct ConnectionKeepAliveTests {
   private let member = Peer(1).address
   private var fixture = NodeFixture.settled(peers: 1) {
     $0.monitoredMembers = 3
-    $0.notifyFanout = 0
+    $0.notifyFanout = 0  // Turns the ticker off.
   }
 
   /// Advances to the node's next post to the member. Returns the seconds that took, rounded up, or nil after 100 s.
@@ -39,7 +41,7 @@ struct ConnectionKeepAliveTests {
   @Test mutating func `a post that was not delivered is repeated`() {
     deliverPost()
     let waits = (0..<3).map { _ in secondsUntilPost() }
-    #expect(waits == [20, 6, 6])
+    #expect(waits == [20, 6, 6], "the idle time, and then two retries")
   }
 
   /// As if the member were behind a proxy that closes each connection after a response.
@@ -62,6 +64,7 @@ struct ConnectionKeepAliveTests {
     endConnection()
     deliverPost()
 
+    // A change of the list makes the node reopen any connection that it considers ended.
     fixture.join([Peer(2)])
 
     #expect(secondsUntilPost() == 20)
@@ -81,7 +84,7 @@ struct ConnectionKeepAliveTests {
 
   @Test mutating func `a member that has just left gets no post`() {
     deliverPost()
-    fixture.advance(by: .milliseconds(19_950))
+    fixture.advance(by: .milliseconds(19_950))  // Just before the next post.
 
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
 

@@ -1,4 +1,9 @@
 // How a node reacts to connections that end and ports that refuse. The test plays the kernels.
+//
+// A node *monitors* three members by keeping a TCP connection to each. If one ends, the node dials the member's port,
+// and pings it every 10 ms. A port that refuses is *evidence* of a crash: three missed pings then make the member
+// suspect, and four more make it dead. Without evidence, a suspicion lasts at least 500 ms. A *presumed* member is
+// listed on the word of others. Peer 0 is the node under test.
 
 import Testing
 
@@ -22,7 +27,10 @@ struct ConnectionMonitorTests {
 
   /// The members whose HTTP port is dialled.
   private static func dials(_ effects: [Effect]) -> [Address] {
-    effects.compactMap { if case .dial(let member, let http) = $0, http.port == 8080 { member } else { nil } }
+    effects.compactMap { effect in
+      guard case .dial(let member, let http) = effect, http.port == 8080 else { return nil }
+      return member
+    }
   }
 
   // MARK: Whom to monitor
@@ -57,7 +65,7 @@ struct ConnectionMonitorTests {
     #expect(ConnectionMonitor.choose(context).contains(Peer(2).address) == isChosen)
   }
 
-  /// The member is both a candidate and our ring neighbour.
+  /// The monitor has two reasons to verify this member: it wants to monitor it, and pushes go to it as our neighbour.
   @Test func `a presumed member gets four pings a second, however often the list changes`() {
     var context = Context.withPeers(0) { $0.monitoredMembers = 3 }
     _ = context.members.insert(MemberEntry(record: Peer(1).record(), since: context.time, verification: .sampled))
@@ -115,15 +123,15 @@ struct ConnectionMonitorTests {
   @Test func `while the list changes all the time, a node chooses once a second`() {
     var fixture = NodeFixture { $0.monitoredMembers = 3 }
 
-    var choices: [Int] = []
+    var choiceTimes: [Int] = []
     for millisecond in 0..<2_600 {
       var effects = fixture.advance(by: .milliseconds(1))
       if millisecond % 50 == 0 { effects += fixture.join([Peer(1 + millisecond / 50)]) }
-      for case .keepConnections in effects { choices.append(millisecond) }
+      for case .keepConnections in effects { choiceTimes.append(millisecond) }
     }
 
-    #expect(choices.count == 2)
-    #expect(choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
+    #expect(choiceTimes.count == 2)
+    #expect(choiceTimes.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
   }
 
   // MARK: When our connection ends
@@ -158,10 +166,11 @@ struct ConnectionMonitorTests {
     let timeline = fixture.timeline(.milliseconds(200))
 
     #expect(timeline.effects.changes(of: victim) == [.suspect, .dead])
-    #expect(timeline.times(when: victim, becomes: .suspect) == [29])
-    #expect(timeline.times(when: victim, becomes: .dead) == [69])
+    let accusedAt = 29  // Three pings take 30 ms, and the timeline began 1 ms after the first.
+    #expect(timeline.times(when: victim, becomes: .suspect) == [accusedAt])
+    #expect(timeline.times(when: victim, becomes: .dead) == [accusedAt + 40])
     // The accusation goes out at once, with the evidence.
-    let accusations = timeline.filter { $0.at == 29 }.effects.rumours(about: victim.address)
+    let accusations = timeline.filter { $0.at == accusedAt }.effects.rumours(about: victim.address)
     #expect(accusations.count >= 3)
     #expect(accusations.allSatisfy { $0.hasEvidence })
     #expect(accusations.allSatisfy { $0.accuser == Peer(0).address })
@@ -181,6 +190,7 @@ struct ConnectionMonitorTests {
 
     fixture.advance(until: victim, is: .dead, within: .seconds(5))
 
+    // A probe takes 350 ms, and the suspicion at least 500 ms.
     #expect(fixture.elapsed - endedAt > .milliseconds(800))
   }
 
@@ -189,10 +199,10 @@ struct ConnectionMonitorTests {
     let victim = try Self.firstMonitoredPeer(of: fixture)
     fixture.silence(victim)
     _ = fixture.handle(.connectionEnded(victim.address))
-    for dials in [1, 1, 0] {
+    for expectedDials in [1, 1, 0] {
       _ = fixture.handle(.dialCompleted(victim.address, isOpen: true))
       let effects = fixture.advance(by: .milliseconds(11))
-      #expect(Self.dials(effects).count == dials)
+      #expect(Self.dials(effects).count == expectedDials)
     }
 
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
@@ -261,7 +271,7 @@ struct ConnectionMonitorTests {
     fixture.silence(victim)
     _ = fixture.handle(.connectionEnded(victim.address))
     _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
-    fixture.advance(by: .milliseconds(25))
+    fixture.advance(by: .milliseconds(25))  // Just before the accusation.
     let other = try #require(Peer.numbered(1...5).first { $0 != victim })
 
     fixture.receive(from: other, rumours: [victim.record(incarnation: victim.incarnation + 1)])
@@ -283,6 +293,7 @@ struct ConnectionMonitorTests {
     }
     context.members.updateObservations(at: slowOnce) { $0.ackReceived(after: .milliseconds(80)) }
 
+    // The timeout is the round trip and a quarter, but at least 10 ms.
     #expect(context.evidenceTimeout(for: context.members[far]) == .milliseconds(100))
     #expect(context.evidenceTimeout(for: context.members[near]) == .milliseconds(10))
     // One slow ack may have come in a busy moment.
@@ -309,6 +320,7 @@ struct ConnectionMonitorTests {
     fixture.silence(victim)
 
     _ = fixture.handle(.connectionEnded(victim.address))
+    // Four missed pings take 40 ms, and a probe that is under way may take up to 400 ms more.
     let isProbed = fixture.advance(atMost: .milliseconds(450)) {
       $0.node.detector.probe.attempt?.target == victim.address
     }
@@ -333,7 +345,7 @@ struct ConnectionMonitorTests {
     fixture.silence(Peer(1))
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
 
-    // No response from the port: the pings soon become as rare as usual.
+    // While the dial hangs, 16 pings go out 10 ms apart, and the later ones 100 ms apart.
     let pings = fixture.advance(by: .milliseconds(400)).sent(.ping, to: Peer(1).address).count
     #expect((16...21).contains(pings))
 
@@ -369,7 +381,7 @@ struct ConnectionMonitorTests {
   @Test func `a liar with evidence against everybody gets ten connections a second out of a node`() {
     var fixture = NodeFixture {
       $0.monitoredMembers = 3
-      $0.smallCluster = 101
+      $0.smallCluster = 101  // In a small cluster, the node checks every accusation itself.
     }
     let peers = Peer.numbered(1...100)
     fixture.join(peers)
@@ -400,6 +412,7 @@ struct ConnectionMonitorTests {
 
   // MARK: Loss
 
+  /// `pingsNeeded` is how many missed pings in a row are too many for the measured loss to explain.
   @Test func `the more datagrams get lost, the more pings it takes`() {
     // A new node assumes some loss.
     #expect(Probe(at: start).pingsNeeded(Settings()) == 7)

@@ -1,4 +1,6 @@
 // Pings that a helper sends for another member, and the acks and nacks that it returns.
+//
+// The node under test is the helper. A *relay* is a request that it has accepted. Deadlines are in milliseconds.
 
 import Testing
 
@@ -59,6 +61,7 @@ struct IndirectPingsTests {
     }
     // A flood of requests is cut off, but only for its sender.
     let relayed = (1...400).count { _ in isRelayed(for: Peer(1)) }
+    // Each requester may have 32 relays, which last for five seconds.
     #expect((20...60).contains(relayed), "\(relayed) of 400")
 
     fixture.advance(by: .milliseconds(100))
@@ -82,7 +85,8 @@ struct IndirectPingsTests {
           Peer(3).address, for: requester, timeoutMilliseconds: deadline, nonce: 1, context, into: &outbox)
         #expect(dropReason == nil)
       }
-      let nackDelay = Int64(100_000 * context.settings.nackShare)
+      let shorterDeadlineMicroseconds = 100_000.0
+      let nackDelay = Int64(shorterDeadlineMicroseconds * context.settings.nackShare)
       #expect(relays.deadline == start + .microseconds(nackDelay))
     }
   }
@@ -105,6 +109,7 @@ struct IndirectPingsTests {
     #expect(requestPing(of: Peer(3), by: Peer(1)) == .flood)
   }
 
+  /// A cluster is small up to 64 members.
   @Test(arguments: [(members: 60, shouldProbe: true), (members: 80, shouldProbe: false)])
   func `only in a small cluster does a helper go on to probe a silent target`(members: Int, shouldProbe: Bool) {
     var fixture = NodeFixture.preloaded(peers: members)

@@ -1,4 +1,8 @@
 // Probes: their schedule, the order of their targets, and their effect on local health.
+//
+// A probe begins every 400 ms, and fails after 350 ms. Its target comes in turn from a shuffled list and from the
+// *walk*, which goes through the members in address order. Local health is Lifeguard's score: 0 is healthy, 1 doubles
+// all times, 2 triples them, and so on. `RoundTrip.bound` is the time within which most acks come, in microseconds.
 
 import Testing
 
@@ -19,6 +23,7 @@ struct ProbeTests {
     Self.startFailingProbe(of: Peer(1), on: &fixture)
     let timeline = fixture.timeline(.milliseconds(350))
 
+    // The ping at 0 ms went out before the timeline began.
     #expect(timeline.sendTimes(of: .ping, to: Peer(1).address) == [70, 140, 210])
     #expect(timeline.sendTimes(of: .pingRequest) == [100, 100, 100, 200, 200, 200])
     #expect(Set(timeline.effects.sent(.pingRequest).map(\.to)).count == 3)
@@ -31,7 +36,7 @@ struct ProbeTests {
     unacknowledged.silence(Peer(1))
     for _ in 1...4 {
       let ping = try unacknowledged.advance(untilSent: .ping, to: Peer(1).address, within: .seconds(8))
-      var fixture = unacknowledged
+      var fixture = unacknowledged  // A copy gets the ack, so the original goes on to its next ping.
 
       fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
 
@@ -63,7 +68,8 @@ struct ProbeTests {
   private static func nextTargets(_ count: Int, of fixture: inout NodeFixture) -> [Int] {
     var targets: [Int] = []
     var lastStart: Instant?
-    for _ in 0..<40_000 where targets.count < count {
+    let deadline = fixture.elapsed + .seconds(40)
+    while targets.count < count, fixture.elapsed < deadline {
       fixture.advance(by: .milliseconds(1))
       guard let attempt = fixture.node.detector.probe.attempt, attempt.started != lastStart else { continue }
       lastStart = attempt.started
@@ -76,6 +82,7 @@ struct ProbeTests {
     let peers = 6
     var fixture = NodeFixture.settled(peers: peers)
     func isInAddressOrder(_ targets: [Int]) -> Bool {
+      // Peer 1 follows the last peer.
       zip(targets, targets.dropFirst()).allSatisfy { previous, next in next == previous % peers + 1 }
     }
 
@@ -97,16 +104,17 @@ struct ProbeTests {
   private static func probes(_ count: Int, at health: Int) -> [(target: Address, walk: Address?)] {
     var fixture = NodeFixture.settled(peers: 8)
     var probes: [(target: Address, walk: Address?)] = []
-    // Some ten deadlines lie between two probes.
+    // Each step advances to one deadline. A probe takes some ten steps, so a hundred are ample.
     for _ in 0..<100 * count where probes.count < count {
       // Keep the local health constant, although each ack improves it.
-      let improvement = health - fixture.node.detector.probe.localHealth
-      fixture.node.detector.probe.worsenHealth(by: improvement, fixture.node.settings)
+      let pointsRecovered = health - fixture.node.detector.probe.localHealth
+      fixture.node.detector.probe.worsenHealth(by: pointsRecovered, fixture.node.settings)
       // Advance only to the next deadline, so that the clock shows the time of the ping.
       let untilDeadline = fixture.node.nextDeadline - fixture.now.monotonic
       let effects = fixture.advance(by: max(untilDeadline, .microseconds(1)))
-      let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
-      let walk = fixture.node.context.members.activeMember(atOffset: period / 2, after: Peer(0).address)
+      // The walk follows the wall clock, and moves on by one member in every second period.
+      let periodNumber = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
+      let walk = fixture.node.context.members.activeMember(atOffset: periodNumber / 2, after: Peer(0).address)
       probes += effects.sent(.ping).map { ($0.to, walk) }
     }
     return probes
@@ -142,7 +150,7 @@ struct ProbeTests {
 
     for helper in helpers { fixture.receive(from: helper) }
     fixture.advance(by: .milliseconds(351))
-    #expect(fixture.status.localHealth == 2)
+    #expect(fixture.status.localHealth == 2, "one point for each silent helper")
 
     // The next probe takes three times as long.
     fixture.node.detector.suspicions.removeAll()
@@ -158,6 +166,7 @@ struct ProbeTests {
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
+    // The helpers are asked late, so that their last datagrams are over a period old.
     var fixture = NodeFixture.settled(peers: 3) { $0.indirectPingOffsets = [.milliseconds(300)] }
     fixture.responding = []
 
@@ -189,6 +198,7 @@ struct ProbeTests {
       for _ in 0..<50 { $0.ackReceived(after: .milliseconds(210)) }
     }
     let stretch = fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index])
+    // 210 ms and a margin of an eighth, divided by the usual 70 ms between two pings.
     #expect((3.3...3.4).contains(stretch))
     // If all other members are quick, a newcomer's slow acks count only from the fourth on.
     for (acks, shouldStretch) in [(1, false), (2, false), (3, false), (4, true)] {
@@ -283,6 +293,7 @@ struct ProbeTests {
     fixture.advance(by: .seconds(1))
     let pingTimes = fixture.timeline(.seconds(8)).sendTimes(of: .ping, to: Peer(1).address)
 
+    // With one member, each probe is a whole round. None of the 20 periods is skipped.
     #expect(pingTimes.count == 20, "\(pingTimes)")
   }
 
@@ -311,7 +322,8 @@ struct ProbeTests {
     status: MemberStatus, localHealth: Int
   ) {
     var fixture = NodeFixture.settled(peers: 2) {
-      $0.helpers = 0
+      $0.helpers = 0  // Without helpers, the node cannot tell whose fault a failure is.
+      // The suspicion outlasts the test.
       $0.suspicionMaximum = .seconds(60)
       $0.confirmations = 0
       $0.suspicionMinimum = .seconds(60)
@@ -327,6 +339,7 @@ struct ProbeTests {
     #expect(fixture.status.localHealth == localHealth)
   }
 
+  /// A misdirected response says that another process has the address now.
   @Test func `a probe fails at once on a misdirected response, but only from the target's address`() throws {
     var fixture = NodeFixture.settled(peers: 5)
     fixture.silence(Peer(1))

@@ -1,5 +1,8 @@
 // How a node refutes records of itself that it did not make. An *accusation* has the node's own incarnation. A *rival*
 // record has a higher one, and rival records that keep coming are a *conflict*.
+//
+// To *outbid* a record is to take an incarnation above it. `own` is the node's incarnation, peer 0 is the node itself,
+// and a period is 400 ms.
 
 import Testing
 
@@ -66,11 +69,13 @@ struct RefutationTests {
   }
 
   @Test func `a rival that outbids us once a second costs no more than one that does so at once`() {
+    // In an hour: one refutation a minute, and a few more while the wait still grows.
     #expect(refutationTimes(withRivalEvery: 1_000, until: 3_600_000).count < 70)
   }
 
   @Test func `a minute of quiet ends a conflict`() {
     var refutation = Refutation(at: start)
+    // Six rival records are outbid, each as early as possible. The wait doubles each time.
     var time: Int64 = 0
     for _ in 0..<6 {
       refutation.enqueue(suspicion(incarnation: UInt64(10 + time)), own: 5)
@@ -83,12 +88,14 @@ struct RefutationTests {
     refutation.enqueue(suspicion(incarnation: 9), own: 5)
     #expect(refutation.dequeue(at: instant(ms: time), settings) != nil)
 
+    // The wait is back at one period.
     refutation.enqueue(suspicion(incarnation: 11), own: 5)
     #expect(refutation.deadline == instant(ms: time + 400))
   }
 
   @Test func `a conflict delays no response to an accusation`() {
     var refutation = Refutation(at: start)
+    // After these three refutations, the next rival record has to wait until 2,800 ms.
     for time in [0, 400, 1_200] as [Int64] {
       refutation.enqueue(suspicion(incarnation: 9), own: 5)
       #expect(refutation.dequeue(at: instant(ms: time), settings) != nil)
@@ -121,6 +128,7 @@ struct RefutationTests {
     #expect(refutation.dequeue(at: instant(ms: 1), settings) == suspicion(incarnation: 5))
   }
 
+  /// Being suspected or declared dead suggests that the node is slow, and costs a point of local health.
   @Test(arguments: [
     (state: Record.State.suspect, localHealth: 1),
     (state: .dead, localHealth: 1),
@@ -200,6 +208,7 @@ struct RefutationTests {
 
   @Test func `in a conflict over its address a node spreads no record of itself until it may outbid`() {
     var fixture = NodeFixture.settled(peers: 2)
+    // Six rival records raise the wait for the next refutation to 12.8 s.
     for _ in 0..<6 {
       let claim = Peer(0).record(.suspect, incarnation: fixture.ownRecord.incarnation + 1, accuser: Peer(1).address)
       fixture.receive(from: Peer(1), rumours: [claim])

@@ -1,4 +1,7 @@
 // In a large cluster, a member that returns from a partition is not believed at once when it accuses others.
+//
+// It may still list our whole side as dead. So its accusations are ignored for two seconds and four *windows* of 2 ms
+// for each member: about 2,650 ms among 80 members. A cluster is large if it has over 64 members.
 
 import Testing
 
@@ -20,18 +23,18 @@ struct ReturnedMemberTests {
   }
 
   private static let situations = [
-    (members: 80, milliseconds: 0, isBelieved: false),
-    (members: 80, milliseconds: 2400, isBelieved: false),
-    (members: 80, milliseconds: 3000, isBelieved: true),
-    (members: 40, milliseconds: 0, isBelieved: true),
+    (members: 80, msSinceReturn: 0, isBelieved: false),
+    (members: 80, msSinceReturn: 2400, isBelieved: false),
+    (members: 80, msSinceReturn: 3000, isBelieved: true),
+    (members: 40, msSinceReturn: 0, isBelieved: true),
   ]
 
   @Test(arguments: [Record.State.suspect, .dead], situations)
   func `a returned member's accusations count only after a few windows, or in a small cluster`(
-    state: Record.State, situation: (members: Int, milliseconds: Int, isBelieved: Bool)
+    state: Record.State, situation: (members: Int, msSinceReturn: Int, isBelieved: Bool)
   ) {
     var (fixture, peer) = Self.afterReturn(members: situation.members)
-    fixture.advance(by: .milliseconds(situation.milliseconds))
+    fixture.advance(by: .milliseconds(situation.msSinceReturn))
 
     let effects = fixture.receive(from: peer, rumours: [Peer(3).record(state, accuser: peer.address)])
 

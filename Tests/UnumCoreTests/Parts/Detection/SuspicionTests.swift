@@ -1,4 +1,8 @@
 // A single suspicion: how long it lasts, who confirms it, and when it ends in a death.
+//
+// A suspicion lasts 1,400 ms with one accuser, 832 ms with two, and 500 ms with three. A node pings the suspect every
+// 100 ms, and only then checks whether the time is over. The *timeout multiplier* stretches these times for a member
+// with long round trips, and is 1 on a fast network. Peer 0 is the node under test.
 
 import Testing
 
@@ -78,6 +82,7 @@ struct SuspicionTests {
       // The peer was not gone for long, so even its first ack counts.
       #expect(context.timeoutMultiplier(of: peer) > 1.5)
     }
+    // A round trip of 600 ms is over eight times the 70 ms that a probe usually allows.
     #expect(context.timeoutMultiplier(of: peer) > 7)
   }
 
@@ -88,6 +93,7 @@ struct SuspicionTests {
 
   @Test func `only the first distinct accusers are news`() {
     var suspicion = Self.suspicion(accusers: 1)
+    // Peer 2 is the first accuser already, and two confirmations are all that count.
     let steps: [(accuser: Peer, isNews: Bool)] = [
       (Peer(2), false), (Peer(3), true), (Peer(3), false), (Peer(4), true), (Peer(5), false),
     ]
@@ -135,7 +141,7 @@ struct SuspicionTests {
   func `a silent suspect is dead when its time is over`(confirmations: Int, expectedMs: ClosedRange<Int>) throws {
     var fixture = Self.withSilentPeer()
     fixture.advance(until: Peer(1), is: .suspect, within: .seconds(5))
-    for number in 2..<2 + confirmations { fixture.accuse(Peer(1), by: Peer(number)) }
+    for accuser in [Peer(2), Peer(3)].prefix(confirmations) { fixture.accuse(Peer(1), by: accuser) }
 
     let diedAt = try Self.timeOfDeath(&fixture)
 
@@ -173,6 +179,7 @@ struct SuspicionTests {
     effects += fixture.accuse(refuted, by: Peer(3))
     #expect(fixture.member(Peer(1))?.status == .suspect)
 
+    // Pushes are off, so the rumours go out on the acks for these pings.
     for nonce: UInt64 in 1...30 {
       effects += fixture.receivePing(from: Peer(4), nonce: nonce)
     }
@@ -183,6 +190,7 @@ struct SuspicionTests {
     #expect(accusations.allSatisfy { $0.accuser == Peer(3).address })
   }
 
+  /// The scripted peer acks, but never refutes, so it stays suspect.
   @Test func `a suspect that acknowledges our pings is never declared dead, whoever accuses it`() {
     var fixture = NodeFixture()
     fixture.join(Peer.numbered(1...5))
@@ -264,11 +272,11 @@ struct SuspicionTests {
 
     // A second-hand record changes only the incarnation and the status.
     let effects = fixture.receive(from: Peer(3), rumours: [record])
-    let held = try #require(fixture.member(peer))
-    #expect(held.status == (state == .alive ? .alive : .suspect))
-    #expect(held.incarnation == record.incarnation)
-    #expect(held.name == "p1")
-    #expect(held.httpPort == 8080)
+    let listed = try #require(fixture.member(peer))
+    #expect(listed.status == (state == .alive ? .alive : .suspect))
+    #expect(listed.incarnation == record.incarnation)
+    #expect(listed.name == "p1")
+    #expect(listed.httpPort == 8080)
     #expect(effects.rumours(about: peer.address).allSatisfy { $0.name == "p1" })
     #expect(effects.rumours(about: peer.address).allSatisfy { $0.httpPort == 8080 })
 
@@ -291,13 +299,15 @@ struct SuspicionTests {
 
     fixture.receive(from: Peer(3), rumours: [record])
 
-    let held = fixture.member(Peer(1))
-    #expect(held?.status == (state == .left ? .left : .suspect))
-    #expect(held?.name == "p1")
-    #expect(held?.httpPort == 8080)
+    let listed = fixture.member(Peer(1))
+    #expect(listed?.status == (state == .left ? .left : .suspect))
+    #expect(listed?.name == "p1")
+    #expect(listed?.httpPort == 8080)
   }
 
   /// A death takes eight missed pings, or four once the shortest suspicion of 500 ms is over.
+  /// The last ping waits 100 ms for its ack, so one that is sent at 400 ms is the first to reach that time. Earlier
+  /// pings wait 10 ms.
   @Test(arguments: [
     (missed: 3, elapsedMs: 399, waitMs: 10),
     (missed: 3, elapsedMs: 400, waitMs: 100),

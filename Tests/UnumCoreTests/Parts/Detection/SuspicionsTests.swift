@@ -7,18 +7,20 @@ import Testing
 struct SuspicionsTests {
   @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() throws {
     var fixture = NodeFixture.settled(peers: 3) {
-      // Our pings of the suspect come too late to accuse.
+      // Delay the extra pings that a suspect gets, so that only the regular probe can make us an accuser.
       $0.suspectPingInterval = .seconds(30)
       $0.suspicionMaximum = .seconds(60)
     }
     fixture.responding = []
-    _ = fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil }
+    let isProbing = fixture.advance(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil }
+    #expect(isProbing)
     let target = try #require(fixture.node.detector.probe.attempt?.target)
     let reporter = try #require(Peer.numbered(1...3).first { $0.address != target })
 
     fixture.accuse(Peer(at: target), by: reporter)
     #expect(fixture.status.counters.suspicions == 1)
 
+    // The probe fails, which adds this node, peer 0, to the accusers.
     fixture.advance(by: .milliseconds(400))
     #expect(fixture.node.detector.suspicions[target]?.accusers == [reporter.address, Peer(0).address])
     #expect(fixture.status.counters.suspicions == 1)
@@ -35,6 +37,7 @@ struct SuspicionsTests {
 
     let timeline = fixture.timeline(.seconds(3))
     let diedAt = try #require(timeline.times(when: Peer(1), becomes: .dead).first)
+    // The shortest suspicion lasts 500 ms, and the node checks it every 100 ms.
     #expect((500...600).contains(diedAt))
   }
 
@@ -47,8 +50,11 @@ struct SuspicionsTests {
 
     let effects = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.dead, accuser: accuser)])
 
-    let reasons = effects.reports.compactMap {
-      if case .memberChanged(_, Peer(2).address, _, .suspect, let reason) = $0 { reason } else { nil }
+    let reasons = effects.reports.compactMap { report -> StatusChangeReason? in
+      guard case .memberChanged(name: _, Peer(2).address, from: _, to: .suspect, because: let reason) = report else {
+        return nil
+      }
+      return reason
     }
     #expect(reasons == [.reported(by: reporter)])
   }

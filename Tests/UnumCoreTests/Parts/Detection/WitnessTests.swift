@@ -26,6 +26,7 @@ struct WitnessTests {
     return fixture
   }
 
+  /// `hasEvidence` says that the suspect's port has refused the accuser's connection.
   private static func claim(_ state: Record.State, by accuser: Int = 1, hasEvidence: Bool = false) -> Record {
     var record = suspect.record(state, accuser: Peer(accuser).address)
     record.hasEvidence = hasEvidence
@@ -42,6 +43,7 @@ struct WitnessTests {
   @Test(arguments: [100, 1000]) func `a member has about eight witnesses at any size`(size: Int) {
     let fixture = NodeFixture.preloaded(peers: size)
     let suspects = 20_000
+    // The node is a witness for some share of all addresses, and each other member for an equal share.
     let witnessed = (1...suspects).count { Suspicions.isWitness(of: Peer($0).address, fixture.node.context) }
     let witnessesPerSuspect = Double(size) * Double(witnessed) / Double(suspects)
     #expect((6.5...9.5).contains(witnessesPerSuspect))
@@ -74,6 +76,7 @@ struct WitnessTests {
       turns.append(pings[0])
     }
 
+    // The turns cover the whole window.
     #expect(turns.min()! < 100)
     #expect((300...spreadWindow).contains(turns.max()!))
   }
@@ -130,7 +133,7 @@ struct WitnessTests {
     #expect(effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
 
-  @Test func `a bystander leaves the port to the witnesses`() throws {
+  @Test func `a bystander leaves it to the witnesses to dial the suspect's port`() throws {
     for seed: UInt64 in 1...10 {
       var fixture = Self.bystander(seed: seed)
       fixture.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
@@ -144,6 +147,7 @@ struct WitnessTests {
     }
   }
 
+  /// The slow round trip doubles the period of 400 ms, but only above 64 members.
   @Test(arguments: [(members: 60, period: 400), (members: 200, period: 800)])
   func `if all acks are slow, a large cluster probes less often`(members: Int, period: Int) throws {
     var fixture = NodeFixture.preloaded(peers: members)
@@ -159,6 +163,7 @@ struct WitnessTests {
     #expect(abs(interval - period) <= 1)
   }
 
+  /// A new node in a cluster of this size waits 300 ms, and the slow round trip doubles that.
   @Test(arguments: [(roundTripMicroseconds: 1000, wait: 300), (roundTripMicroseconds: Self.slowRoundTrip, wait: 600)])
   func `if all acks are slow, a large cluster waits longer between pulls`(roundTripMicroseconds: Int, wait: Int) {
     var fixture = Self.bystander()
@@ -166,6 +171,7 @@ struct WitnessTests {
       fixture.node.context.members.ackReceived(
         fromMemberAt: 1, after: .microseconds(roundTripMicroseconds), at: start + .seconds(second))
     }
+    // Anti-entropy takes note of the round trips only when the list changes.
     fixture.node.gossip.membersChanged(byArrival: false, fixture.node.context)
 
     fixture.receive(from: Peer(1), digest: NodeFixture.otherDigest)

@@ -1,4 +1,9 @@
 // Anti-entropy: when a node pulls another's member list, and what the pages of the response hold.
+//
+// Each datagram has a digest of its sender's list. After a lasting *mismatch*, a node sends a *pull* with one digest
+// for each of 128 *buckets* of members. A short pull has them *folded* into 64, 32 or 16. The response is a *page* with
+// the records of the buckets that differ. A node is *new* for its first ten seconds, and pulls sooner then. Peer 0 is
+// the node under test.
 
 import Testing
 
@@ -118,12 +123,14 @@ struct AntiEntropyTests {
 
   @Test func `in a large cluster a new node pulls soon, from any member`() throws {
     let pulls = try (1...5).map { try Self.firstPull(age: .zero, seed: $0) }
+    // A new node waits 300 ms, however large the cluster is.
     for pull in pulls { #expect((300..<400).contains(pull.milliseconds)) }
     #expect(Set(pulls.map(\.to)).count > 3)
   }
 
   @Test func `in a large cluster an old node pulls after a spread window, from the member that differed`() throws {
     let pull = try Self.firstPull(age: .seconds(10), seed: 1)
+    // The spread window is 20 ms for each of about 200 members.
     #expect((4_000..<4_100).contains(pull.milliseconds))
     #expect(pull.to == Peer(2).address)
   }
@@ -142,6 +149,7 @@ struct AntiEntropyTests {
   @Test func `a mismatch that has ended causes no pull`() {
     var fixture = Self.fixture(1...3)
 
+    // Only this datagram differs. The peer's later acks have the node's own digest.
     fixture.receive(from: Peer(2), digest: NodeFixture.otherDigest)
     let effects = fixture.advance(by: .seconds(10))
 
@@ -166,6 +174,7 @@ struct AntiEntropyTests {
     let page = fixture.receive(
       .page(more: true), from: Peer(2), nonce: nonce, digest: NodeFixture.otherDigest, rumours: news)
 
+    // Only peer 50 acks the node's verifying ping.
     let effects = fixture.introduce([Peer(50)], after: page)
     #expect(fixture.member(Peer(50))?.status == .alive)
     #expect(fixture.member(Peer(51)) == nil)
@@ -183,7 +192,7 @@ struct AntiEntropyTests {
     // These addresses sort before ours. A pull that continued after our own record would skip all addresses between.
     let page = (1...2).map { number in
       var record = Peer(50 + number).record()
-      record.address = Address(ipv4: 0x0900_0000 | UInt32(number), port: 7946)
+      record.address = Address(text: "9.0.0.\(number):7946")!
       return record
     }
     let accusation = Peer(0).record(.suspect, incarnation: fixture.ownRecord.incarnation, accuser: Peer(2).address)
@@ -195,7 +204,7 @@ struct AntiEntropyTests {
     #expect(after == page[1].address)
   }
 
-  /// When the next pull may begin after one whose only page has these records.
+  /// Responds to a pull with one page of these records. Returns how long the node then waits before it may pull again.
   private static func wait(after rumours: [Record], stamp: Stamp) throws -> Duration {
     var (fixture, pull) = try Self.pulling(1...4)
     let nonce = pull.message.nonce
@@ -215,7 +224,7 @@ struct AntiEntropyTests {
     #expect(try Self.wait(after: [], stamp: newer) == backedOff)
     #expect(try Self.wait(after: [Peer(3).record()], stamp: newer) == backedOff)
     #expect(try Self.wait(after: [Peer(3).record(.left)], stamp: newer) == short)
-    // A hint does not count until its address responds.
+    // A record of an unknown member does not count until its address responds.
     #expect(try Self.wait(after: [Peer(50).record()], stamp: newer) == backedOff)
     // An accusation against us does not count, but other news on the same page does.
     let accusation = Peer(0).record(.suspect, incarnation: NodeFixture.wall, accuser: Peer(2).address)
@@ -319,7 +328,7 @@ struct AntiEntropyTests {
     }
 
     #expect(pulls > 0)
-    #expect(pulls <= 12)
+    #expect(pulls <= 12, "a node that kept pulling would send thousands")
   }
 
   @Test func `a mismatch with a member that stopped responding gives way to one with another member`() {
@@ -411,17 +420,18 @@ struct AntiEntropyTests {
     var pages = 0
     for _ in 0..<8_000 {
       for pull in fixture.advance(by: .milliseconds(1)).sent(.pull) {
-        guard pages < 50 else { break }
+        guard pages < 50 else { break }  // Stops a node that would pull for ever.
         pages += 1
         // Tombstones of unknown addresses: none is stored, and each comes after the last in address order.
         fixture.receive(
           .page(more: true), from: Peer(1), nonce: pull.message.nonce, digest: NodeFixture.otherDigest,
           rumours: [Peer(1_000 + pages).record(.left)])
       }
-      if pages > 0 && fixture.node.gossip.antiEntropy.pull == nil { break }
+      let hasPullEnded = pages > 0 && fixture.node.gossip.antiEntropy.pull == nil
+      if hasPullEnded { break }
     }
 
-    #expect(pages == 4)
+    #expect(pages == 4, "eight members, and at least two on each page")
   }
 
   @Test func `a last page is complete, even if an accusation of the requester takes some of its room`() throws {
@@ -438,6 +448,7 @@ struct AntiEntropyTests {
       let page = try #require(effects.sent(.page).first).message
       guard page.body == .page(more: false) else { continue }
       complete += 1
+      // The accusation, this node, and the eight other peers.
       #expect(page.rumours.count == 10, "in \(size) bytes")
     }
 

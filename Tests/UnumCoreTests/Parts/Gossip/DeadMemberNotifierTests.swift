@@ -1,4 +1,8 @@
 // Notifies to dead members, and the alarm if such a member accepts them.
+//
+// A *notify* is a post of the stamp over HTTP. Every two seconds a *round* of them goes to two members. A dead member
+// that accepts two notifies is *blocked*: it runs, but its datagrams do not get through. The node remembers a delivery,
+// or a datagram with another key, for 30 s.
 
 import Testing
 
@@ -20,18 +24,19 @@ struct DeadMemberNotifierTests {
   @Test(arguments: [(peers: 1, posts: 8), (peers: 2, posts: 8), (peers: 3, posts: 2)])
   func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
     var fixture = Self.withDeadPeer(peers: peers)
-    let effects = fixture.advance(by: .seconds(16))
+    let effects = fixture.advance(by: .seconds(16))  // Eight rounds.
     #expect(Self.posts(to: Peer(1), in: effects) == posts)
   }
 
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
     var fixture = Self.withDeadPeer(peers: 2)
+    // Peer 1 restarts with another UDP port, and the same HTTP port.
     var restarted = Peer(7)
     restarted.address = Peer(1).address.with(port: 7947)
     fixture.join([restarted])
 
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    let effects = fixture.advance(by: .seconds(16))
+    let effects = fixture.advance(by: .seconds(16))  // Eight rounds.
 
     #expect(Self.posts(to: Peer(1), in: effects) == 0)
     #expect(Self.posts(to: Peer(2), in: effects) == 0)
@@ -57,6 +62,7 @@ struct DeadMemberNotifierTests {
       #expect(fixture.node.health.blockedMember?.address == dead)
     }
 
+    // Another member's arrival does not end the alarm.
     fixture.join([Peer(3)])
     #expect(fixture.node.health.blockedMember?.address == dead)
 
@@ -105,6 +111,7 @@ struct DeadMemberNotifierTests {
     #expect(areSevenDead)
 
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    // Peer 1 accepts each notify. The node must choose it often enough to keep the alarm raised.
     for _ in 0..<100 {
       let effects = fixture.advance(by: .seconds(2))
       if Self.posts(to: Peer(1), in: effects) > 0 {

@@ -1,5 +1,9 @@
 // In a small cluster without loss, a node sends its own writes to all members itself, and these pass them on only
 // later.
+//
+// That is *direct mail*. Otherwise a write goes by *fan-out*: as gossip to four members, who pass it on at once. Either
+// is *repeated* to four members after 10 and 30 ms. Writes within 100 ms of each other are a *stream*. The rate limit
+// allows `pushBurst` datagrams at once, of which `pushReserve` are kept for first rounds.
 
 import Testing
 
@@ -48,7 +52,7 @@ struct DirectMailTests {
     #expect(sent.allSatisfy { $0.message.stamp.value == 7 })
 
     let repeats = fixture.advance(by: .milliseconds(300))
-    #expect(repeats.sent(.gossip).count == 8)
+    #expect(repeats.sent(.gossip).count == 8, "two repeats, to four members each")
     #expect(repeats.sent(.directMail).isEmpty)
   }
 
@@ -83,16 +87,18 @@ struct DirectMailTests {
     fixture.join(Self.others)
     var probes = 0
 
+    // Count the successful probes until the acks of the node stop saying that it is lossy.
     while probes < 20 {
       let effects = fixture.receivePing(from: Peer(1))
       guard effects.sent(.ack).first?.message.sender.isLossy == true else { break }
       probes += fixture.advance(by: .milliseconds(10)).sent(.ping).count
     }
 
+    // The estimate is an average, so after n probes it is 0.2 / (n + 1).
     #expect((3...5).contains(probes))
   }
 
-  /// Only a member sends direct mail to all. An unverified peer could otherwise keep us from passing its stamp on.
+  /// We rely only on a listed process to have mailed all members. This writer has restarted with a new incarnation.
   @Test func `direct mail from a process that is not listed yet is passed on at once`() {
     var fixture = Self.fixture()
     var writer = Peer(4)
@@ -104,7 +110,7 @@ struct DirectMailTests {
     #expect(effects.sent(.gossip).count >= 4)
   }
 
-  /// Its sender may post the stamp to every node.
+  /// The client may post the stamp to every node, and then each would mail all the others.
   @Test func `a stamp that came over HTTP goes to four members`() {
     var fixture = Self.fixture()
     let notified = Event.notified(Stamp(generation: 3, value: 4), by: "a client", RequestID(1))
@@ -225,7 +231,7 @@ struct DirectMailTests {
     var fixture = Self.fixture()
     Self.write(7, to: &fixture)
 
-    // The next round has to wait a millisecond, and meanwhile a member shows that it holds a newer stamp.
+    // The next round has to wait a millisecond, and meanwhile a member shows that it holds the new stamp.
     fixture.requestSet(8, id: 2)
     var peer = Peer(3)
     peer.stamp = fixture.status.stamp
@@ -240,17 +246,17 @@ struct DirectMailTests {
   @Test func `a storm of writes stays within the rate limit`() {
     var fixture = Self.fixture()
 
-    var sent: [Int] = []
+    var pushesPerWrite: [Int] = []
     for value in 0..<100 {
       var effects = fixture.requestSet(Int64(value))
       effects += fixture.advance(by: .milliseconds(2))
-      sent.append(effects.sent(.gossip).count + effects.sent(.directMail).count)
+      pushesPerWrite.append(effects.sent(.gossip).count + effects.sent(.directMail).count)
     }
 
-    #expect(sent.prefix(20).allSatisfy { $0 == 8 })
-    #expect(sent.contains(4))
+    #expect(pushesPerWrite.prefix(20).allSatisfy { $0 == 8 })
+    #expect(pushesPerWrite.contains(4))
     let limitFor200Milliseconds = Settings().pushBurst + Settings().pushRate / 5
-    #expect(sent.reduce(0, +) <= limitFor200Milliseconds, "\(sent)")
+    #expect(pushesPerWrite.reduce(0, +) <= limitFor200Milliseconds, "\(pushesPerWrite)")
   }
 
   @Test func `news of members does not wait for the repeats of a write`() {
@@ -260,6 +266,7 @@ struct DirectMailTests {
 
     let pushTimes = Self.receiveMail(generation: 1, on: &fixture, thenWait: .milliseconds(9))
 
+    // The news is repeated 8 ms after the mail, before the write's own first repeat at 10 ms.
     #expect(pushTimes.count == 4)
   }
 
@@ -268,6 +275,7 @@ struct DirectMailTests {
     for value: Int64 in 1...2 { Self.write(value, to: &fixture) }
     fixture.advance(by: .seconds(2))
 
+    // Peer 4 always sends generation 0, and the node is at generation 2.
     let afterGossip = fixture.receive(.gossip, from: Peer(4))
     #expect(afterGossip.sent(.gossip).count == 1)
 

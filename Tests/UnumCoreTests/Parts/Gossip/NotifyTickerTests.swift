@@ -1,4 +1,6 @@
 // Which members get a notify over HTTP, and when.
+//
+// A notify posts our stamp. *Extra peers* are those of `--notify`, and `.peer(0)` is the first of them.
 
 import Testing
 
@@ -16,7 +18,7 @@ struct NotifyTickerTests {
       if case .notify(let target, let stamp, _) = effect { notifies.append((time, target, stamp)) }
     }
 
-    #expect(notifies.count == 12)
+    #expect(notifies.count == 12, "three rounds, each to two members and two extra peers")
     #expect(Set(notifies.map(\.at)).count == 3)
     #expect(notifies.allSatisfy { $0.stamp == Stamp(generation: 1, value: 7) })
     #expect(notifies.count { $0.target == .peer(0) } == 3)
@@ -24,6 +26,7 @@ struct NotifyTickerTests {
     for case .member(let address, let http) in notifies.map(\.target) { #expect(http == address.with(port: 8080)) }
   }
 
+  /// The ceiling is the highest generation that a node accepts. A member's gossip has a higher one than a notify.
   @Test func `a stamp above the ceiling for unverified peers is posted, and accepted by those that already hold it`() {
     var fixture = NodeFixture.settled(peers: 2)
     var peer = Peer(1)

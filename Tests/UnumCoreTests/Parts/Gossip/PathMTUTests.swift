@@ -7,6 +7,9 @@ import Testing
 struct PathMTUTests {
   private let largeSize = 1184
   private let smallSize = 500
+  /// A datagram above these sizes is nearly full.
+  private let nearlyLargeSize = 1_100
+  private let nearlySmallSize = 450
 
   /// A node whose list differs from those of all its members, and which has just sent a pull.
   private static func pulling() throws -> (NodeFixture, Sent) {
@@ -18,7 +21,7 @@ struct PathMTUTests {
     return (fixture, pull)
   }
 
-  /// Lets the last pull time out, and returns the next one.
+  /// Lets the last pull time out, which takes 200 ms, and returns the next one.
   private static func nextPull(_ fixture: inout NodeFixture) throws -> Sent {
     try fixture.advance(untilSent: .pull, within: .milliseconds(201))
   }
@@ -39,8 +42,8 @@ struct PathMTUTests {
     var (fixture, pull) = try Self.pulling()
     #expect(pull.size == largeSize)
 
-    guard case .pull(_, let all) = pull.message.body else { return }
-    #expect(all.count == 128)
+    guard case .pull(_, let digests) = pull.message.body else { return }
+    #expect(digests.count == 128)
 
     for _ in 0..<2 {
       pull = try Self.nextPull(&fixture)
@@ -97,7 +100,7 @@ struct PathMTUTests {
   }
 
   @Test func `probes and acks stay small however much news there is, and gossip is large`() {
-    var fixture = NodeFixture { $0.smallCluster = 300 }
+    var fixture = NodeFixture { $0.smallCluster = 300 }  // In a small cluster, each newcomer is news.
     fixture.join(Peer.numbered(1...4))
     fixture.advance(by: .seconds(2))
     var effects: [Effect] = []
@@ -108,12 +111,12 @@ struct PathMTUTests {
     effects += fixture.advance(by: .seconds(2))
     func sizes(_ kind: Message.Kind) -> [Int] { effects.sent(kind).map(\.size) }
 
-    #expect(sizes(.ping).contains { $0 > 450 })
-    #expect(sizes(.ack).contains { $0 > 450 })
+    #expect(sizes(.ping).contains { $0 > nearlySmallSize })
+    #expect(sizes(.ack).contains { $0 > nearlySmallSize })
     for kind in Message.Kind.allCases where ![.gossip, .pull, .page].contains(kind) {
       #expect(sizes(kind).allSatisfy { $0 <= smallSize }, "\(kind)")
     }
-    #expect(sizes(.gossip).contains { $0 > 1_100 })
+    #expect(sizes(.gossip).contains { $0 > nearlyLargeSize })
     #expect(sizes(.gossip).allSatisfy { $0 <= largeSize })
   }
 
@@ -126,11 +129,11 @@ struct PathMTUTests {
       effects += fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
     }
 
-    // An older stamp gets ours in response.
+    // Pushes are off. To draw gossip, give the node a newer stamp, so that it replies to peer 1's older one.
     _ = fixture.handle(.notified(Stamp(generation: 9, value: 9), by: "", RequestID(1)))
     effects += fixture.receive(from: Peer(1), digest: NodeFixture.otherDigest)
 
-    #expect(effects.sent(.gossip).contains { $0.size > 450 })
+    #expect(effects.sent(.gossip).contains { $0.size > nearlySmallSize })
     #expect(effects.sent(.gossip).allSatisfy { $0.size <= smallSize })
   }
 }

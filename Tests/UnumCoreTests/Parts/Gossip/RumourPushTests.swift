@@ -1,11 +1,16 @@
 // The budget for news of members. `StampPushTests` has the rounds of a single change.
+//
+// A *round* pushes to four members. The budget is a burst of 48 datagrams, and then 20 a second, which is one round
+// every 200 ms. A cluster is large if it has over 64 members.
 
 import Testing
 
 @testable import UnumCore
 
 struct RumourPushTests {
-  /// A node with so many members, and no rumours to send.
+  private static let indexOfPeer2 = 1
+
+  /// A node with this many members, and no rumours to send.
   private static func fixture(members: Int) -> NodeFixture {
     var fixture = NodeFixture.preloaded(peers: members) { $0.notifyInterval = .seconds(1000) }
     fixture.advance(by: .seconds(3))
@@ -17,8 +22,8 @@ struct RumourPushTests {
 
   /// Peer 2 raises its incarnation, and peer 1 tells the node.
   private static func reportNewIncarnation(to fixture: inout NodeFixture) -> [Effect] {
-    fixture.responding[1].incarnation += 1
-    return fixture.receive(from: Peer(1), rumours: [fixture.responding[1].record()])
+    fixture.responding[indexOfPeer2].incarnation += 1
+    return fixture.receive(from: Peer(1), rumours: [fixture.responding[indexOfPeer2].record()])
   }
 
   @Test func `changes that keep coming cost twenty datagrams a second, and none waits for long`() {
@@ -43,13 +48,15 @@ struct RumourPushTests {
     var fixture = Self.fixture(members: 241)
 
     var effects: [Effect] = []
+    // Peer 1 reports that all 240 others have restarted, 30 in each datagram.
     for first in stride(from: 2, to: 242, by: 30) {
       effects += fixture.receive(from: Peer(1), rumours: (first..<first + 30).map { Self.restart($0) })
     }
+    // Their own acks must have the new incarnations too.
     for index in 1..<241 { fixture.responding[index].incarnation += 1 }
     effects += fixture.advance(by: .seconds(3))
 
-    // One round for the first datagram, and nine for the others. A large cluster has no repeats.
+    // A round counts for 24 changes, so 240 take ten rounds. A large cluster has no repeats.
     let pushes = effects.sent(.gossip)
     #expect(pushes.count == 10 * Settings().fanout)
     #expect(Set(pushes.flatMap(\.message.rumours).map(\.address)).count == 240)
@@ -78,7 +85,7 @@ struct RumourPushTests {
 
   /// Peer 2 becomes suspect, and is alive again a second later. Returns which of these two changes were pushed.
   private static func flap(_ fixture: inout NodeFixture, hasEvidence: Bool = false) -> [Record.State] {
-    var record = fixture.responding[1].record(.suspect, accuser: Peer(1).address)
+    var record = fixture.responding[indexOfPeer2].record(.suspect, accuser: Peer(1).address)
     record.hasEvidence = hasEvidence
     let suspicion = fixture.receive(from: Peer(1), rumours: [record])
     fixture.advance(by: .seconds(1))
@@ -98,6 +105,7 @@ struct RumourPushTests {
     let pushedAtFirst = (0..<4).map { _ in Self.flap(&fixture) }
     #expect(pushedAtFirst == [[.suspect, .alive], [.suspect, .alive], [], []])
 
+    // Evidence of a crash, a port that refuses connections, is pushed even so.
     let pushedWithEvidence = Self.flap(&fixture, hasEvidence: true)
     #expect(pushedWithEvidence == [.suspect])
 

@@ -10,6 +10,7 @@ struct RumourQueueTests {
   }
 
   /// Takes the rumours for a datagram that holds `room` records, and returns their peer numbers.
+  /// - Parameter stale: the peers whose rumours are outdated.
   private static func take(
     _ rumours: inout RumourQueue, room: Int = 100, transmissions: Int = 3, stale: Set<Int> = []
   ) -> [Int] {
@@ -54,6 +55,7 @@ struct RumourQueueTests {
 
   @Test func `every rumour has its turn, however few fit`() {
     var rumours = Self.rumours(1...9)
+    // Nine rumours are sent three times each.
     let sent = (0..<27).flatMap { _ in Self.take(&rumours, room: 1) }
     for number in 1...9 { #expect(sent.count { $0 == number } == 3) }
   }
@@ -89,6 +91,7 @@ struct RumourQueueTests {
       let peer = Peer(1)
       fixture.node.gossip.rumours.add(
         Rumour(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
+      // Pushes are off, so only the acks for these pings carry the rumour.
       var sent = 0
       for _ in 0..<30 {
         sent += fixture.receivePing(from: peer, nonce: 9).rumours(about: peer.address).count

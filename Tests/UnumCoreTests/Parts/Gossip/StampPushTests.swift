@@ -1,4 +1,7 @@
 // Pushes of a new stamp by fan-out: their receivers, repeats and rate limits. `DirectMailTests` has small clusters.
+//
+// The *first round* goes at once to the two neighbours and to two random members. *Repeats* follow after 10 and 30 ms.
+// Writes within 100 ms of each other are a *stream*, and get only the last repeat.
 
 import Testing
 
@@ -14,7 +17,7 @@ struct StampPushTests {
   private static func fixture(_ configure: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture {
       $0.notifyInterval = .seconds(1000)
-      $0.smallCluster = 0
+      $0.smallCluster = 0  // A small cluster would send each write to all members.
       configure(&$0)
     }
     fixture.join(others)
@@ -46,7 +49,7 @@ struct StampPushTests {
     for seed: UInt64 in 1...20 {
       var fixture = NodeFixture(seed: seed) {
         $0.notifyInterval = .seconds(1000)
-        $0.smallCluster = 0
+        $0.smallCluster = 0  // A small cluster would send each write to all members.
       }
       fixture.join(Self.others)
       fixture.advance(by: .seconds(2))
@@ -115,6 +118,7 @@ struct StampPushTests {
 
   @Test func `a member that sends the write twice saves only one push`() {
     var fixture = Self.fixture()
+    // Peer 2 brings the write, and peer 3 saves the push.
     let effects = Self.handleTogether(Self.peers([2, 3, 3, 2], generation: 5), on: &fixture)
     #expect(effects.sent(.gossip).count == 3)
   }
@@ -126,6 +130,7 @@ struct StampPushTests {
     #expect(effects.sent(.gossip).isEmpty)
 
     let repeatTimes = Self.pushTimes(&fixture, within: .milliseconds(300))
+    // Only peers 6 and 7 may still lack the stamp.
     #expect(repeatTimes == [10, 10, 30, 30])
   }
 
@@ -190,7 +195,7 @@ struct StampPushTests {
   }
 
   @Test func `a write does not end the rounds of member news, even to those who hold the stamp`() {
-    var fixture = Self.fixture { $0.smallCluster = 64 }
+    var fixture = Self.fixture { $0.smallCluster = 64 }  // Only a small cluster repeats news of members.
 
     let effects = fixture.receive(from: Peer(2), rumours: [Peer(3).record(.left)])
     #expect(effects.sent(.gossip).count == 4)
@@ -247,7 +252,7 @@ struct StampPushTests {
     }
     sent += fixture.advance(by: .milliseconds(1)).sent(.gossip)
 
-    #expect(sent.count == 8)
+    #expect(sent.count == 8, "one round for the first write, and one for the last")
     #expect(sent.suffix(4).allSatisfy { $0.message.stamp == Stamp(generation: 10, value: 9) })
   }
 
@@ -261,7 +266,7 @@ struct StampPushTests {
       pushes += effects.sent(.gossip).count + effects.sent(.ping).count
       pushes += fixture.advance(by: .milliseconds(1)).sent(.gossip).count
     }
-    // The burst and five seconds' worth.
+    // A burst of 260, and five seconds at 800.
     #expect((4_000...4_300).contains(pushes), "\(pushes) in 5 s")
 
     let later = fixture.advance(by: .seconds(1))
@@ -314,7 +319,7 @@ struct StampPushTests {
   }
 
   @Test func `a change of members is pushed like a stamp, even to members that hold the stamp`() {
-    var fixture = Self.fixture { $0.smallCluster = 64 }
+    var fixture = Self.fixture { $0.smallCluster = 64 }  // Only a small cluster repeats news of members.
 
     let effects = fixture.accuse(Peer(1), by: Peer(2))
     #expect(effects.sent(.gossip).count == 4)
@@ -343,7 +348,7 @@ struct StampPushTests {
       fixture.advance(by: .milliseconds(1))
     }
 
-    // The burst and two seconds' worth.
+    // A burst of 60, and two seconds at 100.
     #expect((220...262).contains(replies))
   }
 
