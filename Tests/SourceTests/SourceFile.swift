@@ -60,12 +60,15 @@ struct SourceFile {
   /// The index of the line with the closing brace; nil unless a function of several lines starts at `first`.
   func endOfFunction(startingAt first: Int) -> Int? {
     let header = code[first]
+    // Regular expressions are slow, so a plain search comes first.
     guard header.contains("func") || header.contains("init") else { return nil }
-    guard !header.contains("}"), header.contains(/(^|\s)(func|init\??)[ \(]/) else { return nil }
+    let endsOnSameLine = header.contains("}")
+    guard !endsOnSameLine, header.contains(/(^|\s)(func|init\??)[ \(]/) else { return nil }
     // The formatter ensures that a function ends with the first brace at its own indentation.
     let brace = indentation(of: lines[first]) + "}"
     guard let last = lines[first...].firstIndex(where: { $0 == brace || $0.hasPrefix(brace + " ") }) else { return nil }
-    // A protocol requirement has no body, so the brace that we found belongs to a later type.
+    // A line that is only an unindented brace ends a type. If we passed one, this is a protocol requirement without a
+    // body, and the brace that we found belongs to a later type.
     let crossesEndOfType = lines[first..<last].contains("}")
     return crossesEndOfType ? nil : last
   }

@@ -27,6 +27,7 @@ struct TidyTests {
     let forbidden = [
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
+    // These are plain numbers whose names contain a forbidden word.
     let exceptions = ["effectiveClock", "latestClock"]
     Self.expectNoLine(in: "Sources/UnumCore", problem: "not pure") { code in
       guard forbidden.contains(where: code.contains) else { return false }
@@ -43,6 +44,7 @@ struct TidyTests {
     Self.expectNoLine(in: "Sources/UnumTypes", problem: "an import") { Self.importedModule(in: $0) != nil }
   }
 
+  /// The member list is part of `Context`, so the other parts must not take the context as `inout`.
   @Test func `only the failure detector can change the member list`() {
     for part in ["Admission", "Consensus", "Gossip", "Lifecycle", "Replica"] {
       Self.expectNoLine(in: "Sources/UnumCore/Parts/\(part)", problem: "a mutable context") {
@@ -59,7 +61,7 @@ struct TidyTests {
     }
   }
 
-  /// Their order differs in every process, so no run could be replayed.
+  /// The iteration order of these types differs in every process, so no run could be replayed.
   @Test func `the core has no dictionary and no set`() {
     func isUnordered(_ code: String) -> Bool {
       // Regular expressions are slow, so a plain search comes first, here and in the rules below.
@@ -75,7 +77,7 @@ struct TidyTests {
     Self.expectNoLine(in: "Sources/UnumCore", problem: "unordered", where: isUnordered)
   }
 
-  /// The sanitizer runs skip the tests of these two targets.
+  /// The sanitizers do not run the tests of these two targets, so they would miss a memory error there.
   @Test(arguments: ["UnumCore", "UnumSimulation"])
   func `the core and its simulation have no pointers`(target: String) {
     Self.expectNoLine(in: "Sources/\(target)", problem: "a pointer") { $0.contains("unsafe") }
@@ -165,6 +167,7 @@ struct TidyTests {
       SourceFile.readLines(at: path).contains { $0.contains(code) }
     }
     let names = users.map(SourceFile.baseName)
+    // This file matches too, because of the arguments above.
     #expect(Set(names) == Set(allowed + ["TidyTests"]))
   }
 
@@ -184,7 +187,7 @@ struct TidyTests {
   }
 
   @Test func `no function has 50 lines or more`() {
-    #expect(Self.sources.count > 30)
+    #expect(Self.sources.count > 30, "the sources were not found")
     for file in Self.sources {
       for first in file.lines.indices {
         guard let last = file.endOfFunction(startingAt: first) else { continue }

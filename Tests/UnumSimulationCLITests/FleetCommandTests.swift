@@ -1,4 +1,7 @@
 // What `unum-sim fleet` prints.
+//
+// The command puts a simulated cluster through several situations, such as a mass start or a killed node, and measures
+// each until all nodes agree again.
 
 import ArgumentParser
 import Foundation
@@ -27,9 +30,11 @@ import Testing
     #expect(figures.values.allSatisfy { $0["nodes"] == 20 })
     #expect((0.95...1.5).contains(try figure("seconds", of: "start")))
     #expect((0.0003...0.003).contains(try figure("seconds", of: "write")))
+    // The writer sends to every member itself, so it is far busier than the average node.
     #expect(try figure("busiest_over_mean", of: "write") > 5)
     let survivors = 19.0
-    #expect(try figure("to_dead_host_per_second", of: "kill") > 4 * survivors)
+    let pingsBeforeDeath = 4.0
+    #expect(try figure("to_dead_host_per_second", of: "kill") > pingsBeforeDeath * survivors)
     #expect((survivors...1000).contains(try figure("most_requests_per_second", of: "kill")))
     #expect(try figure("to_dead_host_per_second", of: "join") == 0)
   }
@@ -59,6 +64,7 @@ import Testing
     let command = try FleetCommand.parse(["--nodes", "10"])
     let lines = command.text(of: try command.playSituations()).split(separator: "\n")
 
+    // A title, two lines of column headings, eight situations, and two closing sentences.
     #expect(lines.count == 13)
     #expect(lines.allSatisfy { $0.count <= 80 })
   }

@@ -1,4 +1,6 @@
 // What `unum-sim trials` accepts, runs and prints.
+//
+// A trial runs one simulated cluster under random faults. It has "held" if it broke no rule.
 
 import ArgumentParser
 import Foundation
@@ -54,9 +56,9 @@ import UnumSimulation
     #expect((report["broken"] as? [Any])?.count == 0)
     let faults = try #require(report["faults"] as? [String: Int])
     #expect(Set(faults.keys) == Set(FaultKind.plain.map(\.rawValue)))
-    // Writes come about every three seconds.
+    // Writes count as a kind of fault. They come about every three seconds, so expect one for each trial.
     #expect(try #require(faults["writes"]) >= 4)
-    // Seeds 7 to 10 have 21 nodes in all. Each runs for 8 s, plus the quiet time after the faults.
+    // Seeds 7 to 10 have 21 nodes in all. Each runs for at least 8 s: 3 s to start, and 5 s of faults.
     let nodeHours = try #require(report["node_hours"] as? Double)
     #expect(nodeHours > 21.0 * 8 / 3600)
   }

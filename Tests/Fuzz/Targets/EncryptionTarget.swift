@@ -21,6 +21,7 @@ enum EncryptionTarget {
     }
   }
 
+  /// The encryption of one process. All processes have the same key, and `boot` tells them apart.
   private static func makeEncryption(boot: UInt64) throws(BrokenRule) -> Encryption<ClusterKey> {
     guard let key = ClusterKey(Array(repeating: 7, count: ClusterKey.size)), let ring = KeyRing([key]) else {
       throw BrokenRule("32 bytes were refused as a key")
@@ -69,8 +70,9 @@ enum EncryptionTarget {
   /// Any datagram survives encryption and decryption.
   private static func encryptAnything(_ body: [UInt8]) throws(BrokenRule) {
     let plain = Wire.framed(body.prefix(Wire.maximumPlainSize - Wire.headerSize - Wire.checksumSize))
-    // A shorter datagram would count as a bare header, which has no checksum.
-    guard plain.count > Wire.incompatibleResponseSize + Wire.checksumSize else { return }
+    // The response to an incompatible peer is a bare header without a checksum. Skip what could be taken for one.
+    let bareHeaderSize = Wire.incompatibleResponseSize
+    guard plain.count > bareHeaderSize + Wire.checksumSize else { return }
 
     let encrypted = try encrypt(plain)
     let overhead = encrypted.count - plain.count
@@ -80,12 +82,14 @@ enum EncryptionTarget {
 
   /// Takes the bytes as an Authorization header. Only the write token itself may allow writes.
   private static func checkAuthorization(_ bytes: [UInt8]) throws(BrokenRule) {
-    let token = String(repeating: "t", count: AccessToken.minimumLength)
-    let rules = AccessRules(tokens: try? AccessTokens(text: "write \(token)\nread r\(token)"), opensNotify: false)
-    let field = String(decoding: bytes, as: UTF8.self)
-    for field in [field, "Bearer " + field] {
+    let writeToken = String(repeating: "t", count: AccessToken.minimumLength)
+    let readToken = "r" + writeToken
+    let tokenFile = ["write \(writeToken)", "read \(readToken)"].joined(separator: "\n")
+    let rules = AccessRules(tokens: try? AccessTokens(text: tokenFile), opensNotify: false)
+    let text = String(decoding: bytes, as: UTF8.self)
+    for field in [text, "Bearer " + text] {
       let words = field.split(separator: " ")
-      let hasToken = words.count == 2 && words[0].lowercased() == "bearer" && words[1] == token
+      let hasToken = words.count == 2 && words[0].lowercased() == "bearer" && words[1] == writeToken
       let mayWrite = rules.rights([field]).contains(.write)
       try expect(mayWrite == hasToken, "the field \(field) is judged wrongly")
     }

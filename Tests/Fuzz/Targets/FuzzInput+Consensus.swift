@@ -1,5 +1,8 @@
 // Makes consensus messages from the fuzzer's bytes. The decoder accepts all of them. Most numbers are small, so that
 // different messages often refer to the same round or ballot.
+//
+// `byte`, `flag`, `below` and `pick` each consume one byte of the input. A seat is a voter's place in the cluster, and
+// is held by a disk. `clock` is the wall clock in microseconds, from which the limits on large numbers follow.
 
 @testable import UnumCore
 
@@ -26,6 +29,7 @@ extension FuzzInput {
       return .vote(record)
     case 3: return .commit(state(seats: seats, near: clock))
     case 4:
+      // The decoder refuses a batch ID of 0.
       let batch = Batch(id: UInt64(byte()) + 1, after: counter(near: clock), operations: operations(near: clock))
       return .submit(identity: anyDisk(), batch)
     case 5: return .forwardingTokenWanted(sentAt: .distantFuture)
@@ -40,11 +44,12 @@ extension FuzzInput {
   /// A round, or the counter of a ballot.
   mutating func counter(near clock: UInt64) -> UInt64 {
     let choice = byte()
-    let isSmall = choice < 224
+    let isSmall = choice < 224  // Seven times in eight.
     return isSmall ? UInt64(choice % 16) : number(near: clock)
   }
 
   private mutating func ballot(near clock: UInt64) -> Ballot {
+    // There are at most five seats, so seat 5 never exists. A ballot drops the lowest byte of `random`.
     Ballot(counter: counter(near: clock), seat: below(6), random: UInt64(below(2)) << 8)
   }
 
@@ -65,9 +70,10 @@ extension FuzzInput {
   mutating func operation(near clock: UInt64) -> ConsensusOperation {
     let bits = byte()
     let argument: Int64 = flag() ? integer() : pick([1, -1, .max, .min])
+    let bitIndex = Int(argument & 63)
     let plainChanges: [ConsensusOperation.Change] = [.add(argument), .add(1), .set(argument), .read]
     let specialChanges: [ConsensusOperation.Change] = [
-      .setBit(Int(argument & 63), to: argument < 0),
+      .setBit(bitIndex, to: argument < 0),
       .setTimed(argument, for: .seconds(1), then: nil),
       .setTimed(1, for: .seconds(2), then: argument),
       .read,
@@ -77,7 +83,7 @@ extension FuzzInput {
     return ConsensusOperation(changes[Int(bits.field(0...1))], if: condition)
   }
 
-  /// A few equal operations, or a full batch.
+  /// Choices 0 to 11 give that many equal operations. Choices 12 and 13 give a full batch.
   mutating func operations(near clock: UInt64) -> [ConsensusOperation] {
     let choice = below(14)
     let first = operation(near: clock)

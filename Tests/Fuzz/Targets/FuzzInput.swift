@@ -59,7 +59,8 @@ struct FuzzInput {
   /// The wall clock at the start, in microseconds: shortly after `Settings.released`.
   static let wall: UInt64 = 1_795_300_000_000_000
 
-  /// A value near the limits that the code compares against, or anything.
+  /// A generation or an incarnation: near a limit that the code compares against, or anything. Some limits, the
+  /// ceilings, follow from the wall clock, which `clock` gives in microseconds.
   mutating func number(near clock: UInt64) -> UInt64 {
     let ceiling = GenerationCeiling(wall: clock, released: Settings().released)
     switch below(12) {
@@ -81,7 +82,7 @@ struct FuzzInput {
   mutating func stamp(near clock: UInt64) -> Stamp {
     let generation = flag() ? UInt64(byte()) : number(near: clock)
     let value = flag() ? Int64(byte()) : integer()
-    // The timer is derived from the value, so that it consumes no input.
+    // One positive value in four has a timer. The timer is derived from the value, so that it consumes no input.
     let hasTimer = value % 4 == 3
     guard hasTimer else { return Stamp(generation: generation, value: value) }
     let timer = Stamp.Timer(duration: .seconds(1 + value % 8), then: value / 4)
@@ -99,6 +100,7 @@ struct FuzzInput {
   mutating func lineage() -> Lineage { flag() ? Lineage(recent: integer(), older: integer()) : .unknown }
 
   mutating func name() -> String {
+    // The bound is above the limit of 64 bytes, so names of exactly that length are common.
     let bytes = take(below(80))
     return String(decoding: bytes.prefix(Wire.maximumNameLength), as: UTF8.self)
   }
@@ -141,7 +143,7 @@ struct FuzzInput {
     return message
   }
 
-  /// Three bits stand for three of the alarms. If all are set, the ack has no alarms field.
+  /// The three bits become bits 10 to 12 of the alarm set. If all three are set, the ack has no alarms field.
   private static func alarms(from bits: UInt8) -> AlarmSet? {
     guard bits != 0b111 else { return nil }
     return AlarmSet(rawValue: UInt32(bits) << 10)
@@ -173,10 +175,12 @@ struct FuzzInput {
     }
   }
 
-  /// The digests of a pull: four values that repeat, for all buckets or for a half, a quarter or an eighth as many.
+  /// The digests of a pull, one for each bucket of addresses. They repeat four multiples of one byte.
   mutating func buckets() -> [UInt64] {
     let pattern = byte()
-    let count = Wire.bucketCount >> pattern.field(6...7)
+    // A pull may halve the number of buckets up to three times.
+    let halvings = pattern.field(6...7)
+    let count = Wire.bucketCount >> halvings
     return (0..<count).map { bucket in UInt64(pattern) * UInt64(bucket % 4) }
   }
 }

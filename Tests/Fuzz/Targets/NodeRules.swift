@@ -1,4 +1,6 @@
 // The invariants of a single node. They must hold after each event, whatever the node has received.
+//
+// A stamp is a value with its generation. The ceiling is the highest generation that the node's wall clock allows.
 
 @testable import UnumCore
 
@@ -17,7 +19,7 @@ struct NodeRules {
   private var nonces: Set<UInt64> = []
   private var published: Stamp
   private var pendingRequests: Set<RequestID> = []
-  /// The last status poll that a client waits for, and the last that has finished.
+  /// Status polls run in numbered rounds: the last round that a client waits for, and the last that has finished.
   private var wantedRound: UInt64 = 0
   private var finishedRound: UInt64 = 0
   private var isReady = false
@@ -54,12 +56,16 @@ struct NodeRules {
     let writes = node.replica.register.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
-      try expect(!pendingRequests.contains(request), "a notify waits for its result")
+      try expect(!pendingRequests.contains(request), "a notify did not complete at once")
     }
     try checkResponsesToUnverifiedPeers(event, before, effects)
-    // As in the simulation, allow a fixed number of effects, plus a few for each member, record and pending request.
+    // One event may cause only a bounded number of effects, as in the simulation's `BoundRules`.
     let members = max(before.members, node.context.members.count)
-    let bound = 64 + 4 * members + 2 * event.maximumRecords + 2 * pendingBefore
+    let baseAllowance = 64
+    let memberAllowance = 4 * members
+    let recordAllowance = 2 * event.maximumRecords
+    let requestAllowance = 2 * pendingBefore
+    let bound = baseAllowance + memberAllowance + recordAllowance + requestAllowance
     try expect(effects.count <= bound, "\(effects.count) effects of \(event)")
   }
 
@@ -155,6 +161,7 @@ struct NodeRules {
   }
 
   private func isResponse(_ datagram: [UInt8]) -> Bool {
+    // Only the response to an incompatible peer is too short to have a kind.
     guard datagram.count > Wire.kindOffset else { return true }
     guard let kind = Message.Kind(rawValue: datagram[Wire.kindOffset]) else { return false }
     return !kind.isRequest

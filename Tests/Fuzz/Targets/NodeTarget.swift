@@ -18,6 +18,7 @@ enum NodeTarget {
 struct NodeHistory {
   private var input: FuzzInput
   private(set) var node: Node
+  /// The monotonic clock and the wall clock, in microseconds.
   private var time: Int64 = 0
   private var wall = FuzzInput.wall
   private var rules: NodeRules
@@ -46,7 +47,10 @@ struct NodeHistory {
       try handle(try nextEvent())
       try runDueTimers()
     }
-    for _ in 0..<NodeHistory.maximumQuietDeadlines where rules.hasPendingRequests { try advanceToDeadline() }
+    for _ in 0..<NodeHistory.maximumQuietDeadlines {
+      guard rules.hasPendingRequests else { break }
+      try advanceToDeadline()
+    }
     try expect(!rules.hasPendingRequests, "a client never got a result")
     let listed = node.status(at: now).members.count
     try expect(listed <= max(node.settings.maximumMembers, 1), "\(listed) members")
@@ -84,7 +88,8 @@ struct NodeHistory {
   private mutating func nextEvent() throws(BrokenRule) -> Event {
     switch input.below(16) {
     case 0:
-      time += Int64(input.byte()) * 1000
+      let milliseconds = Int64(input.byte())
+      time += milliseconds * 1000
       return .timePassed
     case 1:
       for _ in 0..<input.below(32) { try advanceToDeadline() }
@@ -100,6 +105,7 @@ struct NodeHistory {
       let noise = input.take(input.below(64))
       return .received(noise, from: input.address())
     case 5:
+      // The factor lets one byte choose a length of up to 1,275 bytes.
       let body = input.take(Int(input.byte()) * 5)
       return .received(Wire.framed(body), from: input.address())
     case 6, 7, 8: return datagram(nonce: nil)
@@ -112,9 +118,9 @@ struct NodeHistory {
       return .notified(input.stamp(near: wall), input.lineage(), by: input.name(), RequestID(requestCount))
     case 14:
       let addresses = (0..<input.below(20)).map { _ in input.address() }
-      // The index may be out of range at either end.
-      let seed = input.below(5) - 1
-      return .resolved(seed: seed, addresses, failure: addresses.isEmpty ? "no" : nil)
+      // The node has at most three seeds, so the indices -1 and 3 are always out of range.
+      let seedIndex = input.below(5) - 1
+      return .resolved(seed: seedIndex, addresses, failure: addresses.isEmpty ? "no" : nil)
     default: return unusualEvent()
     }
   }
@@ -123,7 +129,7 @@ struct NodeHistory {
     switch input.below(8) {
     case 0, 1: .connectionEnded(input.address())
     case 2: .statusRequested
-    case 3: .alarmsChanged(AlarmSet(rawValue: UInt32(input.byte()) << 8))
+    case 3: .alarmsChanged(AlarmSet(rawValue: UInt32(input.byte()) << 8))  // Any of alarms 8 to 15.
     case 4: .notifyDelivered(input.address())
     case 5: .dialCompleted(input.address(), isOpen: input.flag())
     case 6: .leaveRequested

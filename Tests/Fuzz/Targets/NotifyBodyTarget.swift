@@ -16,8 +16,10 @@ enum NotifyBodyTarget {
     let keys = NotifyKeys(ring, cluster: "unum")
 
     try expect(keys.decrypt(bytes) == nil, "an invented body passed")
-    try expect(keys.decrypt(body.prefix(8) + bytes) == nil, "an invented body with a real prefix passed")
+    let clusterHash = body.prefix(8)
+    try expect(keys.decrypt(clusterHash + bytes) == nil, "an invented body with a real prefix passed")
 
+    // Decryption also decodes, so both sides are nil unless the bytes are a valid plaintext.
     let decrypted = keys.decrypt(body)
     try expect(decrypted?.stamp == NotifyBody.decode(bytes)?.stamp, "encryption changed a plaintext")
     guard let notify = decrypted else { return }

@@ -79,6 +79,7 @@ enum OptionsTarget {
     for label in [agent.name, agent.cluster] { try checkLabel(label) }
     for address in [agent.bind, http] { try checkRoundTrip(of: address) }
     if case .literal(let advertise) = agent.advertise {
+      // Check only the IP address, with any valid port.
       try expect(advertise.with(port: 1).isValidDestination, "\(advertise) is advertised")
       try checkRoundTrip(of: advertise)
     }
@@ -131,7 +132,7 @@ enum OptionsTarget {
 
 private enum Limits {
   static let tokenLengths = 22...256
-  /// A value is cut to 80 characters, each of which may have many bytes. A host in a list is not cut; it has at most
-  /// 253 bytes, or what was typed. Input has at most 4 KiB, and an escaped byte takes at most 8.
+  /// An error may quote the whole input. That has at most 4 KiB, and escaping turns a byte into at most eight, which
+  /// makes 32 KiB. The rest is room for the message.
   static let errorLine = 40_000
 }

@@ -1,4 +1,7 @@
 // Fuzzes the paging of member lists in pulls, and the queue of rumours.
+//
+// A member list is divided into buckets by address. A pull carries a digest of each bucket, and the response lists the
+// members of the buckets that differ, page by page.
 
 @testable import UnumCore
 
@@ -14,7 +17,7 @@ enum PagesTarget {
 
   /// Announces members to a node, and pulls them back: each member of a differing bucket must come once, in order.
   private static func fuzzList(_ input: inout FuzzInput) throws(BrokenRule) {
-    var reader = PageReader(limit: input.flag() ? 16 : 10_000)
+    var reader = PageReader(maximumMembers: input.flag() ? 16 : 10_000)
     reader.joinPeer()
     let buckets = input.buckets()
     while !input.isEmpty {
@@ -58,6 +61,7 @@ enum PagesTarget {
     from rumours: inout RumourQueue, transmissions: Int, _ input: inout FuzzInput
   ) throws(BrokenRule) -> [Record] {
     let room = input.below(12)
+    // One rumour in this many is out of date.
     let outdatedInterval = UInt64(2 + input.below(9))
     let countBefore = rumours.count
     var offered = 0
@@ -84,10 +88,10 @@ private struct PageReader {
   private let peer = Address(ipv4: 0x0A00_0002, port: 7946)
   private var now = Now(monotonic: Instant(microseconds: 0), wall: FuzzInput.wall)
 
-  init(limit: Int) {
+  init(maximumMembers: Int) {
     var settings = Settings()
     settings.seeds = ["peer"]
-    settings.maximumMembers = limit
+    settings.maximumMembers = maximumMembers
     node = Node(
       identity: Identity(address: FuzzInput.node, name: "n", httpPort: 8080), settings: settings, seed: 3,
       key: SecretKey(low: 1, high: 2), now: now)
@@ -133,7 +137,7 @@ private struct PageReader {
   /// The members whose bucket has another digest than in `buckets`, except for the node and the peer.
   private func members(differingFrom buckets: [UInt64]) -> [Address] {
     let members = node.context.members
-    // Buckets are folded modulo the number of digests.
+    // A pull may have fewer digests than there are buckets. Each digest is then the sum of several buckets.
     var ownBuckets = [UInt64](repeating: 0, count: buckets.count)
     for bucket in 0..<Wire.bucketCount { ownBuckets[bucket % buckets.count] &+= members.buckets[bucket] }
     let addresses = (0..<members.count).map { members[$0].address }
@@ -144,6 +148,7 @@ private struct PageReader {
     }
   }
 
+  /// Pulls all pages, and checks that they list exactly the members of the differing buckets.
   mutating func checkPages(_ buckets: [UInt64]) throws(BrokenRule) {
     var expected = members(differingFrom: buckets)
     var found: [Address] = []
@@ -157,7 +162,8 @@ private struct PageReader {
       after = last
     }
     let others = found.filter { $0 != FuzzInput.node && $0 != peer }
-    // In a large cluster, a newcomer gets only one contiguous part of the list.
+    // In a large cluster, a newcomer gets only one contiguous part of the list. A newcomer knows only itself and its
+    // seed, so at most two of its buckets are filled.
     let isNewcomer = buckets.count(where: { $0 != 0 }) <= 2
     if isNewcomer, node.memberCount > node.settings.smallCluster {
       let fromFirstReceived = expected.drop { $0 != others.first }
@@ -171,6 +177,7 @@ private struct PageReader {
     after: Address?, _ buckets: [UInt64]
   ) throws(BrokenRule) -> (records: [Address], more: Bool) {
     var request = message(.pull(after: after, buckets: buckets), nonce: 99, [])
+    // A response may not exceed its request, so pulls are padded. Pulls with fewer digests are for small paths.
     request.paddedSize = buckets.count < Wire.bucketCount ? Wire.safePlainSize : Wire.maximumPlainSize
     let size = Wire.encode(request, cluster: FuzzInput.cluster).count
     for case .send(let bytes, to: peer) in receive(request) {

@@ -51,9 +51,11 @@ enum ServerTarget {
     /// The response to the waiting request becomes ready.
     case respond
     case halfClose
+    /// The client sends more than the receive buffer holds.
     case flood
     case enter(ServerPhase)
     case setWritable(Bool)
+    /// This many seconds pass. Each ends with the server's sweep for connections that have timed out.
     case sweeps(Int)
     case stop
     case newValue
@@ -75,6 +77,7 @@ enum ServerTarget {
     case .flood:
       let spaces = ByteBuffer(repeating: UInt8(ascii: " "), count: 2 * HTTPLimits.receiveBuffer)
       _ = try? channel.writeInbound(spaces)
+    // A server's phase never goes back.
     case .enter(let phase): table.enter(max(phase, table.phase))
     case .setWritable(let isWritable):
       channel.isWritable = isWritable
@@ -89,12 +92,13 @@ enum ServerTarget {
       table.routes.node.published.change(.value) { $0.stamp = Stamp(generation: $0.stamp.generation + 1, value: 5) }
     case .cancelWatchers: table.routes.watchers.cancelAll()
     }
-    // Reads take no time, or their number would decide whether a poll ends.
+    // Reads take no time. Otherwise a long poll could time out only in the run that has more reads.
     if case .read = step { return channel.embeddedEventLoop.run() }
     channel.embeddedEventLoop.advanceTime(by: .milliseconds(100))
   }
 
-  /// A watch has a slot for as long as it lasts, ends with its client, and queues nothing.
+  /// A watcher is a long poll or an event stream. It holds one of the server's watcher slots for as long as it lasts,
+  /// ends with its client, and queues no events.
   private static func checkWatcher(_ connection: HTTPConnection, after step: Step, sent: String) throws(BrokenRule) {
     switch (connection.machine.state, step) {
     case (.watching, .newValue) where !connection.machine.isWritable:
@@ -106,6 +110,7 @@ enum ServerTarget {
     }
   }
 
+  /// Performs the steps on a new connection, checks the rules after each, and returns all that the server sent.
   private static func output(for steps: [Step]) throws(BrokenRule) -> [UInt8] {
     let loop = EmbeddedEventLoop()
     let (jobs, queue) = AsyncThrowingStream.makeStream(
@@ -132,6 +137,7 @@ enum ServerTarget {
       while let bytes = try? channel.readOutbound(as: ByteBuffer.self) { output += bytes.readableBytesView }
 
       let sent = String(decoding: output[before...], as: UTF8.self)
+      // Every final response has this field.
       let didRespond = sent.contains("Cache-Control: ")
       if wasDraining, didRespond {
         try expect(sent.contains("Connection: close"), "a drain keeps a connection: \(sent)")
@@ -155,7 +161,8 @@ enum ServerTarget {
     var statuses: [Int] = []
     var hasClosed = false
     var isChunked = false
-    // A part holds the previous response's body, and then a head. Only a chunked body has a CR, and is a part by itself.
+    // We split at blank lines, so a part holds the previous response's body and then the next head. A part without a CR
+    // is the last body alone. A chunked body ends with a blank line, so it is a part by itself.
     for part in parts where part.utf8.contains(UInt8(ascii: "\r")) {
       let lines = part.split(separator: "\r\n")
       if isChunked, !part.hasPrefix("HTTP/") {
@@ -180,6 +187,7 @@ enum ServerTarget {
 
   /// A malformed head would mean that a client can inject header fields.
   private static func checkedStatus(ofHead lines: [Substring]) throws(BrokenRule) -> Int {
+    // The previous response's body may precede the status line.
     let firstLine = lines[0]
     guard let version = firstLine.ranges(of: "HTTP/1.1 ").last else { throw BrokenRule("no status line in \(lines)") }
     guard let status = Int(firstLine[version.upperBound...].prefix(3)) else {

@@ -3,6 +3,8 @@
 //
 // Voters that lie can break agreement, so we do not check agreement here; the simulation does. We check the rules that
 // one node keeps whatever it receives. The node knows its members from the start, because the target `node` covers joins.
+//
+// Each voter has a seat, which is held by its disk. If the node under test votes, it is voter "a" in seat 0.
 
 @testable import UnumCore
 
@@ -35,6 +37,7 @@ private struct VoterHistory {
   init(_ bytes: FuzzInput) throws(BrokenRule) {
     input = bytes
     let bits = input.byte()
+    // Three is listed twice, so that half of all inputs have three voters.
     let voterCounts = [3, 3, 5, 1]
     let voterCount = voterCounts[Int(bits.field(0...1))]
     let isBootstrapped = !bits.isSet(2)
@@ -46,6 +49,7 @@ private struct VoterHistory {
     voters = VoterSet(names)
     var settings = Settings()
     settings.voters = voters
+    // This target simulates no TCP connections.
     settings.monitoredMembers = 0
     settings.startsAlone = true
     cluster = Hash.of(settings.clusterIdentity)
@@ -55,7 +59,8 @@ private struct VoterHistory {
       synced.state = ConsensusState(round: 2, stamp: .initial, seats: seats)
     }
 
-    // Member n has the name of seat n, unless the node itself has that name.
+    // Members 0 to 4 are named after the seats, except that "x" replaces "a" if the node is that voter. The last member
+    // is either the follower "y", or a second node with a voter's name.
     var memberNames = ["a", "b", "c", "d", "e"]
     if isVoter { memberNames[0] = "x" }
     memberNames.append(hasDuplicateName ? names[duplicatedSeat] : "y")
@@ -72,10 +77,10 @@ private struct VoterHistory {
   }
 
   mutating func run() throws(BrokenRule) {
-    try advanceTime(by: .zero)
+    try runDueTimers()
     while !input.isEmpty {
       try step()
-      try advanceTime(by: .zero)
+      try runDueTimers()
     }
     if !pendingRequests.isEmpty { try advanceTime(by: node.settings.consensusTimeout) }
     try expect(pendingRequests.isEmpty, "a client had no result by its deadline")
@@ -112,6 +117,7 @@ private struct VoterHistory {
     case 1: try handle(.leaveRequested)
     case 2, 3: try advanceTime(by: .seconds(1))
     case 4:
+      // A burst of requests that may overfill a batch. `moreFollow` holds back the node's timers until all are in.
       for operation in input.operations(near: now.wall) + input.operations(near: now.wall) {
         try request(operation, moreFollow: true)
       }
@@ -164,6 +170,7 @@ private struct VoterHistory {
     case .submit(let identity, let batch):
       guard !state.seats.isEmpty else { return randomMessage() }
       state.round = max(state.round, batch.after) + 1
+      // The round commits the node's batch, no batch (ID 0), or a batch with an unrelated ID.
       let committedBatch = input.pick([batch.id, 0, 2])
       state.seats[0] = Seat(holder: identity, round: state.round, batch: committedBatch, before: state.stamp)
       return .commit(state)
@@ -183,7 +190,8 @@ private struct VoterHistory {
       nonce: nonce, identity: record.identity, accepted: record.accepted, round: round, highestBallot: record.promised,
       disk: .working, holdsSeat: true, isProposing: input.flag(), responsiveSeats: SeatSet(bits: .max))
     response.pollSentAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
-    response.quorumDistance = input.pick([nil, .zero, .milliseconds(80), .microseconds(UInt32.max - 1)])
+    let greatestEncodable = Duration.microseconds(UInt32.max - 1)
+    response.quorumDistance = input.pick([nil, .zero, .milliseconds(80), greatestEncodable])
     return response
   }
 
@@ -224,6 +232,8 @@ private struct VoterHistory {
     return .received(Wire.encode(message, cluster: cluster), from: address)
   }
 
+  private mutating func runDueTimers() throws(BrokenRule) { try advanceTime(by: .zero) }
+
   private mutating func advanceTime(by duration: Duration) throws(BrokenRule) {
     let end = time + duration.microseconds
     var immediateWakeUps = 0
@@ -255,6 +265,7 @@ private struct VoterHistory {
       case .send(let bytes, let to):
         guard let message = try? Wire.decode(bytes, cluster: cluster) else { throw BrokenRule("we sent \(bytes)") }
         if case .consensus(let message) = message.body { try checkSending(message, size: bytes.count, to: to) }
+        // Handling an ack would run the timers that `moreFollow` holds back.
         if !moreFollow, message.body.kind == .ping, acknowledgesPings(to) {
           acks.append(datagram(.ack, from: to, nonce: message.nonce))
         }

@@ -18,7 +18,8 @@ enum WireTarget {
     try checkIncarnation(message.sender.incarnation)
     try checkAddress(message.sender.address)
     try expect(message.stamp.generation <= Stamp.maximumGeneration, "generation \(message.stamp.generation)")
-    try expect(message.rumours.count * Wire.smallestRecord <= size, "\(message.rumours.count) records in \(size) bytes")
+    let minimumSize = message.rumours.count * Wire.smallestRecordSize
+    try expect(minimumSize <= size, "\(message.rumours.count) records in \(size) bytes")
     if message.paddedSize != 0 {
       try expect(message.paddedSize == size, "\(message.paddedSize) is not the size \(size)")
     }
@@ -29,6 +30,7 @@ enum WireTarget {
       try checkIncarnation(incarnation)
     case .pull(let after, let buckets):
       if let after { try checkAddress(after) }
+      // A pull may halve the 128 buckets up to three times.
       try expect([128, 64, 32, 16].contains(buckets.count), "\(buckets.count) buckets")
     case .consensus(let message): try checkLimits(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice: break
@@ -146,5 +148,5 @@ enum WireTarget {
 
 extension Wire {
   /// A size, an IPv4 address and port, an incarnation, a state, an HTTP port and an empty name.
-  fileprivate static let smallestRecord = 20
+  fileprivate static let smallestRecordSize = 20
 }

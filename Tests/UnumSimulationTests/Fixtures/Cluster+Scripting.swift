@@ -1,4 +1,7 @@
 // Steps for tests that bring a cluster into one exact situation, which random faults would reach only by rare luck.
+//
+// A host is a simulated machine, known by its number. Nodes are "acquainted" if each lists exactly the running nodes as
+// active. A `Mutation` is a set of hooks that see, and may change, what goes into a node and what comes out.
 
 import UnumCore
 
@@ -132,6 +135,7 @@ extension Cluster {
   mutating func send(_ effect: Effect, from host: Int, delay: Duration) {
     var conditions = NetworkConditions.none
     conditions.delay = delay
+    // The whole network is slow, but only for this one send. Fault 1 belongs to `impair`.
     perform(.worsen(FaultID(2), conditions))
     perform(effect, of: host)
     perform(.end(FaultID(2)))

@@ -18,6 +18,7 @@ struct DetectionSweep {
   /// The defaults with one setting changed.
   private struct Variant {
     var name: String
+    /// The setting's value; 0 if it is a switch that is turned off, or if nothing is changed.
     var milliseconds = 0
     var settings = Settings()
   }
@@ -35,7 +36,7 @@ struct DetectionSweep {
 
   private static func variants() -> [Variant] {
     var variants = [Variant(name: "defaults")]
-    // A probe keeps its share of the period; otherwise longer periods would only have longer pauses.
+    // Scale a probe's timings with the period. Otherwise a longer period would only add idle time between probes.
     variants += vary("period", milliseconds: [200, 800]) { settings, period in
       let factor = period / settings.period
       settings.period = period

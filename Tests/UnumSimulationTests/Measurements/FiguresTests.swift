@@ -29,8 +29,8 @@ import UnumSimulation
     #expect(seconds.percentile(99) < 2)
   }
 
-  /// Without loss, detection takes two pings, four more, and their transit times. With loss, each node waits until the
-  /// process's port has refused that node's own connection.
+  /// A killed process closes its connections and its port, so nodes need not wait for a probe. With loss, detection
+  /// takes longer: each node waits until the port has refused that node's own connection.
   @Test(arguments: isFullRun ? [5, 20, 50] : [5, 20], [0, 0.2])
   func `all detect a killed process at once`(hosts: Int, loss: Double) throws {
     let seconds = try Self.detectionTimes(of: .process, hosts: hosts, loss: loss)
@@ -56,6 +56,7 @@ import UnumSimulation
 
   @Test(arguments: isFullRun ? [5, 20, 50] : [5])
   func `no running node is declared dead at 20 % loss`(hosts: Int) throws {
+    // Each seed gets 60 node-hours in a full run, and otherwise three minutes.
     let hours: Double = isFullRun ? 60 / Double(hosts) : 0.05
     let seeds = randomSeeds(quick: 1, full: 4)
     var suspicions = 0
@@ -79,6 +80,7 @@ import UnumSimulation
     let lossy = try Experiment(hosts: hosts, conditions: .lan(loss: 0.2)).idleTraffic(for: duration)
 
     print("idle, n = \(hosts): \(quiet); at 20 % loss: \(lossy)")
+    // Bytes per node and second. With the default settings, a node sends about 680.
     #expect(quiet.bytes < 700)
   }
 
@@ -139,11 +141,17 @@ import UnumSimulation
   }
 
   /// Right after a pause, the others give the member more time, and their own local health is worse.
-  @Test(arguments: [(quietSeconds: 2, limit: 15.0), (quietSeconds: 10, limit: 15), (quietSeconds: 60, limit: 3)])
+  /// `quietSeconds` pass between the pause and the crash, and `limit` is the longest detection time in seconds.
+  @Test(arguments: [
+    (quietSeconds: 2, limit: 15.0),
+    (quietSeconds: 10, limit: 15),
+    (quietSeconds: 60, limit: 3),
+  ])
   func `a pause slows the detection of a later crash for less than a minute`(quietSeconds: Int, limit: Double) throws {
     var seconds = Distribution()
     for seed in randomSeeds(quick: 5, full: 20) {
       let experiment = Experiment(hosts: 5, seed: seed)
+      // Each seed has a different pause, from 1.3 s up.
       let pause = Duration.milliseconds(1200 + 100 * seed)
       let time = try experiment.detectionTime(afterPauseOf: pause, quietFor: .seconds(quietSeconds))
       seconds.add(try #require(time).inSeconds)

@@ -1,5 +1,6 @@
 // Large clusters, small enough to test on every change. The nightly checks run the same situations with thousands.
 //
+// `isAcquainted` means that each node lists exactly the running nodes as active.
 // The tests copy a property into a constant before `#expect`, so that a failure does not print the whole cluster.
 
 import Testing
@@ -12,7 +13,7 @@ import UnumCore
     let result = try Fleet(nodes: 600).play(.start)
 
     #expect(result.duration < .seconds(5))
-    // A node's load counts datagrams in both directions.
+    // `datagrams` is what an average node sends, and a load also counts what it receives. The busiest node is the seed.
     let meanLoad = result.datagrams * 2
     let seedLoad = result.busiestOverMean * meanLoad
     #expect(seedLoad / Double(result.nodes) < 13)
@@ -25,11 +26,12 @@ import UnumCore
 
   @Test func `a status poll asks 400 members a second`() throws {
     let result = try Fleet(nodes: 1000).play(.status)
+    // At that rate, 1,000 members would take 2.5 s. The rate limit allows an initial burst, which saves a little.
     #expect(result.duration >= .milliseconds(2300))
     #expect(result.duration <= .milliseconds(2400))
   }
 
-  @Test func `a status after a mass start is complete, although most members only presume each other`() throws {
+  @Test func `a status after a mass start is complete, although most members have not verified each other`() throws {
     var cluster = Cluster(seed: 1)
     cluster.checkOnlyStampsAndLoad()
     // Host 0 polls the status, so it must not be the seed, which verifies everybody.
@@ -43,13 +45,14 @@ import UnumCore
     try cluster.check()
   }
 
-  @Test func `a partition heals without false suspicions`() throws {
+  @Test func `a partition heals with fewer than two false suspicions per node`() throws {
     let result = try Fleet(nodes: 200).play(.heal)
     #expect(result.falseSuspicions < 2)
     #expect(result.duration >= .milliseconds(100))
     #expect(result.duration <= .seconds(4))
   }
 
+  /// In a large cluster, a few members (the witnesses) ping a suspect at once. The others take turns, 2 ms apart.
   @Test func `a dead host gets 500 pings a second from members that take turns, and a few from witnesses`() throws {
     let result = try Fleet(nodes: 1000).play(.kill)
     #expect((450...700).contains(result.peakToDeadHost))
@@ -72,7 +75,8 @@ import UnumCore
 
   @Test func `the load rule is still checked when the pairwise rules are off`() {
     var settings = Settings.withoutReports
-    // In a small cluster, every member pings a suspect.
+    // Overload a suspect on purpose: up to this size, every member pings it. `Cluster.large` turns off the rules that
+    // track each node's view of each member.
     settings.smallCluster = 500
     var cluster = Cluster.large(hosts: 500, settings: settings, warmUp: .seconds(6))
 
@@ -85,7 +89,7 @@ import UnumCore
 
   // MARK: Two liars
 
-  /// Addresses in 198.18.0.0/24, where no host exists.
+  /// Addresses in 198.18.0.0/24, where no host exists. The fakes name the ports of other services, DNS and Redis.
   private static let fakes = (1...110).map { Address(ipv4: 0xC612_0000 | $0, port: 53) }
 
   /// Makes two members tell a host of each fake, in a datagram of its own. There are more fakes than real members.
@@ -113,6 +117,7 @@ import UnumCore
       // A listed fake has the incarnation that the liars made up, and no process that could have chosen it.
       .incarnationsAreOwn,
     ]
+    // Wait until the members no longer count as new.
     cluster.run(for: .seconds(11))
     return cluster
   }
@@ -127,6 +132,7 @@ import UnumCore
       if Self.fakes.contains(destination) { kindsSentToFakes.insert(kind) }
     }
 
+    // Hosts 1 and 2 are the liars.
     for host in 3..<members { Self.lie(to: host, in: &cluster) }
 
     // For six seconds, count the fakes that the writer lists, and check that its writes reach a majority.

@@ -4,11 +4,11 @@
 //
 // Unum has further rules that protect active members: no node accepts a death that it did not find itself, and any
 // response from a suspect, however late, is evidence of life. These rules cannot be switched off, and leave few deaths
-// to compare, so the test compares accusations. The first two rows have only the paper's parts, local health (section
-// IV.A) and suspicion that waits for confirmations (section IV.B), without a node's own pings; the third has the
-// defaults. The paper reports more than 50 times fewer deaths. But its slow members stand still, and ours lag by up to
-// four seconds for each datagram and timer; local health, which stretches a probe to three seconds, cures only a part
-// of that.
+// to compare, so the test compares accusations. It does so for three settings: plain SWIM; SWIM with Lifeguard's local
+// health (section IV.A) and confirmed suspicions (section IV.B); and Unum's defaults.
+//
+// The paper reports over 50 times fewer deaths, and our gain is smaller. Our slow members lag by up to four seconds for
+// each datagram and timer, while local health stretches a probe to only three seconds.
 
 import Foundation
 import Testing

@@ -1,5 +1,5 @@
 // A process is paused for three seconds, declared dead by all, and resumes: how soon is it back on all lists?
-// The pause comes at the worst moment.
+// The pause comes at the worst moment, right after a partition has healed.
 
 import Testing
 import UnumCore
@@ -8,6 +8,7 @@ import UnumSimulation
 @Suite(.simulationThreads) struct PauseTests {
   /// Pauses the host until it is declared dead. Returns the time from resuming it until all nodes list each other.
   private func recoveryTime(afterPausing host: Int, in cluster: inout Cluster) -> Duration {
+    // `trueDeaths` counts each time that a node declares a member dead whose process is paused or down.
     let before = cluster.membershipLog.trueDeaths
     cluster.perform(.pause(host))
     cluster.run(for: .seconds(3))

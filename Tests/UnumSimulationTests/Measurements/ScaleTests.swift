@@ -45,6 +45,7 @@ private func residentMemory() -> Double {
     var detectionSeconds = 0.0
     var joinSeconds = 0.0
     var microsecondsPerEvent = 0.0
+    /// The bytes that one node needs for one member.
     var memoryPerPair = 0.0
     var realSeconds = 0.0
   }
@@ -157,7 +158,8 @@ private func residentMemory() -> Double {
       // A ping and an ack in each period, plus an occasional other datagram.
       let idlePacketsPerSecond = 2 / Settings().period.inSeconds
       #expect(abs(costs.packetsPerSecond - idlePacketsPerSecond) < 0.3)
-      // Three rounds of four pushes, twice if a newer round begins, and a response to each that came too late.
+      // A node pushes a write to four members in each of three rounds. The limit allows those 12 packets twice, plus a
+      // few replies to members that still sent the old value.
       #expect(costs.packetsPerWrite < 30)
       #expect(costs.writeSeconds < 0.01 * logarithm)
       // A suspicion, its confirmations and the death are pushed the same way, and a few nodes ping because of them.
@@ -174,6 +176,7 @@ private func residentMemory() -> Double {
     let sizes = isFullRun ? [8, 50, 128, 512, 1000] : [8, 50]
     for hosts in sizes + extraSizes(from: "UNUM_JOIN") {
       let admissionSeconds = Double(hosts) / Double(Settings().newcomerRate)
+      // A small cluster must form in half a second. A large one gets a second, plus the time that admission takes.
       let limit = hosts <= 50 ? 0.5 : 1 + admissionSeconds
       for seedCount in [1, 10] where seedCount < hosts {
         let start = ContinuousClock.now

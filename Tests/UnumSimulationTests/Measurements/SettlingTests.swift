@@ -27,7 +27,8 @@ import UnumSimulation
   }
 
   private static func settlingTime(after cause: Cause, seed: UInt64, settings: Settings) -> Duration? {
-    // The seed chooses a size from 3 to 7, and a host other than host 0.
+    // The seed chooses a size from 3 to 7, and a host other than host 0. That host vanishes, or is the first host on
+    // the far side of the partition.
     let count = 3 + Int(seed % 5)
     let host = 1 + Int(seed / 5) % (count - 1)
     var cluster = Cluster(seed: seed)
@@ -37,6 +38,7 @@ import UnumSimulation
     case .vanish: cluster.perform(.vanish(host))
     case .heal:
       cluster.partition(Array(0..<host), Array(host..<count))
+      // Each seed heals at a different moment within two seconds. The factor only scatters the seeds.
       let jitter = Duration.milliseconds(seed * 37 % 2000)
       cluster.run(for: .seconds(10) + jitter)
       cluster.write(1, on: 0)

@@ -2,6 +2,10 @@
 //
 // The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it,
 // in some minutes of one core: `UNUM_CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
+//
+// A write is `lost` if a concurrent write replaced it, and `unfinished` if it did not reach all nodes in time. Nodes
+// must count each lost write, as `overwritten` or as `unknown`. A writer normally sends to every member itself ("direct
+// mail"). With "fan-out", each node pushes the write on to a few others.
 
 import Foundation
 import TestHelpers
@@ -58,7 +62,7 @@ import UnumSimulation
   }
 
   /// The other nodes notice no loss, so the node with the bad link has to tell them.
-  @Test func `one node with a bad link costs no writes`() throws {
+  @Test func `one node with a bad link costs almost no writes`() throws {
     let experiment = Experiment(hosts: 20)
     let result = try experiment.measure { cluster in
       let badHost = 7
@@ -114,6 +118,7 @@ import UnumSimulation
     let result = try stream(hosts: 5, perSecond: 10_000, writes: 10_000)
 
     let settings = Settings()
+    // The stream lasts one second, so a node may send one second's rate and one burst, of pushes and of replies.
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
     let probeAllowance = 50
     #expect(result.sent.packets < Double(limit + probeAllowance))

@@ -21,6 +21,7 @@ import UnumSimulation
     var generator = Generator(seed: 1)
     var periods = Distribution()
     for _ in 0..<crashes {
+      // Let the cluster recover from the last crash, and choose a random moment within two periods for the next.
       let jitter = generator.below(2 * Int(settings.period.microseconds))
       cluster.run(for: settings.period * 6 + .microseconds(jitter))
       let victim = generator.below(hosts)
@@ -45,12 +46,12 @@ import UnumSimulation
     return periods
   }
 
-  /// Section 3.1: with random targets, somebody probes a given member in a given period with probability 1 - 1/e, so
-  /// the first such probe comes in period e/(e - 1) = 1.58 on average. A shuffled list (section 4.3) keeps (n - 1)/n of
-  /// that mean, because nobody probes itself.
+  /// Section 3.1: with random targets, somebody probes a given member in a given period with probability 1 - 1/e. So
+  /// the first such probe comes in period e/(e - 1) = 1.58 on average. A shuffled list (section 4.3) has nearly the
+  /// same mean.
   ///
-  /// With every second period in address order, one of two periods surely has a probe of everybody, at a random moment,
-  /// and the other has one with probability 1 - 1/e. So almost every crash waits less than two periods.
+  /// Unum chooses every second target in address order, so every member is probed in every second period. Almost every
+  /// crash therefore waits less than two periods.
   @Test func `a crash is first probed in period 1.58 by SWIM's choice, and in 1.3 by ours`() throws {
     let crashes = isFullRun ? 2000 : 40
     var inOrderSettings = Settings.plainSwim
@@ -103,7 +104,7 @@ import UnumSimulation
   }
 
   /// Section 3.1: a probe of an active member fails with probability (1 - m^2)(1 - m^4)^k, if a packet arrives with
-  /// probability m and k helpers are asked; all members are healthy here (q = 1). The paper's bound on false detections
+  /// probability m and k helpers are asked, all of which are healthy. The paper's bound on false detections
   /// of a member in a period is e/(e - 1) times that. Slightly fewer fail, because another packet of the target may
   /// come instead of the ack.
   @Test func `without suspicion an active member is declared dead as often as the formula says`() throws {
@@ -117,6 +118,7 @@ import UnumSimulation
       let withSuspicion = try Self.falseAlarms(
         hosts: hosts, helpers: helpers, loss: loss, seconds: seconds, usesSuspicion: true)
 
+      // A direct ping and its ack take two packets. Through a helper, they take four.
       let directPingFails = 1 - pow(1 - loss, 2)
       let indirectPingFails = 1 - pow(1 - loss, 4)
       let expected = directPingFails * pow(indirectPingFails, Double(helpers))
@@ -127,7 +129,8 @@ import UnumSimulation
         "\(helpers)", formatted(loss), formatted(expected), formatted(measured), formatted(bound),
         "\(withoutSuspicion.deaths)", "\(withSuspicion.deaths)")
 
-      // Probes fail independently, so the count is binomial. A tenth allows for the packets that come instead.
+      // Probes fail independently, so the count is binomial. The lower limit is a tenth lower still, because any other
+      // packet from the target can stand in for a lost ack.
       let standardError = (expected / probes).squareRoot()
       #expect(measured < expected + 4 * standardError)
       #expect(measured > 0.9 * expected - 4 * standardError)

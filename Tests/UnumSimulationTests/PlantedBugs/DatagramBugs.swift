@@ -1,4 +1,8 @@
 // Planted bugs in what a node sends and when: sizes, responses to unverified peers, floods, deadlines.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. `noOtherRule` says
+// that only this rule catches it. The closure imitates the mistake by changing a node's events or effects: the
+// `change…` methods act on one buggy host, and an assigned hook such as `bug.effects` is called for every host.
 
 import UnumCore
 import UnumSimulation
@@ -14,7 +18,7 @@ enum DatagramBugs {
     PlantedBug("a datagram goes to port 0", breaks: .datagramSize, noOtherRule: true) { bug in
       bug.addAfterEachPublish([.send(zeros(64), to: firstHost.with(port: 0))])
     },
-    PlantedBug("the room for the encryption overhead is used", breaks: .datagramSize) { bug in
+    PlantedBug("a datagram leaves no room for the encryption overhead", breaks: .datagramSize) { bug in
       bug.changeEffects { _, effects in
         effects.map { effect in
           guard case .send(let bytes, let to) = effect else { return effect }
@@ -55,6 +59,7 @@ enum DatagramBugs {
         guard host == PlantedBug.host, var forged = newest else { return event }
         cookies.observe(event)
         forged.sender.cookie = cookies[forged.sender.address]
+        // The forgery needs the member's cookie, which is 0 until the buggy host has seen it.
         guard case .datagramDropped = event, forged.sender.cookie != 0 else { return event }
         forged.body = .gossip
         forged.rumours = []
@@ -70,7 +75,7 @@ enum DatagramBugs {
       bug.changeEffects { event, effects in
         guard let message = event.message else { return effects }
         let outsiders = message.rumours.map(\.address).filter { !$0.isHost }
-        return effects + outsiders.map { .notify(.member($0, http: $0), .initial, .unknown) }
+        return effects + outsiders.map { .notify(.member($0, http: $0), Stamp.initial, Lineage.unknown) }
       }
     },
     PlantedBug(
@@ -80,7 +85,8 @@ enum DatagramBugs {
       bug.effects = { _, event, effects in
         guard let claimed = event.message?.sender.address else { return effects }
         guard claimed != event.source, !claimed.isHost else { return effects }
-        return effects + [.send(zeros(90), to: claimed)]
+        let pingSizedDatagram = zeros(90)
+        return effects + [.send(pingSizedDatagram, to: claimed)]
       }
     },
     PlantedBug("pushes go on for a second without a limit", breaks: .trafficIsBounded, noOtherRule: true) { bug in
@@ -126,7 +132,7 @@ enum DatagramBugs {
       bug.deadline = { host, deadline in
         guard host == PlantedBug.host else { return deadline }
         calls += 1
-        // The simulation reads the deadline twice in each step.
+        // The simulation reads the deadline twice in each step, so this is thirty steps, from the hundredth on.
         let isStuck = (200..<260).contains(calls)
         return isStuck ? Instant(microseconds: 0) : deadline
       }
@@ -173,6 +179,7 @@ enum DatagramBugs {
       bug.closesBeforeLeaving = { _ in true }
       bug.effects = { host, event, effects in
         if event == .leaveRequested { closeTimes[host] = clocks[host] }
+        // Hold back the announcement, by dropping all that the node sends in the first 200 ms.
         guard let closeTime = closeTimes[host], clocks[host] - closeTime < .milliseconds(200) else { return effects }
         return effects.filter { !$0.isSend }
       }

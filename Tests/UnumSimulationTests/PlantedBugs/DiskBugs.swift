@@ -1,4 +1,9 @@
 // Planted bugs in storage: a write completes or is published too early, or the file is mishandled.
+//
+// The file has three slots, which records fill in turn, and a second copy of all three.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. The closure imitates
+// the mistake: `bug.disk` replaces a call to the disk, and `bug.file` changes what a restarted node reads.
 
 import UnumCore
 import UnumSimulation
@@ -38,9 +43,10 @@ enum DiskBugs {
       }
     },
     onAllDisks("a failed sync is tried again", under: .brokenDisk) { bug in
+      // The node sees only the second result, so a failure of the first sync is hidden.
       bug.disk = { _, call in call == .sync ? [.sync, .sync] : [call] }
     },
-    onAllDisks("there is one slot", under: .brokenDisk) { bug in
+    onAllDisks("every record is written to the first slot", under: .brokenDisk) { bug in
       bug.disk = { _, call in
         guard case .write(let block, let offset) = call else { return [call] }
         let copy = offset < DiskFormat.copySize ? 0 : 1
@@ -92,6 +98,7 @@ enum DiskBugs {
     var file = file
     for start in stride(from: 0, to: file.count, by: DiskFormat.blockSize) where file[start...].starts(with: magic) {
       let checksumStart = start + checksumOffset
+      // This is the format's fixed key. The checksum is stored in little-endian order.
       let checksum = SipHash.hash(of: file[start..<checksumStart], key: SecretKey(low: 1, high: 2))
       for byte in 0..<8 { file[checksumStart + byte] = UInt8(truncatingIfNeeded: checksum >> (8 * byte)) }
     }

@@ -1,4 +1,8 @@
 // Planted bugs in membership: whose claims a node accepts, when it declares a death, and which members it lists.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. `noOtherRule` says
+// that only this rule catches it. The closure imitates the mistake by changing a node's events, effects or status, on
+// one buggy host unless it assigns a hook such as `bug.event` or says `OnAllHosts`. Returning nil drops an event.
 
 import UnumCore
 import UnumSimulation
@@ -54,7 +58,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "whoever names a member's address is taken for it",
+      "any sender that claims a member's address is trusted as that member",
       breaks: .incarnationsAreOwn, under: [.duplicateAddress, .writes], for: .seconds(30)
     ) { bug in
       var cookies = SeenCookies()
@@ -81,6 +85,7 @@ enum MemberBugs {
       "a refutation counts only when it comes again",
       breaks: .firstHandClaimCounts, noOtherRule: true, under: suspicionFaults
     ) { bug in
+      // Remove a member's own record from the first datagram that has its new incarnation.
       var highestIncarnations: [Address: UInt64] = [:]
       bug.changeEvents { event in
         guard let sender = event.message?.sender, sender.address == event.source else { return event }
@@ -112,7 +117,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "a port that nobody tried is said to refuse",
+      "an expired suspicion is reported as a refused port",
       breaks: .deathIsProven, noOtherRule: true, under: [.vanish]
     ) { bug in
       bug.changeEffects { _, effects in
@@ -126,7 +131,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "a port that refused is held against the next process",
+      "a restarted member is declared dead because its port refused before the restart",
       breaks: .deathIsProven, under: [.crash, .writes]
     ) { bug in
       var refused: Set<Address> = []
@@ -169,7 +174,7 @@ enum MemberBugs {
       bug.changeEvents { event in event.isReceived ? nil : event }
     },
     PlantedBug(
-      "an ack counts only from where it was asked",
+      "an ack counts only if it comes from its sender's advertised address",
       breaks: .firstHandClaimCounts, under: [.portMapping, .writes], for: .seconds(60)
     ) { bug in
       bug.event = { _, event in
@@ -212,7 +217,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "no number of missed pings is a death",
+      "a member is never declared dead, however many pings it misses",
       breaks: .deadIsDead, noOtherRule: true, under: [.crash, .move]
     ) { bug in
       bug.changeSettingsOnAllHosts { $0.pingsBeforeDeath = .max / 2 }
@@ -231,7 +236,7 @@ enum MemberBugs {
       }
     },
     PlantedBug(
-      "who has gone is shown for ever",
+      "dead members are shown for ever",
       breaks: .deadAreForgotten, noOtherRule: true, under: [.crash, .move, .writes], forgetsDead: true
     ) { bug in
       var gone: [Address: Member] = [:]
@@ -256,6 +261,7 @@ enum MemberBugs {
       }
     },
     PlantedBug("acks say nothing of alarms", breaks: .allAreCurrent, noOtherRule: true) { bug in
+      // The status check gives alarms only to odd-numbered hosts.
       bug.changeSentMessages(on: 1) { $0.alarms = [] }
     },
     PlantedBug("a probe waits for less than a round trip", breaks: .quiescent, noOtherRule: true) { bug in

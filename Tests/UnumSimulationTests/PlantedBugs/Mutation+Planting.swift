@@ -1,4 +1,7 @@
 // Tools for writing planted bugs.
+//
+// A `Mutation` has one hook for each thing that enters or leaves a node, such as `event`, `effects` and `status`. Each
+// method here sets one hook, and replaces what that hook did before.
 
 import UnumCore
 import UnumSimulation

@@ -22,7 +22,7 @@ struct PlantedBug: Sendable {
   var forgetsDead: Bool
   /// Whether the hosts take only encrypted datagrams.
   var isEncrypted: Bool
-  /// Whether the hosts know how many they are.
+  /// Whether the nodes are told the cluster's size (`--size`), which defines a majority.
   var hasSize: Bool
   /// Who votes; nil without voters.
   var roles: ConsensusRoles?
@@ -53,9 +53,10 @@ struct PlantedBug: Sendable {
     }
   }
 
-  /// The trial for a seed. Its settings shorten the timeout for convergence, because many bugs use up that timeout.
+  /// The trial for a seed.
   func trial(_ seed: UInt64) -> Trial {
     var trial = Trial(seed: seed, hosts: PlantedBug.hosts, kinds: kinds, faults: faults)
+    // The timeout for convergence is computed from these settings. Keep it short, because many bugs use it up.
     trial.settings.pullBackoff = .seconds(3)
     trial.settings.contactInterval = .milliseconds(500)
     trial.settings.maximumLocalHealth = 2

@@ -79,7 +79,7 @@ private struct Finding: Sendable {
     var lines = ["| planted bug | found by | seeds (median) |", "|---|---|---|"]
     for finding in findings {
       let median = finding.medianAttempts?.description ?? "not found"
-      let remark = finding.bug.breaksNoOtherRule ? "" : ", not alone"
+      let remark = finding.bug.breaksNoOtherRule ? "" : ", perhaps others too"
       lines.append("| \(finding.bug.name) | \(finding.bug.rule.rawValue)\(remark) | \(median) |")
     }
     return lines.joined(separator: "\n")

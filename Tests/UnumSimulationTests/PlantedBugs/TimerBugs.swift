@@ -1,4 +1,9 @@
 // Planted bugs in timed writes without voters: counting, ending, and writing on top.
+//
+// A timed write sets a value until its timer ends. The "end" is the stamp that then follows, one generation higher.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. `noOtherRule` says
+// that only this rule catches it. The closure imitates the mistake by changing a node's events, effects or clocks.
 
 import UnumCore
 import UnumSimulation
@@ -27,6 +32,7 @@ enum TimerBugs {
         lastReadings[host] = now
         return Now(monotonic: now.monotonic + skipped[host, default: .zero], wall: now.wall)
       }
+      // Convert the node's deadline back to the simulation's clock.
       bug.deadline = { host, deadline in deadline - skipped[host, default: .zero] }
     },
     PlantedBug(
@@ -39,6 +45,7 @@ enum TimerBugs {
         guard let message = event.message, let source = event.source, !source.isHost else { return event }
         let hasPlausibleGeneration = message.stamp.generation < 1000
         guard message.stamp.timer != nil, hasPlausibleGeneration else { return event }
+        // Pass the outsider's stamp off as a member's gossip. The lowest incarnation keeps the member list unchanged.
         return event.rewritten(from: message.sender.address) { message in
           message.sender.cookie = cookies[message.sender.address]
           message.sender.incarnation = 1
@@ -108,7 +115,10 @@ enum TimerBugs {
         return .writeRequested(change, request)
       }
     },
-    PlantedBug("0 follows by default", breaks: .resultsAreTrue, under: [.timedWrites]) { bug in
+    PlantedBug(
+      "a timer without a final value ends with 0 instead of the previous value", breaks: .resultsAreTrue,
+      under: [.timedWrites]
+    ) { bug in
       bug.changeEvents { event in
         guard case .writeRequested(.setTimed(let value, let duration, then: nil), let request, _) = event else {
           return event

@@ -1,4 +1,10 @@
 // Planted bugs in the value: merging, publishing, completing requests, accounting.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. `noOtherRule` says
+// that only this rule catches it. The closure imitates the mistake by changing a node's events, effects or status.
+//
+// A stamp is a value with its generation, and its lineage tells which writes it was made on top of. No stamp is older
+// than `.initial`, so a bug hides a stamp from a node by replacing it with `.initial`.
 
 import UnumCore
 import UnumSimulation
@@ -15,7 +21,7 @@ enum ValueBugs {
         }
       }
     },
-    PlantedBug("a stamp that the clock allows is given up", breaks: .stampsGrow) { bug in
+    PlantedBug("a valid stamp is retracted", breaks: .stampsGrow) { bug in
       bug.addAfterEachPublish([.retract(.initial)])
     },
     PlantedBug("a change that a member brought is not published", breaks: .publishedIsHeld, noOtherRule: true) { bug in
@@ -33,6 +39,7 @@ enum ValueBugs {
         cookies.observe(event)
         guard let source = event.source, !source.isHost else { return event }
         guard let claimed = event.message?.sender.address else { return event }
+        // Pass the outsider's datagram off as gossip from the member whose address it claims.
         return event.rewritten(from: claimed) { message in
           message.sender.cookie = cookies[claimed]
           message.body = .gossip
@@ -46,7 +53,7 @@ enum ValueBugs {
     ) { bug in
       bug.changeReceipts { $0.copies += 1 }
     },
-    PlantedBug("a rival counts as a copy", breaks: .receiptsAreTrue, under: [.copies]) { bug in
+    PlantedBug("a concurrent write counts as a copy", breaks: .receiptsAreTrue, under: [.copies]) { bug in
       bug.changeReceipts { receipt in
         guard receipt.outcome == .overwritten else { return }
         receipt.isSuperseded = false
@@ -57,7 +64,7 @@ enum ValueBugs {
       bug.changeReceipts { $0.isSuperseded = true }
     },
     PlantedBug(
-      "a majority is one of the members that a node knows",
+      "a majority is counted among the known members, not by the cluster's size",
       breaks: .majorityIsTrue, noOtherRule: true, under: [.partition, .copies], for: .seconds(30), hasSize: true
     ) { bug in
       bug.changeSettingsOnAllHosts { $0.size = 1 }
@@ -144,7 +151,7 @@ enum ValueBugs {
       bug.changeSettingsOnAllHosts { $0.lookUpTimeout = $0.joinTimeout }
     },
     PlantedBug(
-      "a node that has met no majority goes on with 42",
+      "a node that has met no majority goes on with the initial value",
       breaks: .authorityIsEarned, under: [.outage, .crash], for: .seconds(30), hasSize: true
     ) { bug in
       bug.changeSettingsOnAllHosts { $0.startsAlone = true }
@@ -156,13 +163,13 @@ enum ValueBugs {
       bug.ignoreConcurrentStamps()
     },
     PlantedBug(
-      "what members bring is looked at after a while",
+      "a node adopts its members' stamps late",
       breaks: .writesAreOnTop, noOtherRule: true, for: .seconds(20)
     ) { bug in
       bug.delayNewStamps()
     },
     PlantedBug(
-      "a node with a disk looks after a while",
+      "a node with a disk adopts its members' stamps late",
       breaks: .writesAreOnTop, for: .seconds(20), onDisk: true
     ) { bug in
       bug.delayNewStamps()
@@ -196,6 +203,7 @@ enum ValueBugs {
       }
       bug.changeEffects { event, effects in
         guard case .writeRequested(_, let request, _) = event else { return effects }
+        // The node never got the write, but this hook still sees the original event.
         return [.complete(request, .aboveCeiling(0))]
       }
     },
@@ -232,6 +240,7 @@ extension Mutation {
 
     effects = { host, event, effects in
       let reports = falseReports(on: host, for: event)
+      // A stamp counts as the node's own write if the node publishes it while completing a request.
       let acceptsWrite = effects.contains { if case .complete(_, .done) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { ownWrites[host] = acceptsWrite ? stamp : nil }
       // Do not report a write a second time when it really is lost.

@@ -1,17 +1,22 @@
 // Planted bugs in consensus, at least one for each rule about voters.
+//
+// Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. The closure imitates
+// the mistake by changing a node's events, effects or file. A seat is a voter's place, and is held by its disk.
 
 import UnumCore
 import UnumSimulation
 
 enum VoterBugs {
   static let all: [PlantedBug] = [
-    withVoters("a stamp is sent when it is accepted", breaks: .onlyCommittedIsShown) { bug in
+    withVoters("a stamp is sent to peers before it is committed", breaks: .onlyCommittedIsShown) { bug in
       bug.effects = { _, _, effects in
         let acceptedStamps = effects.compactMap { $0.votes?.state.stamp }
-        return effects + acceptedStamps.map { .notify(.peer(0), max($0, .initial), .unknown) }
+        return effects + acceptedStamps.map { .notify(.peer(0), max($0, Stamp.initial), Lineage.unknown) }
       }
     },
-    withVoters("a promise is stored only with a vote", breaks: .votesAreKept, under: [.operations, .powerCut]) { bug in
+    withVoters(
+      "a promise is not stored until its ballot is accepted", breaks: .votesAreKept, under: [.operations, .powerCut]
+    ) { bug in
       bug.changeStoredVotes { votes in
         if votes.promised > votes.accepted { votes.promised = .zero }
       }
@@ -28,7 +33,7 @@ enum VoterBugs {
         }
       }
     },
-    withVoters("one voter stores no receipts", breaks: .decisionsAreFinal) { bug in
+    withVoters("one voter does not store which batches were applied", breaks: .decisionsAreFinal) { bug in
       bug.changeStoredVotes { votes in
         for seat in votes.state.seats.indices { votes.state.seats[seat].batch = 0 }
       }
@@ -122,23 +127,24 @@ enum VoterBugs {
       }
     },
     withVoters(
-      "a member's time left is taken for half of it",
+      "the time left that a member sends is halved",
       breaks: .timersAreNeverEarly, under: [.timedWrites]
     ) { bug in
       bug.changeReceivedMessagesOnAllHosts(in: clusterHash) { $0.timeLeft? /= 2 }
     },
     withVoters(
-      "a new proposer tells of the whole duration again",
+      "a new proposer sends a timer's whole duration as the time left",
       breaks: .timeLeftIsTrue, under: [.timedWrites, .powerCut]
     ) { bug in
       bug.effects = { _, _, effects in
         effects.rewritten(in: clusterHash) { message, _ in
+          // Without a time left, the encoder sends the timer's duration.
           if case .consensus(.prepare) = message.body { message.timeLeft = nil }
         }
       }
     },
     withVoters(
-      "a round is sent only while a client waits",
+      "the round that ends a timer is sent only while a client waits",
       breaks: .timersEndWithQuorum, under: [.timedWrites]
     ) { bug in
       // Request IDs are unique across all hosts of a simulation.
@@ -186,6 +192,7 @@ enum VoterBugs {
       else { return file }
       var votes = store.last.votes
       votes.promised = Ballot(counter: 0, proposer: 1)
+      // Append a record with these votes, and return the file's new bytes.
       _ = store.next(store.last.stamp, store.last.lineage, votes: votes)
       return store.image
     }

@@ -1,4 +1,7 @@
 // Nodes behind NAT, and nodes that advertise another node's address.
+//
+// `check` throws if any rule of the simulation was broken. `QuiescenceCheck` adds that traffic returns to idle and that
+// every node accepts a write.
 
 import Testing
 import UnumCore

@@ -1,4 +1,7 @@
 // Clusters that encrypt their datagrams: what rotating keys costs, and what becomes of a node with a wrong one.
+//
+// Keys are known by numbers. A node encrypts with the first key of its ring, and decrypts with any. In the mode
+// `accept` it still sends plain datagrams, in `prefer` it encrypts, and in `require` it also rejects plain ones.
 
 import Testing
 import UnumCore
@@ -22,7 +25,9 @@ import UnumSimulation
     var cluster = Cluster(configuration)
     let start = cluster.time + .seconds(2)
     for write in 0..<700 {
-      cluster.schedule(.set(scattered(write), Int64(write)), at: start + .milliseconds(20 * write))
+      let host = scattered(write)
+      let value = Int64(write)
+      cluster.schedule(.set(host, value), at: start + .milliseconds(20 * write))
     }
     return cluster
   }
@@ -53,6 +58,7 @@ import UnumSimulation
     let steps = try [ring(keys: 1, mode: .prefer), ring(keys: 1), ring(keys: 1, 2), ring(keys: 2, 1), ring(keys: 2)]
     var cluster = clusterUnderLoad(keys: try ring(keys: 1, mode: .accept), loss: loss)
     for (number, ring) in steps.enumerated() {
+      // Steps begin with the load, and are 2.5 s apart. Hosts are 120 ms apart, so all finish a step before the next.
       let stepStart = cluster.time + .milliseconds(2000 + 2500 * number)
       for host in cluster.hosts.indices {
         cluster.schedule(.rekey(host, ring), at: stepStart + .milliseconds(120 * scattered(host)))
@@ -69,7 +75,7 @@ import UnumSimulation
     #expect(cluster.distinctStamps.count == 1)
   }
 
-  /// Accept, prefer, require: the procedure for operators who cannot send a signal.
+  /// Accept, prefer, require: the procedure for operators who cannot reload keys with SIGHUP.
   @Test func `a running cluster gets its first key in three rolling restarts`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 3, seeds: Array(repeating: .hosts(0, 1, 2), count: 5)))
     cluster.run(for: .seconds(5))

@@ -51,11 +51,12 @@ import UnumSimulation
     #expect(alarms.suspicions == 0)
     #expect(alarms.deaths == 0)
 
+    // A node uses each connection every six seconds. A live connection reveals the crash at once, and a probe later.
     let connectionsSurvive = timeout > 6
     cluster.perform(.crash(3))
     cluster.run(for: connectionsSurvive ? .milliseconds(200) : .seconds(3))
     try cluster.check()
-    #expect(cluster.membershipLog.trueDeaths == 4)
+    #expect(cluster.membershipLog.trueDeaths == 4, "each survivor declares host 3 dead")
   }
 
   @Test(arguments: 1...5 as ClosedRange<UInt64>)
@@ -84,6 +85,7 @@ import UnumSimulation
     cluster.run(for: .seconds(10))
     let changesBefore = cluster.membershipLog.changes.count
 
+    // Host 3 closes its listener, and then its connections.
     cluster.perform(.refuseHTTP(3, true))
     cluster.perform(.reset(3))
     cluster.run(for: .milliseconds(delayInMilliseconds))

@@ -1,8 +1,8 @@
 // A member whose datagrams are lost both ways while HTTP passes, as behind a firewall that passes only TCP. Others
 // declare it dead within a bound, though it responds to every notify, and take it back when datagrams pass again.
 //
-// A notify shows that a process runs, but a member must also exchange datagrams. We test whole nodes, because a unit
-// test of the suspicion would miss the case in which pings are as far apart as notifies.
+// A notify is the periodic HTTP request with which nodes send each other the value. A response shows that a process
+// runs, but it must not keep a suspect alive for ever, even if one arrives between every two pings.
 
 import Testing
 import UnumCore
@@ -19,7 +19,8 @@ private struct Scenario: CustomStringConvertible {
   /// time to refute, and the pings before a death. Slow round trips stretch all of these, at most tenfold.
   var detectionLimit: Duration {
     let settings = Settings()
-    let stretch = delay > .milliseconds(20) ? 10 : 1
+    let isSlowNetwork = delay > .milliseconds(20)
+    let stretch = isSlowNetwork ? 10 : 1
     let probes = settings.period * (2 * hosts + 1)
     let finalPings = settings.suspectPingInterval * (settings.pingsBeforeDeath + 1)
     return (probes + settings.suspicionMaximum + finalPings) * stretch
@@ -44,7 +45,7 @@ private struct Scenario: CustomStringConvertible {
     Scenario(description: "two nodes", hosts: 2),
     Scenario(description: "three nodes", hosts: 3),
     Scenario(description: "seven nodes", hosts: 7),
-    // A node's own pings before a death are further apart than two notifies.
+    // In the remaining cases, notifies are frequent compared with the pings to a suspect.
     Scenario(description: "two nodes, slow network", hosts: 2, delay: .milliseconds(250)),
     Scenario(description: "three nodes, slow network", hosts: 3, delay: .milliseconds(250)),
     Scenario(description: "three nodes that notify often", hosts: 3, notifyInterval: .milliseconds(200)),

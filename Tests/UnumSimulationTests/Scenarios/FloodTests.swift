@@ -6,17 +6,23 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct FloodTests {
+  /// The host whose address some floods forge. In the first test, it is the first newcomer.
+  private static let spoofedHost = 5
+
+  /// A flood has a source and a content. The source is one, some or many addresses outside the cluster, or a host's IP
+  /// address with another port (`neighbour`), or a host's exact address (`impostor`, `anyHost`). The content is short
+  /// datagrams, full-length joins (`introductions`), or short datagrams mixed with pulls (`anything`).
   private static let floods = [
     Flood(.one, .short),
     Flood(.some(10), .short),
     Flood(.many, .short),
-    Flood(.neighbour(of: 5), .short),
+    Flood(.neighbour(of: spoofedHost), .short),
     Flood(.one, .introductions),
     Flood(.some(10), .introductions),
     Flood(.some(1000), .introductions),
     Flood(.many, .introductions),
-    Flood(.neighbour(of: 5), .introductions),
-    Flood(.impostor(of: 5), .introductions),
+    Flood(.neighbour(of: spoofedHost), .introductions),
+    Flood(.impostor(of: spoofedHost), .introductions),
     Flood(.anyHost, .introductions),
     Flood(.some(1000), .anything),
     Flood(.anyHost, .anything),
@@ -65,11 +71,12 @@ import UnumSimulation
     cluster.startHosts(6)
     cluster.settle(within: .seconds(30))
     cluster.run(for: .seconds(5))
+    let floodedHost = 0
     let seconds = 3
-    let quiet = cluster.measureTraffic(of: 0, for: .seconds(seconds))
+    let quiet = cluster.measureTraffic(of: floodedHost, for: .seconds(seconds))
 
-    cluster.perform(.flood(FaultID(1), 0, flood))
-    let flooded = cluster.measureTraffic(of: 0, for: .seconds(seconds))
+    cluster.perform(.flood(FaultID(1), floodedHost, flood))
+    let flooded = cluster.measureTraffic(of: floodedHost, for: .seconds(seconds))
 
     let datagrams = (flooded.datagrams - quiet.datagrams) / seconds
     let bytes = (flooded.bytes - quiet.bytes) / seconds
@@ -78,12 +85,15 @@ import UnumSimulation
     switch flood.source {
     case .impostor, .anyHost:
       // The source is a member's address, so the node responds, with no more bytes than it received.
-      let requestSize = flood.content == .short ? 95 : Wire.introductionSize
+      let shortDatagramSize = 95
+      let requestSize = flood.content == .short ? shortDatagramSize : Wire.introductionSize
       #expect(bytes < flood.perSecond * requestSize)
     case .one, .some, .many, .neighbour:
-      // Each second, a hundred sources get a response and two pings, and the others a challenge. The initial burst adds
-      // a third. In all, that is less than half of the bytes received.
-      #expect(datagrams < 3600)
+      // At most, each datagram of the flood draws one challenge to prove its address. About a hundred a second pass the
+      // rate limit instead, and draw a response and two pings.
+      let pingAllowance = 600
+      #expect(datagrams < flood.perSecond + pingAllowance)
+      // A flood of full-length joins brings 1.5 MB a second. The node sends less than half of that.
       #expect(bytes < 650_000)
     }
   }
@@ -95,6 +105,7 @@ extension Cluster {
       var flood = flood
       // Do not flood a host from its own address.
       if flood.source == .impostor(of: host) { flood.source = .impostor(of: host - 1) }
+      // Each flood needs its own ID, distinct from that of a partition.
       perform(.flood(FaultID(1000 + host), host, flood))
     }
   }

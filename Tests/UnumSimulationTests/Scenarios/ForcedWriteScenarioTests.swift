@@ -1,4 +1,7 @@
 // Forced writes as operators make them: on many hosts at once, with wrong clocks, and after a power cut.
+//
+// A forced write takes its generation from the wall clock, so that it wins over earlier writes that its node has not
+// seen. A node "warns" by counting a write of its own as overwritten, or its fate as unknown.
 
 import Testing
 import UnumCore
@@ -37,7 +40,7 @@ import UnumSimulation
     }
 
     #expect(cluster.violation == nil)
-    #expect(cluster.confirmedWaits == rounds * hosts)
+    #expect(cluster.confirmedWaits == rounds * hosts, "all members confirm each write")
     #expect(cluster.reportedLosses.overwritten == 0)
     #expect(cluster.reportedLosses.unknown == 0)
   }
@@ -51,7 +54,7 @@ import UnumSimulation
     let violations = await Parallel.map(seeds) { seed in
       var trial = Trial(seed: seed, hosts: 4, kinds: kinds, faults: .seconds(15))
       trial.settings.size = 4
-      let diskCount = Int(seed % 5)
+      let diskCount = Int(seed % 5)  // From no host to all four.
       trial.disks = Array(0..<diskCount)
       return trial.run().violation
     }

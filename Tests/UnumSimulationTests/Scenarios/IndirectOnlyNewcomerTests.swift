@@ -1,5 +1,5 @@
-// Newcomers to a large cluster whose datagrams some members never get, as from a subnet that their firewalls block.
-// Those members list the newcomers as reported by others, and must rely on helpers from then on.
+// Newcomers join a large cluster. Some members never get the newcomers' datagrams, as if a firewall blocked them.
+// Those members list the newcomers as reported by others, and must rely on helpers (indirect pings) from then on.
 
 import Testing
 import UnumCore
@@ -30,6 +30,7 @@ import UnumCore
   func `newcomers that helpers reach are declared dead only once they have crashed`(firewalled: Int, apart: Duration)
     throws
   {
+    // A cluster counts as large above 64 members (`Settings.smallCluster`).
     let members = 0..<68
     let newcomers = 68..<73
     var cluster = Self.joined(members: members.count, firewalled: firewalled, newcomers: newcomers.count, apart: apart)
@@ -41,8 +42,8 @@ import UnumCore
 
     for host in newcomers { cluster.perform(.crash(host)) }
     cluster.run(for: .seconds(10))
-    let isAcquainted = cluster.isAcquainted
-    #expect(isAcquainted)
+    let allListOnlySurvivors = cluster.isAcquainted
+    #expect(allListOnlySurvivors)
     try cluster.check()
   }
 

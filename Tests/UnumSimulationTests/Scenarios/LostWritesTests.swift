@@ -1,4 +1,7 @@
 // Compares the lost writes that nodes report with the writes that were really lost.
+//
+// A write is lost if a concurrent write replaces it. Its node counts it as `overwritten`, or as `unknown` if it cannot
+// tell. A stamp carries the hashes of eight earlier writes, so nodes can tell with up to eight writes a side.
 
 import Testing
 import UnumCore
@@ -14,8 +17,7 @@ import UnumSimulation
     cluster.settle(within: .seconds(60))
     cluster.run(for: .seconds(3))
     cluster.write(0, on: generator.below(hosts))
-    cluster.run(for: .milliseconds(50))
-    cluster.run(for: .seconds(20))
+    cluster.run(for: .milliseconds(20_050))
 
     let cut = 1 + generator.below(hosts - 1)
     let sides = [Array(0..<cut), Array(cut..<hosts)]

@@ -1,4 +1,7 @@
 // A node that gets another address while a client waits is listed twice, but holds one copy.
+//
+// The client waits for copies of its write on several nodes. After 500 ms it gives up, and gets a receipt with the
+// count. `renumber` changes a running host's address, and `detect` makes its node notice.
 
 import Testing
 import UnumCore
@@ -32,6 +35,7 @@ import UnumCore
     // Host 1 now lists host 2 under both addresses.
     let holders = cluster.status(of: 1).members.count { $0.status != .dead && $0.stamp?.value == 5 }
     try #require(holders == 4)
+    // The late datagram arrives, and then the wait times out.
     cluster.run(for: .milliseconds(200))
 
     try cluster.check()

@@ -23,6 +23,7 @@ import UnumSimulation
     cluster.partition(left, right)
     cluster.startProcesses(on: cluster.hosts.indices)
     cluster.run(for: .seconds(20))
+    // From now on no name resolves. `heal` ends only the partition.
     cluster.perform(.loseNames(FaultID(2)))
     cluster.run(for: .seconds(60))
     #expect(cluster.hosts.indices.allSatisfy { cluster.activeMembers(of: $0) == 20 })
@@ -32,6 +33,7 @@ import UnumSimulation
     expectOneCluster(&cluster, within: .seconds(30), label: "names lost, seed \(seed)")
   }
 
+  /// `strays` is the number of unused addresses that the name server lists before the real ones.
   @Test(arguments: [
     NameServerBehaviour(strays: 40), NameServerBehaviour(strays: 200),
     NameServerBehaviour(order: .rotated, maximumAddresses: 1),

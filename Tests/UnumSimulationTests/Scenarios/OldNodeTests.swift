@@ -7,13 +7,15 @@ import UnumCore
 @testable import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct OldNodeTests {
-  /// Members that died this long ago are contacted only a tenth as often.
+  /// Members that died over an hour ago are contacted only a tenth as often.
   private static let longGone = Duration.seconds(3700)
   private static let ages = [.zero, longGone]
+  private static let addressBookSize = Settings().addressBookSize
 
   /// A seed (host 0) and `others` more nodes. They saw `lost` members die, `age` ago, each at a different address.
   private func makeCluster(others: Int, lost: Int = 0, age: Duration = .zero) -> Cluster {
     var cluster = Cluster.settled(hosts: 1 + others)
+    // One host plays all lost members: like a Kubernetes pod, it gets a new address for each start.
     let pod = cluster.addHost(seeds: .hosts(0))
     for _ in 0..<lost {
       cluster.perform(.start(pod))
@@ -48,7 +50,7 @@ import UnumCore
     throws
   {
     let young = try meanRecoveryTime(of: makeCluster(others: others), from: disturb)
-    let old = try meanRecoveryTime(of: makeCluster(others: others, lost: 64, age: age), from: disturb)
+    let old = try meanRecoveryTime(of: makeCluster(others: others, lost: Self.addressBookSize, age: age), from: disturb)
     print("\(label), \(others) nodes, deaths \(age) ago: young \(young) s, old \(old) s")
     #expect(old < 2 * young)
   }
@@ -76,13 +78,13 @@ import UnumCore
   }
 
   /// A node sends one join a second to its address book, or a tenth of that if the members are long gone. A missing
-  /// seed gets another join each second.
+  /// seed gets another join each second. The limits are for 300 seconds.
   @Test(arguments: [(age: Duration.zero, maximumJoins: 300), (age: longGone, maximumJoins: 50)], [false, true])
   func `a full address book does not raise the rate of joins`(
     book: (age: Duration, maximumJoins: Int), isSeedMissing: Bool
   ) throws {
     let seconds = 300
-    var cluster = makeCluster(others: 2, lost: 64, age: book.age)
+    var cluster = makeCluster(others: 2, lost: Self.addressBookSize, age: book.age)
     if isSeedMissing { cluster.perform(.leave(0)) }
     var joins = 0
     cluster.observeDatagrams { sender, kind, _ in

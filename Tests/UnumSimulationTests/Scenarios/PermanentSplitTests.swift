@@ -7,8 +7,8 @@ import UnumSimulation
 
 @Suite(.simulationThreads) struct PermanentSplitTests {
   /// A converged cluster that holds the value 7 in generation 3. `seeds` has each host's seed list.
-  private func clusterWithValue(seed: UInt64, seeds: [[[Int]]], down: [Int] = []) throws -> Cluster {
-    var cluster = Cluster(ClusterConfiguration(seed: seed, seeds: seeds))
+  private func clusterWithValue(randomSeed: UInt64, seeds: [[[Int]]], down: [Int] = []) throws -> Cluster {
+    var cluster = Cluster(ClusterConfiguration(seed: randomSeed, seeds: seeds))
     for host in down { cluster.perform(.crash(host)) }
     cluster.settle(within: .seconds(30))
     cluster.run(for: .seconds(4))
@@ -20,13 +20,14 @@ import UnumSimulation
 
   @Test(arguments: [4, 20], [true, false])
   func `a seed that restarts learns the value before it writes, though the other seeds are down`(
-    hosts: Int, hasSeeds: Bool
+    hosts: Int, seedHasOwnSeeds: Bool
   ) throws {
     var seeds: [[[Int]]] = Array(repeating: .hosts(0, 1, 2), count: hosts)
-    if !hasSeeds { seeds[0] = [] }
-    var cluster = try clusterWithValue(seed: 1, seeds: seeds, down: [1, 2])
+    if !seedHasOwnSeeds { seeds[0] = [] }
+    var cluster = try clusterWithValue(randomSeed: 1, seeds: seeds, down: [1, 2])
 
     for restart in 1...20 {
+      // Each value is lower than the last, so it can win only by a higher generation.
       let value = Int64(-restart)
       cluster.perform(.leave(0))
       // Vary the downtime, so that the restart meets the others' timers in different phases.
@@ -41,15 +42,16 @@ import UnumSimulation
 
   @Test(arguments: 1...5 as ClosedRange<UInt64>)
   func `a node whose address changes dies once, accuses nobody, and rejoins with its write`(seed: UInt64) throws {
-    var cluster = try clusterWithValue(seed: seed, seeds: [.hosts(1), .hosts(0), .hosts(0), .hosts(0)])
+    var cluster = try clusterWithValue(randomSeed: seed, seeds: [.hosts(1), .hosts(0), .hosts(0), .hosts(0)])
     let oldAddress = cluster.hosts[3].address
     let changesBefore = cluster.membershipLog.changes.count
 
+    // Host 3 gets a new address, but its node goes on advertising the old one.
     cluster.perform(.renumber(3))
     cluster.run(for: .seconds(60))
     let changes = cluster.membershipLog.changes[changesBefore...].filter { $0.observer != 3 }
     #expect(changes.allSatisfy { $0.address == oldAddress })
-    #expect(changes.count { $0.to == .dead } == 3)
+    #expect(changes.count { $0.to == .dead } == 3, "each of the others declares it dead once")
     #expect(!changes.contains { $0.to == .alive })
 
     // By now the node knows that it is unreachable, so it refuses a write.
@@ -64,6 +66,7 @@ import UnumSimulation
   }
 
   @Test func `two nodes that knew each other only through a third meet after it has gone`() throws {
+    // Host 1 joins host 0, and host 2 joins host 1. Only host 1 reaches both others.
     var cluster = Cluster(ClusterConfiguration(seed: 1, seeds: [[], .hosts(0), .hosts(1)]))
     cluster.partition([0], [2])
     cluster.run(for: .seconds(10))
@@ -82,10 +85,11 @@ import UnumSimulation
   private static let threeSingleHosts = [[0], [1], [2]]
   private static let twoHalves = [[0, 1, 2], [3, 4, 5]]
 
+  /// Nodes forget dead members after an hour, so one case waits for longer than that.
   @Test(arguments: [threeSingleHosts, twoHalves], [20, 4000])
   func `writes cross a firewall that passes only TCP, however long it has stood`(sides: [[Int]], seconds: Int) throws {
     let hosts = sides.joined().count
-    var cluster = try clusterWithValue(seed: 1, seeds: Array(repeating: .hosts(0, 1), count: hosts))
+    var cluster = try clusterWithValue(randomSeed: 1, seeds: Array(repeating: .hosts(0, 1), count: hosts))
     cluster.impair(Impairment.partition(sides, sparesHTTP: true))
     cluster.run(for: .seconds(seconds))
     try #require(cluster.activeMembers(of: 0) == sides[0].count)

@@ -44,6 +44,7 @@ private struct Sites {
       // Run until one of the clients has its result.
       cluster.run(until: end) { cluster in hosts.contains { !cluster.invariants.hasPendingRequest(on: $0) } }
       try cluster.check()
+      // The ballot that a voter has accepted names the proposer's seat. We sample voter 2.
       if let ballot = cluster.votes(on: 2)?.accepted { proposers.insert(ballot.seat) }
     }
     return duration / writes
@@ -117,6 +118,7 @@ private struct Sites {
   func `a far voter's first write does not take the role`(seed: UInt64) throws {
     var sites = Sites(seed: seed, positions: Self.twoSites)
     try sites.write(on: [0], for: .milliseconds(100))
+    // Of the two far voters, one has just restarted and the other has run all along.
     sites.cluster.perform(.crash(4))
     sites.cluster.perform(.start(4))
     sites.cluster.run(for: .seconds(5))
@@ -131,6 +133,7 @@ private struct Sites {
     var sites = Sites(seed: 1, positions: Self.twoSites)
     sites.cluster.partition([Sites.follower], Self.nearVoters)
     let farLatency = try sites.write(on: [Sites.follower], for: .milliseconds(900))
+    // The follower must use a far voter, which is a round trip of 80 ms away.
     try #require(farLatency > .milliseconds(80))
 
     sites.cluster.heal()

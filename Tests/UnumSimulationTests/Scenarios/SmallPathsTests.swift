@@ -1,7 +1,7 @@
 // Clusters on paths that silently drop large datagrams, everywhere or between two halves. They converge almost as fast
 // as other clusters.
 //
-// 548 bytes fit into a packet of 576, which every host must accept; below that there is no promise.
+// Unum needs paths that pass 548 bytes. With IPv4 and UDP headers that makes 576, which every host must accept.
 
 import Testing
 import UnumCore
@@ -42,6 +42,7 @@ import UnumSimulation
     for seed in randomSeeds(quick: 1, full: 10) {
       var cluster = Self.cluster(hosts: 40, droppingAbove: 548, isEverywhere: isEverywhere, seed: seed)
       cluster.settle(within: .seconds(60))
+      // The size limit is fault 1, and stays when the partition ends.
       cluster.perform(.impair(FaultID(2), Impairment.partition([Array(0..<20), Array(20..<40)])))
       cluster.run(for: .seconds(20))
 

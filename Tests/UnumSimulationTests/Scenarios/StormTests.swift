@@ -37,6 +37,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
     disturb(&cluster)
     let start = cluster.time
     let interval = Duration.milliseconds(20)
+    // Run for one interval first, so that the disturbance can take effect before the first check.
     cluster.run(for: interval)
     cluster.runUntilAcquainted(checkingEvery: interval, timeout: .seconds(120) - interval)
     let seconds = (cluster.time - start).inSeconds
@@ -60,6 +61,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
       }
     }
 
+    // The limit grows by only one datagram for every three members. It is 286 for 200 nodes.
     #expect(recovery.datagramsPerNode < 220 + size / 3)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.deaths == 0)
@@ -72,6 +74,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
       for host in stride(from: 1, to: size, by: 10) { cluster.perform(.crash(host)) }
     }
 
+    // Members take turns to ping a suspect, so allow 3 ms for each member. The limit is 1.25 s for 200 nodes.
     #expect(recovery.seconds < 0.65 + 0.003 * Double(size))
     let killed = size / 10
     #expect(recovery.datagramsPerNode < 7 * killed)
@@ -83,6 +86,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
     var cluster = Cluster.acquainted(hosts: size, warmUp: .seconds(6))
 
     try Self.recover(&cluster, from: "one is slow") { cluster in
+      // Host 4 gets a slow processor, and then a backlog from a pause.
       cluster.perform(.share(FaultID(2), CPUModel(cores: 1, perDatagram: .milliseconds(2)), among: [4]))
       cluster.perform(.pause(4))
       cluster.run(for: .seconds(1))
@@ -121,6 +125,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
   /// This tests the rule itself. In a large cluster, only a few witnesses normally ping a suspect.
   @Test func `if all members ping a suspect, they break the load rule`() {
     var settings = Settings.withoutReports
+    // Up to this size, every member pings a suspect.
     settings.smallCluster = 500
     var cluster = Cluster.acquainted(hosts: 500, settings: settings, warmUp: .seconds(6))
 
@@ -141,6 +146,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
 
     let dropped = cluster.status(of: 4).counters.dropCount(.stale)
     let sent = cluster.hosts[4].sent.datagrams - sentBefore
+    // The 49 other members have pinged the paused node several times each.
     #expect(dropped > 150)
     #expect(sent < dropped / 3)
     cluster.settle(within: .milliseconds(500))
@@ -154,13 +160,14 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
     let deaths = try (1...9).map { (seed: UInt64) in
       var cluster = Cluster.acquainted(hosts: 6, conditions: far, seed: seed, warmUp: .seconds(60))
       cluster.perform(.crash(3))
-      cluster.run(for: .milliseconds(1200))
+      let roundTrip: Duration = far.delay * 2
+      cluster.run(for: roundTrip * 4)
       try cluster.check()
       return cluster.membershipLog.trueDeaths
     }
 
-    // Nine runs with five observers make 45 deaths. Allow two to be late: a node whose notify is delivered after the
-    // kill discards its evidence, and takes longer.
+    // Nine runs with five observers make 45 deaths. Allow two to be late: an HTTP response that arrives after the kill
+    // makes its receiver believe that the member still runs.
     #expect(deaths.reduce(0, +) >= 43, "\(deaths)")
   }
 }

@@ -62,7 +62,7 @@ import UnumSimulation
     cluster.run(for: .seconds(100))
     cluster.startProcesses(on: 0..<3)
 
-    // The last store was 60 s into the 80 s.
+    // The last store was 60 s into the 80 s, and downtime does not count, so 20 s are left.
     try expectTimerEnd(at: cluster.time + .seconds(20), within: .milliseconds(100), &cluster)
   }
 
@@ -70,7 +70,8 @@ import UnumSimulation
     var cluster = makeCluster(hosts: 1)
     var lateEnds = 0
 
-    // In some rounds the node wakes for something else first, and then sets a punctual wake-up.
+    // The host runs up to 200 ms late for the first 550 ms of a one-second timer. We repeat that, because the end is on
+    // time if the node happens to wake for something else in between.
     for _ in 0..<10 {
       cluster.perform(.slow(0, .milliseconds(200)))
       cluster.perform(.write(0, .setTimed(1, for: .seconds(1), then: 0)))
@@ -138,6 +139,7 @@ import UnumSimulation
     configuration.roles = ConsensusRoles(voters: [0, 1, 2], hosts: 4)
     configuration.roles?.initial = Stamp(generation: 70, value: 1, timer: Stamp.Timer(duration: .seconds(10), then: 0))
     var cluster = Cluster(configuration)
+    // The timer is due after 10 s, but voters that meet only after 15 s cannot end it before then.
     let end = cluster.time + .seconds(meetLate ? 15 : 10)
 
     if meetLate {

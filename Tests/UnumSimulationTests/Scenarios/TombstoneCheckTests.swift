@@ -1,6 +1,6 @@
 // Behaviour that takes hours with the default settings: nodes forget the dead, a node that was paused for that long
 // must verify its members again, and lost members are contacted a tenth as often. No seeds work in these tests, so only
-// the address books hold a cluster together.
+// the address books hold a cluster together. A node's address book keeps the members that it has lost.
 //
 // Trials check the same with lifetimes of seconds (`Sources/UnumSimulation/Experiments/TombstoneCheck.swift`).
 
@@ -21,6 +21,7 @@ import UnumSimulation
   /// The others restart during the pause and forget the node, so only its own address book can reconnect them.
   @Test func `a node that was paused for over an hour finds its former members`() throws {
     var cluster = cluster(seeds: [[], .hosts(0), .hosts(0, 1)])
+    // From now on, no seed's name resolves.
     cluster.perform(.loseNames(FaultID(1)))
     cluster.perform(.pause(0))
     for host in [1, 2] {
@@ -30,7 +31,7 @@ import UnumSimulation
       cluster.run(for: .seconds(20))
     }
     cluster.run(for: .seconds(3700))
-    #expect([1, 2].map { cluster.status(of: $0).members.count } == [2, 2])
+    #expect([1, 2].map { cluster.status(of: $0).members.count } == [2, 2], "hosts 1 and 2 list only each other")
 
     cluster.perform(.resume(0))
     cluster.run(for: .milliseconds(100))
@@ -46,7 +47,7 @@ import UnumSimulation
     cluster.perform(.leave(4))
     cluster.partition([0, 1], [2, 3])
     cluster.run(for: .seconds(7200))
-    #expect((0..<4).map { cluster.status(of: $0).members.count } == [2, 2, 2, 2])
+    #expect((0..<4).map { cluster.status(of: $0).members.count } == [2, 2, 2, 2], "the halves forget each other")
 
     cluster.heal()
 

@@ -39,12 +39,14 @@ import UnumSimulation
       let ours = Wire.encode(message, cluster: Self.clusterHash)
       let later = FutureWireFormat.rewritten(ours)
 
+      // A datagram that fitted the smallest path must still fit it. In a padded one, the additions replace padding.
       let limit = ours.count <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
       #expect(later.count <= limit, "\(message)")
       if message.paddedSize > 0 { #expect(later.count == ours.count) }
 
       var expected = message
       expected.sender.highestVersion = FutureWireFormat.number
+      // The decoder takes the additions at the end for padding.
       expected.paddedSize = later.count
       #expect(try Wire.decode(later, cluster: Self.clusterHash) == expected)
 
@@ -105,6 +107,7 @@ import UnumSimulation
     var cluster = makeCluster(hosts: hosts, loss: loss)
     cluster.run(for: .seconds(15))
 
+    // Host 2 restarts at once, under the name "n99".
     cluster.perform(.vanish(2))
     cluster.perform(.rename(2, as: 99))
     cluster.perform(.start(2))

@@ -15,8 +15,15 @@ extension Generator {
   }
 }
 
+extension Action {
+  /// An outsider sends the host a value over HTTP, with the highest generation that the host's clock allows.
+  fileprivate static func notifyAtCeiling(host: Int, value: Int64) -> Action {
+    .notifyNearCeiling(host, below: 0, value)
+  }
+}
+
 @Suite(.simulationThreads) struct WrongClocksTests {
-  /// Without a release date, nodes do not correct a clock that is far behind.
+  /// A node takes any time before Unum's release date for that date, which would hide a clock that is far behind.
   private static var withoutReleaseDate: Settings {
     var settings = Settings()
     settings.released = 0
@@ -38,6 +45,7 @@ extension Generator {
   /// Kills the last host, and returns the seconds until all others have declared it dead.
   private func detectionTime(seed: UInt64, offsets: [Duration]) -> Double {
     var cluster = makeCluster(seed: seed, offsets: offsets)
+    // Each seed crashes the host at a different moment of the probe period.
     let jitter = Duration.milliseconds(seed * 37)
     cluster.run(for: .seconds(5) + jitter)
     let start = cluster.time
@@ -51,17 +59,22 @@ extension Generator {
   }
 
   enum Skew: CaseIterable, Sendable {
-    case right, aDayEitherWay, oneTwoDaysBehind, oneAYearBehind, theCrashedOneAYearAhead
+    case allCorrect
+    case allWithinADay
+    /// Just beyond the two days by which clocks can differ if each is within a day of the truth.
+    case oneHostBehindByOverTwoDays
+    case oneHostBehindByAYear
+    case crashedHostAheadByAYear
 
     func offsets(hosts: Int, seed: UInt64) -> [Duration] {
       var generator = Generator(seed: seed)
       var offsets = [Duration](repeating: .zero, count: hosts)
       switch self {
-      case .right: break
-      case .aDayEitherWay: offsets = offsets.map { _ in generator.clockOffset(upTo: day) }
-      case .oneTwoDaysBehind: offsets[1] -= day * 2 + .seconds(1)
-      case .oneAYearBehind: offsets[1] -= year
-      case .theCrashedOneAYearAhead: offsets[hosts - 1] += year
+      case .allCorrect: break
+      case .allWithinADay: offsets = offsets.map { _ in generator.clockOffset(upTo: day) }
+      case .oneHostBehindByOverTwoDays: offsets[1] -= day * 2 + .seconds(1)
+      case .oneHostBehindByAYear: offsets[1] -= year
+      case .crashedHostAheadByAYear: offsets[hosts - 1] += year
       }
       return offsets
     }
@@ -91,8 +104,9 @@ extension Generator {
     let hosts = 5
     var generator = Generator(seed: seed)
     var offsets = (0..<hosts).map { _ in generator.clockOffset(upTo: maximumOffset) }
-    var configuration = ClusterConfiguration(
-      seed: seed, seeds: [.hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0), .hosts(1)])
+    // As in a trial, the first three hosts join each other, and each further host joins one of those.
+    let seedsByHost: [[[Int]]] = [.hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0, 1, 2), .hosts(0), .hosts(1)]
+    var configuration = ClusterConfiguration(seed: seed, seeds: seedsByHost)
     configuration.settings = Self.withoutReleaseDate
     configuration.clockOffsets = offsets
     var cluster = Cluster(configuration)
@@ -110,7 +124,7 @@ extension Generator {
       let offset = generator.clockOffset(upTo: maximumOffset)
       setClock(of: generator.below(hosts), to: offset, at: time)
       // The worst that an outsider can do: send the highest generation that a host's clock allows.
-      let notify = Action.notifyNearCeiling(generator.below(hosts), below: 0, Int64(second))
+      let notify = Action.notifyAtCeiling(host: generator.below(hosts), value: Int64(second))
       cluster.schedule(notify, at: time + .milliseconds(500))
     }
     if correctsClocks {
@@ -170,7 +184,7 @@ extension Generator {
     cluster.write(7, on: 4)
     cluster.run(for: .seconds(2))
 
-    cluster.perform(.notifyNearCeiling(0, below: 0, 666))
+    cluster.perform(.notifyAtCeiling(host: 0, value: 666))
     cluster.run(for: .seconds(10))
     for host in 0..<wrongClocks {
       cluster.perform(.turnClock(host, by: .zero - offset))

@@ -1,4 +1,7 @@
 // Tests the linearizability checker, `ClientHistory.flaw`, against a brute-force search through all orders.
+//
+// An operation is "open" if its client never learned the outcome. It may take effect at any time after its start, or
+// never. A stamp is a value with its generation, and `stamp.end` is the stamp that follows when its timer ends.
 
 import Testing
 import UnumCore
@@ -11,7 +14,7 @@ extension ConsensusOperation {
     let exact: Int128
     var timer: Stamp.Timer?
     switch change {
-    case nil: return .done(stamp)
+    case nil: return .done(stamp)  // A read.
     case .set(let value): exact = Int128(value)
     case .setTimed(let value, let duration, let then):
       exact = Int128(value)
@@ -32,6 +35,7 @@ extension ConsensusOperation {
 extension ClientHistory {
   /// Whether some order of the operations explains all results. The search is exponential, so keep histories short.
   fileprivate var isLinearizable: Bool {
+    // A result without a stamp says that the operation was not applied.
     let relevant = entries.filter { $0.isOpen || $0.stamp != nil }
     return Self.canOrder(relevant, startingFrom: initial)
   }
@@ -83,6 +87,7 @@ private struct HistoryGenerator {
         // The client must have read that stamp at some time, so add a read that spans the whole history.
         history.append(.read, start: -9_000, end: 99_000 + number, returning: recentStamp)
       } else if generator.chance(0.05) {
+        // A condition that always fails, because nobody writes -1.
         operation.condition = Stamp(generation: stamp.generation, value: -1)
       }
 
@@ -102,6 +107,7 @@ private struct HistoryGenerator {
   }
 
   private mutating func randomChange(number: Int) -> ConsensusOperation.Change {
+    // The checker requires that each set writes a unique multiple of the spacing. Repeated entries are more likely.
     let value = Int64(number + 1) * Schedule.valueSpacing
     var changes: [ConsensusOperation.Change] = [
       .read, .read, .set(value), .set(value), .add(1), .add(1), .add(1), .add(.max),
@@ -109,7 +115,8 @@ private struct HistoryGenerator {
     if hasTimers {
       let finalValues: [Int64?] = [nil, nil, 5, 6]
       changes += finalValues.map { .setTimed(value, for: .seconds(1), then: $0) }
-      changes += [.setBit(40, to: true), .setBit(40, to: false)]
+      let bitAboveAllValues = 40
+      changes += [.setBit(bitAboveAllValues, to: true), .setBit(bitAboveAllValues, to: false)]
     }
     return generator.pick(changes)
   }
@@ -128,7 +135,8 @@ private struct HistoryGenerator {
 
   /// An interval around the time at which the operation was applied. A few intervals start after that time.
   private mutating func randomInterval(number: Int) -> (start: Int, end: Int) {
-    // All times are distinct: the last two digits are `number` for a start, and `number + 50` for an end.
+    // Operations are applied about 1,000 apart, and extend up to 2,400 in each direction, so neighbours overlap. All
+    // times must be distinct: the last two digits are `number` for a start, and `number + 50` for an end.
     let appliedAt = 1000 * number + number
     var start = appliedAt - 100 * generator.below(25)
     if generator.chance(0.05) { start += 3000 }
@@ -171,6 +179,7 @@ private struct HistoryGenerator {
   }
 
   @Test func `a timer cannot end after another write has replaced its timed write`() {
+    // When the timer ends, the initial value 42 returns.
     let timed = Stamp(generation: 1, value: 7, timer: Stamp.Timer(duration: .seconds(1), then: 42))
     var started = ClientHistory(initial: .initial)
     started.append(.setTimed(7, for: .seconds(1), then: nil), start: 1, end: 2, returning: timed)

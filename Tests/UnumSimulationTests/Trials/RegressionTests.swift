@@ -1,10 +1,19 @@
 // Situations in which a trial once broke a rule, mostly because the rule or the trial was wrong. A random seed stops
 // reproducing a situation when the protocol changes, so each test scripts its situation and checks it with `#require`.
+//
+// A stamp is a value with its generation, and its lineage names the last few writes before it. `losses(of:)` is how
+// many of a host's writes were really lost. `check` throws if any rule was broken. An action's first argument is a
+// host.
 
 import Testing
 import UnumCore
 
 @testable import UnumSimulation
+
+extension Action {
+  /// An outsider sends the host a value over HTTP, in the generation that the host holds.
+  fileprivate static func notifyInSameGeneration(host: Int, value: Int64) -> Action { .notify(host, ahead: 0, value) }
+}
 
 @Suite(.simulationThreads) struct RegressionTests {
   // MARK: Voters
@@ -15,8 +24,8 @@ import UnumCore
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(5))
 
-    // The disk syncs the write while the voter is paused.
-    cluster.perform(.operate(0, .set(1_000_000), if: nil))
+    // The disk syncs the write while the voter is paused. The history checker needs a multiple of `valueSpacing`.
+    cluster.perform(.operate(0, .set(Schedule.valueSpacing), if: nil))
     cluster.run(for: .microseconds(20))
     cluster.perform(.pause(0))
     cluster.run(for: .milliseconds(20))
@@ -27,6 +36,7 @@ import UnumCore
     cluster.run(for: .seconds(1))
 
     let history = try #require(cluster.invariants.voting?.history)
+    // The rules add reads of their own to the history, with a negative start. Find the client's read.
     let read = history.entries.last { $0.start > 0 }
     try #require(read?.stamp == .initial)
     #expect(cluster.stamp(of: 0).generation == 1)
@@ -44,7 +54,7 @@ import UnumCore
     // The winner's lineage does not reach back to the first write.
     for _ in 0..<2 * Lineage.reach { cluster.write(2, on: 2) }
     cluster.run(for: .seconds(5))
-    try #require(cluster.status(of: 0).members.map(\.stamp?.value) == [1, 1])
+    try #require(cluster.status(of: 0).members.map(\.stamp?.value) == [1, 1], "hosts 0 and 1 hold the first write")
 
     cluster.heal()
     cluster.settle(within: .seconds(60))
@@ -65,10 +75,10 @@ import UnumCore
     cluster.perform(.resume(0))
     try #require(cluster.stamp(of: 0) == .initial)
 
-    // The first notify wakes the node, which accepts the write. The second notify overwrites it.
-    cluster.perform(.notify(0, ahead: 0, 0))
+    // The first notify wakes the node, which accepts the write. The second overwrites it with a greater value.
+    cluster.perform(.notifyInSameGeneration(host: 0, value: 0))
     try #require(cluster.stamp(of: 0) == Stamp(generation: 1, value: 1))
-    cluster.perform(.notify(0, ahead: 0, 2))
+    cluster.perform(.notifyInSameGeneration(host: 0, value: 2))
 
     #expect(cluster.losses(of: 0) == 1)
     try cluster.check()
@@ -95,7 +105,8 @@ import UnumCore
 
   // MARK: Receipts
 
-  /// Both hosts make the same stamp. Only host 0 makes it on top of the awaited write, and its disk is slow.
+  /// A client of host 0 waits for copies of the value 1. Then both hosts write 3, which gives the same stamp. Host 0
+  /// made that stamp on top of the 1, so host 1 counts as a copy, even before host 0's slow disk has stored the 3.
   @Test(arguments: [false, true])
   func `a member's stamp is a copy if it equals a write that waits for our disk`(isForced: Bool) throws {
     var cluster = Cluster.settled(hosts: 2, disks: [0])
@@ -137,6 +148,7 @@ import UnumCore
     var cluster = Cluster.settled(hosts: 3, settings: slowProbes)
     // A partition would fail the others' probes too, and sooner.
     cluster.drop([.ping, .pingRequest, .join], from: 0)
+    // Wait until host 0 has begun a probe, and has sent all its pings in vain.
     cluster.run(until: cluster.time + slowProbes.period) { $0.nodes[0].probeEnd != nil }
     cluster.run(for: .seconds(1))
     // The node checks its address with a join now and then, and the response would end the probe.
@@ -146,7 +158,7 @@ import UnumCore
     try awaitLateEffects(&cluster)
 
     #expect(cluster.membershipLog.falseAlarms.suspicions > 0)
-    cluster.drop([], from: 0)
+    cluster.drop([], from: 0)  // Stop dropping.
     QuiescenceCheck.run(on: &cluster)
     try cluster.check()
   }
@@ -154,12 +166,13 @@ import UnumCore
   @Test(arguments: [false, true])
   func `a trial waits for a delayed stamp whose only holder is gone`(isNotify: Bool) throws {
     var cluster = Cluster.settled(hosts: 3)
+    // The partition lasts just long enough to drop the datagrams that announce the write.
     cluster.partition([0, 1], [2])
     cluster.write(7, on: 2)
     cluster.heal()
     let stamp = cluster.stamp(of: 2)
     let receiver = cluster.hosts[0].address
-    let notify = Effect.notify(.member(receiver, http: receiver.with(port: DefaultPort.http)), stamp, .unknown)
+    let notify = Effect.notify(.member(receiver, http: receiver.with(port: DefaultPort.http)), stamp, Lineage.unknown)
     let gossip = cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0)
     let datagram = Effect.send(gossip, to: receiver)
     cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))
@@ -206,7 +219,7 @@ import UnumCore
 
   // MARK: Members
 
-  /// A rumour is sent a bounded number of times, and a node whose clock is a day behind does not believe it.
+  /// The rules must allow this: a rumour is sent only a few times, and a node whose clock is a day behind ignores it.
   @Test func `a leave that one member of six misses breaks no rule`() throws {
     var cluster = Cluster.settled(hosts: 7)
     cluster.mutation = Mutation()
@@ -214,6 +227,7 @@ import UnumCore
       guard host == 0, case .received(let bytes, _) = event else { return event }
       let message = try! Wire.decode(bytes, cluster: Hash.of(Settings().clusterIdentity))
       let announcesLeave = message.rumours.contains { $0.state == .left }
+      // Host 0 wakes up, but does not get the datagram.
       return announcesLeave ? .timePassed : event
     }
 
@@ -231,6 +245,7 @@ import UnumCore
     var cluster = Cluster.settled(hosts: 3, settings: settings)
     cluster.perform(.pause(0))
     cluster.run(for: .seconds(10))
+    // Host 1 refutes an accusation, so its record is now newer than the one that host 0 holds.
     cluster.accuse(1, by: 2)
     let record = cluster.ownRecord(of: 1)
     let bytes = cluster.gossip(record, stamp: .initial, from: 1, to: 0)
@@ -287,6 +302,7 @@ import UnumCore
     cluster.accuse(1, by: 2)
     cluster.run(for: .seconds(1))
 
+    // The adversary sends host 0 a lie in host 1's name.
     cluster.perform(.forge(0, as: 1))
 
     try expectLieIsExcused(&cluster)

@@ -1,4 +1,7 @@
 // The text of a trace: every line that people see when they replay a seed.
+//
+// Host 0 is called "n0". A line with "--" is an action on the cluster. The "whole" trace also has each event that a
+// node gets ("<<") and all that it sends (">>").
 
 import Testing
 import UnumCore
@@ -79,7 +82,11 @@ import UnumSimulation
   }
 
   @Test func `a refused notify is described with its result`() {
-    let lines = traceLines(.notifyNearCeiling(0, below: -3, 9))
+    let host = 0
+    let value: Int64 = 9
+
+    // The ceiling is the highest generation that the host accepts. A negative distance is above it.
+    let lines = traceLines(.notifyNearCeiling(host, below: -3, value))
 
     #expect(lines.first == "-- somebody outside notifies n0 of 9, 3 generations above its ceiling")
     #expect(lines.last?.hasPrefix("n0 answers request 1: above generation ") == true)

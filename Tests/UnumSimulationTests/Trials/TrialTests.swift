@@ -71,7 +71,8 @@ func expectRulesHold(in trial: Trial, sourceLocation: SourceLocation = #_sourceL
       losses += schedule.counts.filter { $0.kind == .loss }.map(\.episodes)
     }
 
-    // A write takes a second, and its gap 0.75 to 6 s on average.
+    // An episode of writes takes a second. The seed draws a mean gap of 0.75 to 6 s, so an hour has from about 500 to
+    // 2,000 episodes. Both ends of that range must occur.
     #expect(writes.min()! < 700)
     #expect(writes.max()! > 1500)
     // The two rates are independent, so they rank the seeds differently.
@@ -84,6 +85,7 @@ func expectRulesHold(in trial: Trial, sourceLocation: SourceLocation = #_sourceL
     let sizes = (1...256 as ClosedRange<UInt64>).map { TrialTotals.trial($0).hosts }
 
     #expect(Set(sizes) == Set(TrialTotals.sizes))
+    // Every sixteenth seed gives more than seven hosts.
     #expect(sizes.count { $0 > 7 } == 16)
   }
 

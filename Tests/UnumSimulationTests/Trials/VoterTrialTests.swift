@@ -23,8 +23,8 @@ import UnumSimulation
       totals.add(result)
       // Run a failed trial again, to print its trace.
       if !result.broken.isEmpty { expectRulesHold(in: trial) }
-      // The rules excuse failures after a lost majority, so check that the voters did not lose it through a bug. Faults
-      // that each spare the majority can add up to a loss in one seed of a few thousand, but not in these seeds.
+      // The rules excuse failures once a majority of the voters' disks is lost, so a bug must not cause that loss. In
+      // these seeds, only trials whose faults may destroy the majority lose it.
       if result.tally.majoritiesLost > 0 { #expect(trial.roles?.sparesMajority == false, "seed \(trial.seed)") }
     }
     expectWideCoverage(totals.tally)
@@ -38,6 +38,7 @@ import UnumSimulation
     #expect(tally.unknown > 100)
     #expect(tally.takeovers > 50)
     #expect(tally.reconfigurations > 20)
+    // A trial tests little once it has lost its majority, so most of the 24 must keep it.
     #expect(tally.majoritiesLost < 8)
   }
 
@@ -80,6 +81,7 @@ import UnumSimulation
 
   // MARK: Seeds that once failed
 
+  /// `untimed` leaves out timed and forced writes, writes of single bits, and full batches.
   private func regressionTrial(seed: UInt64) -> Trial {
     TrialTotals.trialWithVoters(seed, faults: .seconds(10)).untimed
   }
@@ -95,8 +97,8 @@ import UnumSimulation
     expectRulesHold(in: regressionTrial(seed: 529))
   }
 
-  /// A presumed member got extra pings: for each round of a wait for copies, for each ping request, and for consensus
-  /// messages.
+  /// A member that was known only second-hand got extra pings: for each round of a wait for copies, for each ping
+  /// request, and for consensus messages.
   @Test(arguments: [6060, 7303, 15599, 47584])
   func `an address that has never responded gets few pings`(seed: UInt64) {
     expectRulesHold(in: regressionTrial(seed: seed))
