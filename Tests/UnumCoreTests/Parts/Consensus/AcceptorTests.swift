@@ -1,4 +1,10 @@
 // The acceptor's role: what a voter promises and stores, when it votes, and whose messages it accepts.
+//
+// The node under test is the voter p0, and `from: 1` means from the voter p1. By default there are three voters, p1
+// proposes, and round 5 has committed the value 45 in generation 3.
+//
+// A *vote* is the voter's synced record, and answers both a prepare and an accept. The *shown* stamp is the one that
+// the node serves and gossips.
 
 import Testing
 
@@ -67,12 +73,14 @@ struct AcceptorTests {
     let stored = voter.receive(.accept(VoterFixture.ballot, nextState), from: 1)
     #expect(stored.published.isEmpty)
     #expect(stored.sent.allSatisfy { $0.message.stamp == VoterFixture.stamp })
+    // Each sync stores the voter's record together with the shown stamp, which is still the old one.
     #expect(stored.contains(.storeVotes(VoterFixture.record(ownDisk, nextState), VoterFixture.stamp)))
 
     let effects = voter.receive(.commit(nextState), from: 1)
     #expect(effects.published == [nextState.stamp])
   }
 
+  /// The stamp waits 100 ms for a round.
   @Test func `the shown stamp goes to the disk with the next round, or by itself when none comes`() {
     var voter = VoterFixture.seated()
     voter.receive(.accept(VoterFixture.ballot, nextState), from: 1)
@@ -103,6 +111,7 @@ struct AcceptorTests {
     var effects = voter.advance(by: .seconds(5))
     #expect(effects.batches.isEmpty)
 
+    // With the proposer gone, the voter takes over within 30 ms.
     effects = voter.receiveGoodbye(from: Peer(1))
     effects += voter.advance(by: .milliseconds(30))
     #expect(effects.prepares.count == 1)
@@ -130,6 +139,7 @@ struct AcceptorTests {
     var voter = VoterFixture.seated()
     voter.fixture.syncsAtOnce = false
     voter.receive(.prepare(higherBallot), from: 2)
+    // A sync counts as hung after 8 seconds.
     voter.advance(by: .milliseconds(7999))
 
     var effects = voter.receive(.poll(nonce: 1), from: 1)
@@ -139,8 +149,8 @@ struct AcceptorTests {
     effects = voter.receive(.poll(nonce: 1), from: 1)
     #expect(effects.pollResponses.map(\.disk) == [.hung])
 
+    // By 35 seconds the hang has outlasted the disk timeout, and counts as a failure.
     let reason = "no answer for 30 s"
-    // After 30 seconds the hang counts as a failure.
     voter.advance(by: .seconds(27))
     #expect(voter.fixture.node.health.state.diskFailure == reason)
     #expect(voter.states?.first == .diskHung)
@@ -172,7 +182,7 @@ struct AcceptorTests {
   @Test func `an unverified peer changes nothing and gets no forwarding token, even with a voter's name or address`() {
     var voter = VoterFixture.seated()
     var forger = Peer(2)
-    forger.cookie += 1
+    forger.cookie += 1  // The cookie authenticates a member's datagrams.
     let before = voter.fixture.node.consensus?.voter
 
     for unverifiedPeer in [Peer(50, named: "p2"), forger] {
@@ -236,6 +246,7 @@ struct AcceptorTests {
     ]
   }
 
+  /// The ceiling is the highest generation, round or ballot counter that a node accepts. It follows the wall clock.
   @Test func `a message is dropped if it has a number above the ceiling, or does not match the set of voters`() {
     var voter = VoterFixture.seated()
     let messages = invalidMessages(aboveCeiling: voter.fixture.node.context.ceiling.forMembers + 1)
@@ -245,6 +256,7 @@ struct AcceptorTests {
 
     #expect(voter.fixture.node.consensus?.voter == before)
     #expect(voter.fixture.node.stamp == VoterFixture.stamp)
+    // All these drops share the counter for invalid stamps.
     #expect(voter.fixture.node.counters.dropCount(.stamp) == UInt64(messages.count))
   }
 

@@ -1,4 +1,10 @@
 // How a voter submits its clients' operations: their results and deadlines, and when it takes over from the proposer.
+//
+// The node under test is the voter p0, and `from: 1` means from the voter p1. By default there are three voters, p1
+// proposes, and round 5 has committed the value 45 in generation 3.
+//
+// A voter has one batch of operations in flight, and `Batch.after` is the last round that it knows to be committed.
+// Each voter has a *seat* in the committed state, which names its disk and its last applied batch.
 
 import Testing
 
@@ -46,7 +52,8 @@ struct BatchSubmitterTests {
     #expect(counts.unknown == 0)
   }
 
-  /// The first of 200 writes is sent alone. Values are varints, so fewer large ones fit into a batch.
+  /// The first of 200 writes is sent alone. A batch has 330 bytes, and a write takes 2 bytes for the value 1, 3 bytes
+  /// for 1000, and 11 bytes for `.min` or `.max`.
   @Test(
     arguments: [
       (values: [1], batchSizes: [1, 165, 34]),
@@ -76,6 +83,7 @@ struct BatchSubmitterTests {
 
     var effects = voter.receive(.commit(VoterFixture.state(round: 7)), from: 1)
     effects += voter.receive(.commit(VoterFixture.state(round: 4)), from: 1)
+    // The batch is resent after 10 ms.
     effects += voter.advance(by: .milliseconds(10))
 
     #expect(effects.results.isEmpty)
@@ -86,7 +94,7 @@ struct BatchSubmitterTests {
   @Test func `if another batch of ours has taken the round, the operations go into a new one`() throws {
     var voter = VoterFixture.seated()
     let batch = try #require(voter.request(.add(1)).batches.first)
-    let otherBatchID = batch.id &+ 2
+    let otherBatchID = batch.id &+ 2  // Batch IDs are odd.
 
     let effects = voter.receive(.commit(state.next(batch: otherBatchID)), from: 1)
 
@@ -94,7 +102,7 @@ struct BatchSubmitterTests {
     #expect(effects.results.isEmpty)
     #expect(again.operations == batch.operations)
     #expect(again.id != batch.id)
-    #expect(again.after == 6)
+    #expect(again.after == state.round + 1)
   }
 
   /// A seat records its last batch. Vacating the seat erases that record.
@@ -102,8 +110,9 @@ struct BatchSubmitterTests {
     var voter = VoterFixture.seated()
     let submitted = voter.request(.add(1))
     let applied = try state.next(applyingBatchIn: submitted)
-    let vacated = applied.next(holder: Seat.vacant, batch: 0)
-    let seatedAgain = vacated.next(batch: 0)
+    let noBatch: UInt64 = 0
+    let vacated = applied.next(holder: Seat.vacant, batch: noBatch)
+    let seatedAgain = vacated.next(batch: noBatch)
 
     var effects = voter.receive(.commit(seatedAgain), from: 1)
     #expect(effects.results == [.unknown(.noSeat)])
@@ -118,6 +127,7 @@ struct BatchSubmitterTests {
     var voter = VoterFixture.seated()
     voter.request(.add(1))
 
+    // This write waits behind the batch in flight. Both have the default deadline of two seconds.
     voter.request(.add(2))
     var effects = voter.advance(by: .milliseconds(1999))
     #expect(effects.results.isEmpty)
@@ -130,6 +140,7 @@ struct BatchSubmitterTests {
 
   @Test func `each operation has its own deadline, in flight or not`() throws {
     var voter = VoterFixture.seated()
+    // A first batch is in flight, so the three additions must wait.
     let firstSubmit = voter.requestNoOpRound()
     let first = try state.next(applyingBatchIn: firstSubmit)
     voter.request(.add(1), within: .seconds(30))
@@ -139,7 +150,7 @@ struct BatchSubmitterTests {
     var effects = voter.advance(by: .milliseconds(5))
     #expect(effects.results == [.notApplied(.timeout)])
 
-    // The two remaining operations go into the second batch.
+    // The two remaining additions go into the second batch. One of them then reaches its deadline of 15 ms.
     let secondSubmit = voter.receive(.commit(first), from: 1)
     let second = try first.next(applyingBatchIn: secondSubmit)
     effects = voter.advance(by: .milliseconds(10))
@@ -148,6 +159,7 @@ struct BatchSubmitterTests {
     effects = voter.advance(by: .seconds(20))
     #expect(effects.results.isEmpty)
 
+    // The addition of 1 came first in its batch, so its result does not include the 10.
     effects = voter.receive(.commit(second), from: 1)
     #expect(effects.results == [.done(Stamp(generation: 4, value: 46))])
   }
@@ -174,6 +186,7 @@ struct BatchSubmitterTests {
 
   @Test func `a write that is applied after its deadline is not completed twice, and later ones count it`() throws {
     var voter = VoterFixture.seated()
+    // A first batch is in flight, so the two additions share the second.
     let firstSubmit = voter.requestNoOpRound()
     let first = try state.next(applyingBatchIn: firstSubmit)
     voter.request(.add(1))
@@ -234,6 +247,7 @@ struct BatchSubmitterTests {
     #expect(effects.results == [.notReady(.leaving)])
   }
 
+  /// A notify brings a stamp from outside the cluster. With voters, only a round may change the stamp.
   @Test func `a notify is never merged`() {
     var voter = VoterFixture.seated()
 
@@ -253,19 +267,22 @@ struct BatchSubmitterTests {
     var generator = Generator(seed: 1)
     var output = ConsensusOutput()
     let seatedAt = start + .seconds(10)
+    // The first batch claims the seat, and takes ten seconds. The second is an ordinary batch.
     submitter.beginBatch(at: start, using: &generator)
     submitter.learn(state, endsImpasse: false, at: seatedAt, into: &output)
     submitter.beginBatch(at: seatedAt, using: &generator)
-    let takeover = submitter.takeoverTime(mayHaveProposer: true, networkTime: .zero, expectedRoundEnd: { $0 })
+    let takeover = submitter.takeoverTime(
+      mayHaveProposer: true, networkTime: .zero, expectedRoundEnd: { waitStart in waitStart })
 
+    // The shortest timeout is 20 ms, plus up to 50 % of jitter.
     #expect(takeover - seatedAt <= .milliseconds(30))
   }
 
   /// Runs the voter until it begins a ballot, and returns how long that took.
   private func millisecondsToTakeOver(_ voter: inout VoterFixture) throws -> Int64 {
-    let start = voter.fixture.time
+    let before = voter.fixture.elapsed
     _ = try voter.takeOver()
-    return (voter.fixture.time - start) / 1000
+    return (voter.fixture.elapsed - before).microseconds / 1000
   }
 
   @Test func `a voter waits a random 20 to 30 ms for a proposer`() throws {
@@ -283,7 +300,7 @@ struct BatchSubmitterTests {
   private func syncingVoter() throws -> VoterFixture {
     var voter = VoterFixture.seated()
     voter.fixture.syncsAtOnce = false
-    try depose(&voter)
+    try receiveHigherBallot(&voter)
     voter.request(.add(1), within: .seconds(60))
     return voter
   }
@@ -298,6 +315,7 @@ struct BatchSubmitterTests {
     effects = voter.fixture.handle(.stored)
     #expect(effects.prepares.isEmpty)
 
+    // The sync took one second, so three of the four seconds are left.
     let remainingWait = try millisecondsToTakeOver(&voter)
     #expect((3000...3001).contains(remainingWait))
   }
@@ -311,7 +329,7 @@ struct BatchSubmitterTests {
 
   /// The voter p1 begins the next ballot.
   @discardableResult
-  private func depose(_ voter: inout VoterFixture) throws -> Ballot {
+  private func receiveHigherBallot(_ voter: inout VoterFixture) throws -> Ballot {
     let counter = try #require(voter.status?.ballot)
     let ballot = Ballot(counter: counter + 1, seat: 1, random: 0)
     voter.receive(.prepare(ballot), from: 1)
@@ -320,13 +338,13 @@ struct BatchSubmitterTests {
 
   @Test func `the timeout doubles with each ballot that decides nothing, far beyond a slow round`() throws {
     var voter = VoterFixture()
-    // Each iteration has two ballots: one of this voter, and one of p1.
+    // Each iteration has two ballots, one of this voter and one of p1, so the timeout grows fourfold.
     for minimumWait: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
-      let maximumWait = minimumWait * 3 / 2
+      let maximumWait = minimumWait * 3 / 2  // The jitter adds up to 50 %.
       let wait = try millisecondsToTakeOver(&voter)
       #expect((minimumWait...maximumWait).contains(wait))
 
-      try depose(&voter)
+      try receiveHigherBallot(&voter)
     }
   }
 
@@ -336,7 +354,8 @@ struct BatchSubmitterTests {
   func `a long timeout is cut short when it is known that nobody proposes`(loss: ProposerLoss) throws {
     var voter = VoterFixture()
     var ballot = Ballot.zero
-    for _ in 0..<12 { ballot = try depose(&voter) }
+    // Each ballot doubles the timeout, which ends up far above ten seconds.
+    for _ in 0..<12 { ballot = try receiveHigherBallot(&voter) }
 
     // The proposer stops responding to this voter, but p2 still reaches it.
     voter.fixture.pollResponses[Peer(1).address] = nil
@@ -353,7 +372,7 @@ struct BatchSubmitterTests {
       effects = voter.receiveGoodbye(from: Peer(1))
     case .unreachableForAll:
       var response = VoterFixture.pollResponse(seat: 2)
-      response.responsiveSeats = SeatSet(bits: 0b101)
+      response.responsiveSeats = SeatSet(bits: 0b101)  // Seats 0 and 2.
       effects = voter.respondToPolls(with: response, from: Peer(2))
     }
     #expect(effects.prepares.count == 1)
@@ -378,6 +397,7 @@ struct BatchSubmitterTests {
     #expect(effects.results == [.done(VoterFixture.stamp)])
   }
 
+  /// In an impasse enough voters respond, but no round can commit. Here their disks are behind the gossiped stamp.
   @Test func `an impasse does not count as the time of a round`() throws {
     var voter = VoterFixture.seated()
     let later = VoterFixture.state(round: 15, stamp: Stamp(generation: 13, value: 55))
@@ -390,11 +410,11 @@ struct BatchSubmitterTests {
     let proposal = try #require(voter.receivePromise(ballot, from: 2, later).proposals.first)
     voter.receiveAccepted(proposal, in: ballot, from: 2)
 
-    try depose(&voter)
+    try receiveHigherBallot(&voter)
     voter.request(.add(1))
     let wait = try millisecondsToTakeOver(&voter)
 
-    #expect(wait <= 30)
+    #expect(wait <= 30, "the shortest timeout of 20 ms, plus jitter")
   }
 
   @Test func `the timeout is four times what the last batch took`() throws {
@@ -405,7 +425,7 @@ struct BatchSubmitterTests {
     voter.request(.add(1))
     let wait = try millisecondsToTakeOver(&voter)
 
-    #expect((60...90).contains(wait))
+    #expect((60...90).contains(wait), "four times 15 ms, plus up to 50 % of jitter")
   }
 
   /// Three batches take 15 ms, `secondBatch` and 1 ms, with `pause` between them. All times are milliseconds.
@@ -455,6 +475,7 @@ struct BatchSubmitterTests {
     #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
     #expect(voter.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
 
+    // p1 returns at another address. It counts only once it has responded to a poll.
     voter.fixture.join([Peer(21, named: "p1")])
     #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
 
@@ -493,6 +514,7 @@ struct BatchSubmitterTests {
     effects = voter.receive(submit, from: behind)
     #expect(effects.sent(.gossip).isEmpty)
 
+    // On another kind of message, the old stamp does trigger gossip.
     effects = voter.receive(.tokenWanted, from: behind)
     #expect(effects.sent(.gossip).count == 1)
   }

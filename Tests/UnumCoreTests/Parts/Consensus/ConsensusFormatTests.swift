@@ -15,8 +15,7 @@ struct ConsensusFormatTests {
 
   private static let response = PollResponse(
     nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highestBallot: ballot, disk: .hung,
-    holdsSeat: true,
-    isProposing: false, responsiveSeats: SeatSet(bits: 6), impasse: .belowKnown)
+    holdsSeat: true, isProposing: false, responsiveSeats: SeatSet(bits: 0b110), impasse: .belowKnown)
 
   private static func forward(_ operations: [ConsensusOperation]) -> ForwardedBatch {
     ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)
@@ -42,7 +41,7 @@ struct ConsensusFormatTests {
 
   /// The bytes of the values above, as the header of `Wire+Consensus.swift` describes them.
   private enum Field {
-    /// A ballot has its seat in the top byte of its second word.
+    /// A ballot's second word has the seat in its top byte. The random part is shifted right by a byte, so 0x900 is 9.
     static let seatOne: Int64 = 1 << 56
     static let ballot = words(7, seatOne | 9)
     static let fixtureBallot = words(3, seatOne)
@@ -59,17 +58,20 @@ struct ConsensusFormatTests {
     static let forwardID = words(6, 1)
     static let tokenProcessAndExpiry = words(8, 9)
     static let token = tokenProcessAndExpiry + noSeat
+    /// The time that the fixture's `.token` puts into the message.
     static let tokenRequestTime = words(1 << 60)
     /// The number of seats, their three states, and the proposer's seat plus one.
     static let view: [UInt8] = [3, 0, 4, 5, 1]
-    /// The count has two bytes. As varints, 7 is 14 and -1 is 1.
+    /// The count has two bytes. As zigzag varints, 7 is 14 and -1 is 1.
     static let operations = [0, 3, OperationTag.read, OperationTag.set, 14, OperationTag.conditionalAdd, 1] + stamp
     static let nonce = words(12)
     /// The disk's health, the flags, the responsive seats and the impasse.
-    static let pollStatus: [UInt8] = [1, 1, 6, 6]
+    static let pollStatus: [UInt8] = [1, 1, 0b110, 6]
     static let pollResponse = Array([nonce, identity, words(5), fixtureBallot, ballot, pollStatus].joined())
     static let distantFuture = words(.max / 2)
     static let noDistance = UInt32.max.bigEndianBytes
+    static let timeoutInMilliseconds = UInt32(2000).bigEndianBytes
+    static let distanceInMicroseconds = UInt32(2000).bigEndianBytes
 
     // Verdicts.
     static let applied: [UInt8] = [0]
@@ -116,7 +118,7 @@ struct ConsensusFormatTests {
     ),
     (
       .forward(forward(operations)),
-      bytes(.forward, Field.forwardID, Field.token, UInt32(2000).bigEndianBytes, Field.operations)
+      bytes(.forward, Field.forwardID, Field.token, Field.timeoutInMilliseconds, Field.operations)
     ),
     (
       .verdict(id, .applied(before: VoterFixture.stamp), forwardingToken),
@@ -132,7 +134,9 @@ struct ConsensusFormatTests {
     ),
     (.poll(nonce: 12, sentAt: Instant(microseconds: 13)), bytes(.poll, Field.nonce, words(13))),
     (.pollResponse(response), bytes(.pollResponse, Field.pollResponse, Field.distantFuture, Field.noDistance)),
-    (.pollResponse(measuredResponse), bytes(.pollResponse, Field.pollResponse, words(13), UInt32(2000).bigEndianBytes)),
+    (
+      .pollResponse(measuredResponse), bytes(.pollResponse, Field.pollResponse, words(13), Field.distanceInMicroseconds)
+    ),
   ]
 
   private func encode(_ message: ConsensusMessage) -> [UInt8] {
@@ -184,6 +188,7 @@ struct ConsensusFormatTests {
   }
 
   @Test func `the longest messages fit a small datagram, even over IPv6, with a timer and a disk's state`() throws {
+    // Twelve additions of 27 bytes and six reads of one byte fill a batch exactly.
     let full =
       Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 12)
       + Array(repeating: ConsensusOperation(.read), count: 6)
@@ -220,6 +225,7 @@ struct ConsensusFormatTests {
 
   private static let eightFullBytes = [UInt8](repeating: 255, count: 8)
 
+  /// Numbers are zigzag varints, as in Protocol Buffers.
   @Test func `a number takes as few bytes as it needs`() {
     let cases: [(number: Int64, varint: [UInt8])] = [
       (0, [0]),
@@ -326,7 +332,9 @@ struct ConsensusFormatTests {
   @Test func `a later version's problem is read as a timeout, and its voter state as away`() throws {
     let unknownCode: UInt8 = 200
     let tokenWithUnknownProblem = Field.tokenProcessAndExpiry + [unknownCode]
-    let viewOfOneUnknownState = [1, unknownCode, 0]
+    let seatCount: UInt8 = 1
+    let noProposer: UInt8 = 0
+    let viewOfOneUnknownState = [seatCount, unknownCode, noProposer]
     let bytes = Self.bytes(.token, tokenWithUnknownProblem, viewOfOneUnknownState, Field.tokenRequestTime)
 
     let token = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
@@ -342,6 +350,7 @@ struct ConsensusFormatTests {
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
     var store = DiskFormat(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
     var file = store.image
+    // Each call returns the next block to write, and its offset in the file. The lineage is always `.unknown`.
     let withVotes = store.next(.initial, .unknown, votes: votes)
     let stampOnly = store.next(VoterFixture.stamp, .unknown)
     let repeated = store.repeatLast(identityLow: 0xFEED, identityHigh: 2)

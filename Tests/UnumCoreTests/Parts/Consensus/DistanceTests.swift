@@ -1,4 +1,10 @@
 // Distances between voters, and the takeovers that they cause and prevent.
+//
+// The node under test is the voter p0, and `from: 1` means from the voter p1. By default there are three voters, p1
+// proposes, and round 5 has committed the value 45 in generation 3.
+//
+// A *distance* is the round-trip time of polls. A voter takes over from a proposer that is much further from a quorum
+// than itself, but only when a client waits. Gossip of a newer stamp makes it ask for a round without a client.
 
 import Testing
 
@@ -39,6 +45,7 @@ struct DistanceTests {
     }
   }
 
+  /// The response arrives at 10 s, and a round trip must be shorter than 4 s.
   @Test(arguments: [Int64.min, 6_000_000, 10_000_001, .max])
   func `a round trip is ignored if its send time is too old or in the future`(sentAt: Int64) {
     var distance = Distance()
@@ -141,7 +148,7 @@ struct DistanceTests {
     effects += voter.advance(by: .milliseconds(159))
     #expect(effects.prepares.isEmpty)
 
-    effects = voter.advance(by: .milliseconds(82))
+    effects = voter.advance(by: .milliseconds(82))  // To 241 ms.
     #expect(effects.prepares.count == 1)
   }
 
@@ -149,6 +156,7 @@ struct DistanceTests {
     var voter = makeVoter(proposersQuorum: .seconds(4000))
 
     voter.receiveGossip(Stamp(generation: 9, value: 1))
+    // The longest timeout is 120 s, plus up to 50 % of jitter.
     let effects = voter.advance(by: .seconds(180))
 
     #expect(effects.prepares.count == 1)

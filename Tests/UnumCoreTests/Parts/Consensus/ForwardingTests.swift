@@ -1,4 +1,8 @@
 // Operations that a follower forwards to a voter take effect at most once, even if messages are duplicated or late.
+//
+// A follower is a node that does not vote. It first gets a *forwarding token*, which is valid only at the voter process
+// that issued it, and for four seconds. It sends the token with a numbered batch, and the voter responds with a
+// *verdict*: the batch's result. There are three voters, p1 proposes, and `from: 1` means from p1.
 
 import Testing
 
@@ -42,10 +46,10 @@ struct ForwardDeduplicatorTests {
     let committed = try voter.commit(submitted, on: &state)
     #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
     #expect(committed.batches.isEmpty)
-    // The follower shows the stamp before it responds to its client.
+    // The verdict's datagram carries the new stamp, so that the follower shows it before it responds to its client.
     #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
 
-    // A token lasts four seconds.
+    // Just before the token expires.
     voter.advance(by: .milliseconds(3999))
     let again = voter.receiveBatch(number: 1, token: token)
     #expect(again.verdicts == committed.verdicts)
@@ -66,6 +70,7 @@ struct ForwardDeduplicatorTests {
     var effects = voter.advance(by: .seconds(20))
     #expect(effects.verdicts.isEmpty)
 
+    // A duplicate gets no response while the batch is in progress.
     effects = voter.receiveBatch(number: 1, token: token)
     #expect(effects.verdicts.isEmpty)
 
@@ -153,7 +158,7 @@ struct ForwardDeduplicatorTests {
     #expect(again.batches.isEmpty)
   }
 
-  @Test func `a voter that is about to leave honours its forwarding tokens, and gives no more`() throws {
+  @Test func `a voter that is about to leave honours its forwarding tokens, and gives no more usable ones`() throws {
     var voter = VoterFixture.seated()
     var state = VoterFixture.state()
     let token = try voter.issueToken()
@@ -162,6 +167,7 @@ struct ForwardDeduplicatorTests {
     let committed = try voter.commit(submitted, on: &state)
     #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
 
+    // Followers do not use a token that names a problem.
     let laterToken = try voter.issueToken()
     #expect(laterToken.problem != nil)
     #expect(voter.status?.problem == nil)
@@ -195,6 +201,7 @@ extension VoterFixture {
 
 /// The follower's side.
 struct ForwarderTests {
+  /// Only the voter checks a token's expiry, so any time will do.
   private func token(process: UInt64, problem: ConsensusProblem? = nil) -> ForwardingToken {
     ForwardingToken(process: process, expires: Instant(microseconds: 1), problem: problem)
   }
@@ -205,7 +212,7 @@ struct ForwarderTests {
   ) {
     var follower = VoterFixture(name: "follower", seed: seed)
     let effects = follower.request(change)
-    #expect(effects.tokenRequests.count == 3)
+    #expect(effects.tokenRequests.count == 3, "one for each voter")
     let forward = try #require(follower.receiveToken(token(process: 1), from: 1).forwards.first)
     return (follower, forward)
   }
@@ -240,7 +247,7 @@ struct ForwarderTests {
       effects += follower.advance(by: .milliseconds(50))
     }
     effects += follower.advance(by: .milliseconds(49))
-    #expect(effects.messages.count > 5)
+    #expect(effects.messages.count > 5, "the batch is resent many times")
     #expect(effects.messages.allSatisfy { $0.message == .forward(forward) })
     #expect(effects.messages.allSatisfy { $0.to == Peer(1).address })
     #expect(effects.results.isEmpty)
@@ -252,6 +259,7 @@ struct ForwarderTests {
     #expect(effects.forwards.isEmpty)
   }
 
+  /// The margin is a tenth of the client's timeout, but at most 300 ms.
   @Test(arguments: [
     (clientTimeout: Duration.seconds(1), voterTimeout: Duration.milliseconds(900)),
     (clientTimeout: .seconds(30), voterTimeout: .milliseconds(29_700)),
@@ -271,6 +279,7 @@ struct ForwarderTests {
 
     let effects = follower.receiveToken(token(process: 1), from: 1)
 
+    // The longest timeout, less the margin of 300 ms.
     #expect(effects.forwards.map(\.timeout) == [.milliseconds(29_700)])
   }
 
@@ -281,6 +290,7 @@ struct ForwarderTests {
 
     follower.receiveToken(token(process: 1), from: 1)
     var effects = follower.advance(by: .milliseconds(4999))
+    // This token shows that p2 is healthy.
     effects += follower.receiveToken(token(process: 2), from: 2)
     #expect(effects.results.isEmpty)
 
@@ -322,7 +332,7 @@ struct ForwarderTests {
     effects = follower.advance(by: .milliseconds(1))
     #expect(effects.messages.count == 3)
 
-    // Nobody responds any more.
+    // Nobody responds any more. The follower asks again, and the voters' views expire when they are five seconds old.
     effects = follower.advance(by: .milliseconds(500))
     #expect(effects.messages.count == 3)
 
@@ -383,11 +393,12 @@ struct ForwarderTests {
 
   @Test func `an operation that never got a forwarding token is not applied`() {
     var follower = VoterFixture(name: "follower")
-    follower.fixture.join([VoterFixture.follower])
+    let otherFollower = VoterFixture.follower
+    follower.fixture.join([otherFollower])
 
     var effects = follower.request(.add(1))
     // Neither token is usable: one is not from a voter, and the other names a problem.
-    effects += follower.receive(.token(token(process: 1), .healthy), from: VoterFixture.follower)
+    effects += follower.receive(.token(token(process: 1), .healthy), from: otherFollower)
     effects += follower.receiveToken(token(process: 1, problem: .notBootstrapped), from: 1)
     effects += follower.advance(by: .milliseconds(2500))
 

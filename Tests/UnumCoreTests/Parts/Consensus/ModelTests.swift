@@ -51,6 +51,7 @@ struct ModelTests {
       var words = Words(line)
       let process: Int = words.number()
       let input = words.word()
+      // The line is consumed from left to right: `replay` takes the arguments, and leaves the decisions.
       if input == "start" { voters[process] = ReplayedVoter(&words) }
       let voter = try #require(voters[process])
       let coreDecisions = voter.replay(input, &words)
@@ -61,7 +62,7 @@ struct ModelTests {
       seenKinds.formUnion(modelDecisions.map(\.kind))
     }
 
-    #expect(seenKinds == Decision.kinds)
+    #expect(seenKinds == Decision.kinds, "the recording must cover every kind of decision")
   }
 }
 
@@ -84,7 +85,7 @@ private enum Decision: Equatable {
     "vote", "store", "propose", "commit", "overtaken", "after", "applied", "notApplied", "unknown", "retry", "read",
   ]
 
-  /// The name of the case.
+  /// The name of the case. A mirror has it only if the case has a payload.
   var kind: String { Mirror(reflecting: self).children.first?.label ?? "\(self)" }
 }
 
@@ -107,7 +108,8 @@ private final class ReplayedVoter {
 
   init(_ words: inout Words) {
     let seat: Int = words.number()
-    seats = 0..<words.number()
+    let seatCount: Int = words.number()
+    seats = 0..<seatCount
     let record = words.record()
     activeVoters = ActiveVoters(VoterSet(seats.map { "p\($0)" }))
     acceptor = Acceptor(record, shown: .initial, Settings())
@@ -117,6 +119,7 @@ private final class ReplayedVoter {
   /// Gives one input to the role that handles it. `words` holds the input's arguments.
   func replay(_ input: String, _ words: inout Words) -> [Decision] {
     var output = ConsensusOutput()
+    // The decisions that are neither messages nor verdicts, and so are not in `output`.
     var others: [Decision] = []
     switch input {
     case "start": break
@@ -202,6 +205,7 @@ private final class ReplayedVoter {
 
   private func learn(_ state: ConsensusState, into output: inout ConsensusOutput) -> [Decision] {
     var state = state
+    // Translate the model's batch ID to the core's.
     for seat in seats {
       if let batchID, state.seats[seat].batch == batchID.model { state.seats[seat].batch = batchID.core }
     }
@@ -227,7 +231,8 @@ private final class ReplayedVoter {
   private func receivePollResponse(_ words: inout Words) -> [Decision] {
     var output = ConsensusOutput()
     let unknownNonce = UInt64.max
-    let nonce = nonces[words.number()] ?? unknownNonce
+    let pollNumber: UInt64 = words.number()
+    let nonce = nonces[pollNumber] ?? unknownNonce
     let sender: Int = words.number()
     let response = PollResponse(
       nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highestBallot: .zero,
@@ -307,6 +312,7 @@ private struct Words {
     case ("|", "overtaken"): .overtaken
     case ("|", "after"): .after(number())
     case ("|", "applied"): .applied(request: number(), before: stamp())
+    // The model names these two results by their HTTP status.
     case ("|", "503"): .notApplied(request: number())
     case ("|", "504"): .unknown(request: number())
     case ("|", "retry"): .retry(requests: number())

@@ -1,4 +1,6 @@
 // A disk that has never voted draws a new identity at each start, so its seat is safe only once it has synced a vote.
+//
+// A voter's *seat* in the committed state names the disk whose votes count. `VoterFixture` runs the voter in seat 0.
 
 import Testing
 
@@ -33,7 +35,10 @@ struct NewDiskTests {
   }
 
   @Test func `a new disk that has missed the round which seated it asks for another`() {
-    #expect(seatedByCommit().effects.batches.map(\.after) == [VoterFixture.state().round])
+    let (_, effects) = seatedByCommit()
+
+    // A voter asks for a round by submitting a batch that follows the last committed round.
+    #expect(effects.batches.map(\.after) == [VoterFixture.state().round])
   }
 
   @Test func `a disk that has lost its seat meanwhile learns that from a vote, until a later ballot says otherwise`() {
@@ -46,6 +51,7 @@ struct NewDiskTests {
     #expect(effects.pollResponses.map(\.holdsSeat) == [false])
     #expect(voter.status?.problem == .noSeat)
 
+    // The ballot is higher, so this state is newer despite its lower round. In it, our disk holds the seat.
     voter.receive(.accept(Self.ballot, VoterFixture.state(round: 8)), from: 1)
     effects = voter.receive(.poll(nonce: 2), from: 1)
     #expect(effects.pollResponses.map(\.holdsSeat) == [true])

@@ -1,4 +1,10 @@
 // Polls, message by message: the reads that they serve, and what they say about who can vote.
+//
+// The node under test is the voter p0, and `from: 1` means from the voter p1. By default there are three voters, p1
+// proposes, and round 5 has committed the value 45 in generation 3.
+//
+// A *poll* asks the other voters what their disks hold. The test's voters respond automatically, as set in
+// `pollResponses`. A *seat* names the disk whose votes count for a voter.
 
 import Testing
 
@@ -130,6 +136,7 @@ struct PollTests {
   }
 
   @Test func `the bootstrap serves no read, because it may be unfinished`() throws {
+    // The bootstrap is round 1, which assigns the seats. All voters must store it, not just a majority.
     let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
     var voter = VoterFixture(bootstrap)
     for seat in [1, 2] {
@@ -152,6 +159,7 @@ struct PollTests {
     effects += voter.advance(by: .seconds(2))
     #expect(effects.results == [.notApplied(.belowKnown)])
 
+    // The copy without a read finds the problem by its regular poll, once a second.
     idle.advance(by: .milliseconds(1100))
     #expect(idle.status?.problem == .belowKnown)
   }
@@ -198,6 +206,7 @@ struct PollTests {
     voter.receive(.accept(VoterFixture.ballot, next), from: 1)
 
     voter.respondToPolls(with: VoterFixture.pollResponse(seat: 2, next), from: Peer(2))
+    // The next regular poll comes within a second.
     let effects = voter.advance(by: .milliseconds(1100))
 
     #expect(effects.published == [next.stamp])
@@ -217,6 +226,7 @@ struct PollTests {
     voter.fixture.pollResponses = [:]
 
     voter.request(.read, within: .seconds(60))
+    // Silent voters count as cut off after four seconds.
     let effects = voter.advance(by: .milliseconds(4500))
 
     #expect(effects.results == [.notApplied(.noMajority)])
@@ -242,7 +252,7 @@ struct PollTests {
     #expect(voter.states == [.voting, .voting, .voting])
     #expect(voter.status?.proposer == "p1")
 
-    // Silent voters are polled every 250 ms.
+    // Silent voters are polled every 250 ms. A voter that reaches no majority shows itself as cut off too.
     voter.advance(by: .milliseconds(251))
     #expect(voter.states == [.cutOff, .cutOff, .cutOff])
     #expect(voter.status?.proposer == nil)
@@ -252,6 +262,7 @@ struct PollTests {
     #expect(refused.results == [.notApplied(.noMajority), .notApplied(.noMajority)])
 
     voter.fixture.pollResponses[Peer(2).address] = VoterFixture.pollResponse(seat: 2)
+    // The next poll, and the time for its response.
     voter.advance(by: .milliseconds(252))
     #expect(voter.states == [.voting, .cutOff, .voting])
     #expect(voter.status?.problem == nil)
@@ -263,6 +274,7 @@ struct PollTests {
     voter.advance(by: .seconds(3))
     voter.receivePromise(VoterFixture.ballot, from: 1)
 
+    // This vote does not count, because its disk does not hold the seat of p2.
     voter.receivePromise(VoterFixture.ballot, from: 2, disk: VoterFixture.newDisk)
     voter.advance(by: .seconds(3))
 
@@ -300,7 +312,7 @@ struct PollTests {
     #expect(effects.prepares.isEmpty)
 
     effects = voter.respondToPolls(with: VoterFixture.pollResponse(seat: 2), from: Peer(2))
-    effects += voter.advance(by: .milliseconds(30))
+    effects += voter.advance(by: .milliseconds(30))  // The takeover timeout.
     #expect(effects.prepares.count == 1)
   }
 
@@ -339,6 +351,7 @@ struct PollTests {
     #expect(voter.states?[2] == .voting)
   }
 
+  /// An impasse is a reason why no round can commit although enough voters respond.
   @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
     var voter = VoterFixture.seated()
     func reportImpasse(from seat: Int) {

@@ -1,5 +1,11 @@
 // Rounds, bootstrap and reconfiguration, message by message. Random trials seldom find these schedules: most of them
 // stand for one of the mistakes in `Tests/Models/README.md`.
+//
+// The node under test is the voter p0, and `from: 1` means from the voter p1. By default there are three voters, p1
+// proposes, and round 5 has committed the value 45 in generation 3.
+//
+// The ballot of p1 has the counter 3. Each voter's *seat* in the state names the disk whose votes count, and another
+// disk can *claim* that seat. The *shown* stamp is the one that the node serves and gossips.
 
 import Testing
 
@@ -67,6 +73,7 @@ struct ProposerTests {
 
     let proposals = voter.receivePromise(ballot, from: 1, accepted: lowerBallot, abandoned).proposals
 
+    // The addition builds on our own state, with the value 45.
     #expect(proposals.map(\.stamp) == [Stamp(generation: 4, value: 46)])
   }
 
@@ -137,6 +144,7 @@ struct ProposerTests {
     let effects = voter.receiveAccepted(proposal, in: ballot, from: 1)
     #expect(effects.results == [.done(uncommitted.stamp)])
 
+    // Neither a further read nor a write whose condition fails gets its result without the other voters.
     var again = voter.request(.read)
     again += voter.request(.set(1), if: .initial)
     #expect(again.results.isEmpty)
@@ -164,6 +172,7 @@ struct ProposerTests {
   @Test func `a proposer asks again until it has its quorum, and stops at a higher ballot`() throws {
     var (voter, ballot) = try preparing()
 
+    // The first resend comes after 10 ms.
     var effects = voter.advance(by: .milliseconds(10))
     #expect(effects.prepares == [ballot])
 
@@ -224,7 +233,7 @@ struct ProposerTests {
 
     let state = try #require(voter.receivePromise(ballot, from: 2, later).proposals.first)
     voter.receiveAccepted(state, in: ballot, from: 2)
-    #expect(state.stamp == later.stamp)
+    #expect(state.stamp == later.stamp, "neither addition was applied")
     #expect(voter.status?.problem == nil)
   }
 
@@ -263,6 +272,7 @@ struct ProposerTests {
 
   // MARK: Bootstrap
 
+  /// The bootstrap is round 1, which gives each disk its seat.
   @Test func `the bootstrap needs the promises of all, and all must store it`() throws {
     var voter = VoterFixture(.blank)
     let ballot = try voter.takeOver()
@@ -281,6 +291,7 @@ struct ProposerTests {
 
     let afterAccept = voter.receiveAccepted(bootstrap, in: ballot, from: 2)
     #expect(afterAccept.commits == [bootstrap])
+    // The addition that has waited goes on top of the initial value, 42.
     #expect(afterAccept.proposals.map(\.stamp) == [Stamp(generation: 1, value: 43)])
   }
 
@@ -344,6 +355,7 @@ struct ProposerTests {
       #expect(state.holders == [disk0, disk1, holder])
       #expect(state.stamp == VoterFixture.stamp)
 
+      // After the trial round, the old disk's vote no longer counts.
       if holder != disk2 {
         let afterOldDiskVote = voter.receiveAccepted(state, in: ballot, from: 2)
         #expect(afterOldDiskVote.commits.isEmpty)
@@ -367,6 +379,7 @@ struct ProposerTests {
 
   @Test func `a seat is not vacated if a voter of the trial round's majority has left since`() throws {
     var (voter, ballot, _) = try VoterFixture.proposing(size: 5)
+    // p2 has left and p1 has a new disk, so the trial round's majority is p0, p3 and p4.
     voter.receiveGoodbye(from: Peer(2))
     var response = VoterFixture.pollResponse(seat: 1)
     response.identity = newDisk
@@ -402,6 +415,7 @@ struct ProposerTests {
 
   @Test func `a round changes one seat at most`() throws {
     var (voter, ballot, _) = try VoterFixture.proposing(size: 5)
+    // Two claims arrive during a round. Then p1 and p2 accept that round, and the trial round.
     let state = try #require(voter.requestNoOpRound().proposals.first)
     for seat in [3, 4] { voter.receiveClaim(from: Peer(seat), disk: newDisk + UInt64(seat)) }
 

@@ -29,7 +29,7 @@ struct VotingClusterTests {
     return harness
   }
 
-  /// The result of the cluster's nth increment.
+  /// The result of the cluster's nth increment. The initial value is 42.
   private func done(increment count: UInt64) -> RequestResult {
     .done(Stamp(generation: count, value: Stamp.initial.value + Int64(count)))
   }
@@ -94,7 +94,7 @@ struct VotingClusterTests {
 
     for host in harness.hosts { harness.start(host.name, seeds: host.seeds) }
     harness.run(.seconds(3))
-    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 43 })
+    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == Stamp.initial.value + 1 })
   }
 
   @Test func `all disks can be replaced, one after the other`() {
@@ -168,7 +168,7 @@ struct VotingClusterTests {
       #expect(host.node.consensusStatus?.problem == .noMajority)
       #expect(host.node.consensusStatus?.proposer == nil)
       #expect(host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff])
-      #expect(host.node.activeMembers.count == 4)
+      #expect(host.node.activeMembers.count == 4, "the voters still reach each other indirectly, through f")
     }
   }
 
@@ -191,7 +191,7 @@ struct VotingClusterTests {
     #expect(effects.results == [done(increment: 2)])
   }
 
-  @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
+  @Test func `a restored disk stops the writes instead of reusing generations, until the newest state is back`() {
     var harness = cluster()
     let backup = harness.disk(of: "b")
     harness.crash("c")
@@ -226,8 +226,9 @@ struct VotingClusterTests {
     harness.run(.milliseconds(100))
     #expect(harness["b"].state.awaitsSeat)
     #expect(harness["b"].state.isCutOff)
+    // g has the value, but is `.alone` because most voters are down.
     #expect(harness["g"].state == .ready(.alone))
-    #expect(harness["g"].stamp.value == 43)
+    #expect(harness["g"].stamp.value == Stamp.initial.value + 1)
 
     for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
     let becameReady = harness.run(atMost: .seconds(5)) { $0["b"].state == .ready(.synchronised) }
@@ -286,7 +287,7 @@ struct VotingClusterTests {
     }
 
     #expect(Set(identities).count == sets.count)
-    #expect(identities[0] == Settings().cluster)
+    #expect(identities[0] == Settings().cluster, "without voters, the identity is the cluster's name")
     #expect(VoterSet(["c", "a", "b"]) == VoterSet(["a", "b", "c"]))
   }
 }

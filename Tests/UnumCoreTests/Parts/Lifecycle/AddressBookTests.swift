@@ -1,4 +1,7 @@
 // How a node joins through its seeds, and which lost members it remembers.
+//
+// The *address book* lists the seeds and the lost members, which the node keeps sending joins to. Seeds are numbered
+// from 0, in the order of the settings. Peer 0 is the node itself.
 
 import Testing
 
@@ -158,7 +161,7 @@ struct AddressBookTests {
 
     for number in 1...100 { book.add(Peer(number).address, at: start + .seconds(number), settings) }
     #expect(book.count == 64)
-    #expect(book.lostMembers.map(\.address) == addresses(ofPeers: 41...100))
+    #expect(book.lostMembers.map(\.address) == addresses(ofPeers: 41...100), "the seeds take four entries")
 
     // A member that is lost again moves to the end.
     book.add(Peer(50).address, at: start + .seconds(200), settings)
@@ -179,6 +182,7 @@ struct AddressBookTests {
 
   @Test func `members of the last run are restored in the order they were lost, active ones last`() {
     let members = [
+      // `lost` is the wall-clock time of the loss, or nil for a member that was still active.
       RememberedMember(address: Peer(9).address, lost: 500),
       RememberedMember(address: Peer(2).address, lost: nil),
       RememberedMember(address: Peer(7).address, lost: 100),
@@ -237,7 +241,7 @@ struct AddressBookTests {
     var fixture = NodeFixture.settled(peers: 2) { $0.tombstoneLifetime = .seconds(600) }
     // After a stall that outlasts the tombstones, the node keeps only the members' addresses, and joins again.
     fixture.responding = []
-    fixture.time += Duration.seconds(700).microseconds
+    fixture.skipTime(.seconds(700))
     _ = fixture.handle(.timePassed)
     fixture.join([reporter])
 

@@ -32,10 +32,11 @@ struct ClusterMergeDetectorTests {
     #expect(Set(warnings(harness)) == [Harness.address("c")])
   }
 
-  /// Peers 2 and 3 die, and the address book keeps only peer 3. That peer returns, and another one follows.
-  @Test(arguments: [(followerNumber: 2, isUnknown: false), (followerNumber: 9, isUnknown: true)])
+  /// Peers 2 and 3 die, and the address book keeps only peer 3. That peer returns. Then a second peer appears: either
+  /// peer 2, or a stranger.
+  @Test(arguments: [(secondNumber: 2, isUnknown: false), (secondNumber: 9, isUnknown: true)])
   func `a member that returns is known, although the address book had no room for it`(
-    followerNumber: Int, isUnknown: Bool
+    secondNumber: Int, isUnknown: Bool
   ) throws {
     var fixture = NodeFixture { $0.addressBookSize = 1 }
     fixture.join([Peer(1), Peer(2), Peer(3)])
@@ -47,15 +48,16 @@ struct ClusterMergeDetectorTests {
     let whileLost = fixture.advance(by: .seconds(2))
     let join = try #require(whileLost.sent(.join, to: Peer(3).address).last)
     let returned = Peer(3).inNextIncarnation
-    let follower = Peer(followerNumber).inNextIncarnation
+    let second = Peer(secondNumber).inNextIncarnation
 
     fixture.receiveAck(for: join, from: returned)
-    var effects = fixture.receive(from: follower, rumours: [follower.record()])
-    if isUnknown { effects += fixture.join([follower]) }
+    var effects = fixture.receive(from: second, rumours: [second.record()])
+    // A stranger is listed only after it has joined.
+    if isUnknown { effects += fixture.join([second]) }
 
-    let didWarn = effects.reports.contains(.unknownGroup(through: returned.address, member: follower.address))
+    let didWarn = effects.reports.contains(.unknownGroup(through: returned.address, member: second.address))
     #expect(didWarn == isUnknown)
-    #expect(fixture.member(follower)?.status == .alive)
+    #expect(fixture.member(second)?.status == .alive)
   }
 
   @Test func `a healed partition, a restarted member and a later newcomer cause no warning`() {

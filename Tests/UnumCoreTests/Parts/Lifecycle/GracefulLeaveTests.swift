@@ -1,4 +1,7 @@
 // A leaving node tells members that it has left (its *goodbye*), until enough of them confirm or a second has passed.
+//
+// Every 100 ms it sends the goodbye in a ping to up to four members. An ack confirms it, and three confirmations are
+// enough. Times in a timeline are milliseconds.
 
 import Testing
 
@@ -54,8 +57,9 @@ struct GracefulLeaveTests {
     let rest = fixture.timeline(.seconds(3))
     effects += rest.effects
 
+    let departureTimes = rest.times { effects in !effects.departures.isEmpty }
     #expect(rest.effects.departures == [.left(confirmed: 1)])
-    #expect(rest.times { !$0.departures.isEmpty } == [1_000])
+    #expect(departureTimes == [1_000])
     #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
     #expect(effects.sent(.ping, to: Peer(2).address).count == 10)
   }
@@ -83,10 +87,11 @@ struct GracefulLeaveTests {
 
     #expect(effects.sent(.ping).count == 40, "ten rounds of four pings")
     #expect(rest.effects.departures == [.left(confirmed: 0)])
-    #expect(rest.times { !$0.departures.isEmpty } == [1_000])
+    let departureTimes = rest.times { effects in !effects.departures.isEmpty }
+    #expect(departureTimes == [1_000])
   }
 
-  @Test func `a goodbye carries the last stamp, and says not ready`() {
+  @Test func `a goodbye carries the last stamp, and is not authoritative`() {
     var fixture = Self.fixture(peers: 3)
     fixture.advance(by: .seconds(2))
     fixture.requestSet(9)
@@ -119,6 +124,7 @@ struct GracefulLeaveTests {
     #expect(effects.departures == [.left(confirmed: 1)])
   }
 
+  /// The node's own record says "left", but must not be evicted to make room for a newcomer.
   @Test func `a leaving node whose list is full keeps its own record`() {
     var fixture = NodeFixture { $0.maximumMembers = 5 }
     fixture.join(Peer.numbered(1...4), responding: false)
@@ -131,12 +137,13 @@ struct GracefulLeaveTests {
     #expect(fixture.dropCount(.full) == 1)
   }
 
-  @Test func `a node that accuses a member that said goodbye hears of the goodbye`() {
+  @Test func `a peer that accuses a member that has left is told of the goodbye`() {
     var fixture = Self.fixture(peers: 3, responding: false)
     fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     for state in [Record.State.suspect, .dead] {
       let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(state, accuser: Peer(3).address)])
-      #expect(effects.sent(.gossip, to: Peer(2).address).first?.message.rumours.first == Peer(1).record(.left))
+      let reply = effects.sent(.gossip, to: Peer(2).address).first
+      #expect(reply?.message.rumours.first == Peer(1).record(.left))
     }
 
     // A member that already knows is not told again.

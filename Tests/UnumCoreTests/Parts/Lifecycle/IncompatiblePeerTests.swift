@@ -2,6 +2,9 @@
 //
 // A node must not become ready with its initial value while nodes of another version hold the real one. And two
 // nodes that cannot understand each other must not exchange headers for ever.
+//
+// A starting node waits three seconds for the value from an *authoritative* member: one that has finished its own wait.
+// An incompatible seed *blocks* it beyond that time, until ten seconds after the seed's last response.
 
 import Testing
 
@@ -34,7 +37,9 @@ struct IncompatiblePeerTests {
   }
 
   @Test(arguments: [
-    (Self.otherVersion, IncompatiblePeer.Reason.version(9)), (Header(version: 9, cluster: 0).bytes, .version(9)),
+    (Self.otherVersion, IncompatiblePeer.Reason.version(9)),
+    // If both the version and the cluster differ, the version is reported.
+    (Header(version: 9, cluster: 0).bytes, .version(9)),
     (Header(cluster: Hash.of("other")).bytes, .cluster),
   ])
   func `a node whose seed cannot be understood is never ready, and takes no writes`(
@@ -134,6 +139,7 @@ struct IncompatiblePeerTests {
       reports += alone.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
       reports += alone.advance(by: .seconds(2)).reports
     }
+    // Ignore the periodic summaries.
     reports.removeAll { if case .summary = $0 { true } else { false } }
 
     #expect(reports == [.ready(.alone)])
@@ -177,6 +183,7 @@ struct IncompatiblePeerTests {
     for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
 
     #expect(fixture.node.state.unreadyReason == .starting)
+    // Only two of the four count as corrupted, because the version is checked before the checksum.
     #expect(fixture.dropCount(.corrupted) == 2)
   }
 
@@ -184,6 +191,7 @@ struct IncompatiblePeerTests {
     var fixture = Self.fixture()
     let member = Peer(2).nonAuthoritative
     fixture.join([member])
+    // The seed responds just before the node's wait would end.
     fixture.advance(by: .milliseconds(2_900))
 
     Self.receive(Self.otherVersion, on: &fixture)
@@ -198,6 +206,7 @@ struct IncompatiblePeerTests {
   @Test func `an incompatible seed is a fault of a ready node for ten seconds, or until it is a member`() {
     var fixture = Self.fixture()
     fixture.join([Peer(2)])
+    // The seed sends a datagram that the node has no key for.
     _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     var withSeedAsMember = fixture
 
@@ -280,7 +289,7 @@ struct IncompatiblePeerTests {
     #expect(fixture.node.state == .ready(.synchronised))
   }
 
-  @Test func `an incompatible peer counts again when a later one is gone`() {
+  @Test func `when the incompatible seed that responded last is replaced, the other one still blocks`() {
     var fixture = NodeFixture { $0.seeds = ["one", "two"] }
     fixture.resolveSeed(0, to: [Peer(1).address])
     fixture.resolveSeed(1, to: [Peer(2).address])
@@ -324,12 +333,14 @@ struct IncompatiblePeerTests {
     var forged = Peer(4).message(.gossip)
     forged.sender.isBlockedBySeed = true
     var other = Self.fixture()
+    // The flag comes from a peer that is not a member, and not even from its address.
     other.receive(message: forged, source: Peer(9).address)
     other.advance(by: .seconds(4))
     #expect(other.node.state == .ready(.alone))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
+    // Both nodes are ready: `first` has no seeds, and `alone` has given up waiting for its seed.
     var first = NodeFixture()
     var alone = Self.fixture()
     alone.advance(by: .seconds(4))
@@ -358,6 +369,7 @@ struct IncompatiblePeerTests {
     let sentByB = harness.log.filter { $0.name == "b" }.map(\.effect).datagramSizes
     #expect(sentByA.count < 100)
     #expect(sentByB.count < 100)
+    // a responds to the joins of b, but b must not respond to those responses.
     #expect(sentByA.contains(Wire.incompatibleResponseSize))
     #expect(!sentByB.contains(Wire.incompatibleResponseSize))
   }

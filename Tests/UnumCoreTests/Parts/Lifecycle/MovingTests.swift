@@ -1,4 +1,7 @@
 // A node whose address no longer leads to it: whom it accuses, what others believe, and how it joins again.
+//
+// To *accuse* a member is to spread the rumour that it is suspect or dead. A node that hears nobody still suspects its
+// members, but does not spread that.
 
 import Testing
 
@@ -97,9 +100,10 @@ struct MovingTests {
       #expect(harness[name].stamp == Stamp(generation: 1, value: 7))
       #expect(harness[name].state == .ready(.synchronised))
     }
+    // This is the entry for the old address of c.
     #expect(harness.status(of: "c", on: "a") == .replaced)
     let reports = log.map(\.effect).reports
-    #expect(!reports.contains { if case .refuted = $0 { true } else { false } })
+    #expect(!reports.contains { if case .refuted = $0 { true } else { false } }, "nobody had an accusation to refute")
   }
 
   @Test(arguments: 1...5)
@@ -120,7 +124,7 @@ struct MovingTests {
     for address in [Peer(0).address, Address(ipv4: 0, port: 7946)] {
       _ = fixture.handle(.moved(to: Identity(address: address, name: "self", httpPort: 8080)))
     }
-    #expect(fixture.status.members.count == 3)
+    #expect(fixture.status.members.count == 3, "the member list is unchanged")
 
     _ = fixture.handle(.leaveRequested)
     _ = fixture.handle(.moved(to: Self.newIdentity))

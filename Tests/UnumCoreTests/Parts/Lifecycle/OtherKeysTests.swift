@@ -1,4 +1,7 @@
 // Seeds whose datagrams a node cannot read, because they have another key: when it waits for them, and when not.
+//
+// A starting node waits three seconds for the value from an *authoritative* member: one that has finished its own wait.
+// An unreadable datagram from a seed blocks such a node for the next ten seconds.
 
 import Testing
 
@@ -37,7 +40,7 @@ struct OtherKeysTests {
       _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     }
     #expect(fixture.node.state.unreadyReason == .blockedByPeer(incompatiblePeer))
-    #expect(fixture.dropCount(reason) == 21)
+    #expect(fixture.dropCount(reason) == 21, "the first datagram, and the 20 later ones")
   }
 
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
@@ -68,7 +71,8 @@ struct OtherKeysTests {
     }
 
     let blocked = UnreadyReason.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
-    #expect(fixture.node.state.unreadyReason == (isAuthoritative ? nil : blocked))
+    let expectedReason: UnreadyReason? = isAuthoritative ? nil : blocked
+    #expect(fixture.node.state.unreadyReason == expectedReason)
   }
 
   /// A join is longer than the datagram that caused it, and the address may be forged.

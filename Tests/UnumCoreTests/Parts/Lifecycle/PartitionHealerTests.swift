@@ -1,4 +1,7 @@
 // How often a node that has joined still contacts each entry of its address book.
+//
+// The book lists the seeds and the lost members. Each second the node *draws* one entry at random, and sends it a join.
+// A seed is *missing* while one of its addresses leads to no active member, and then gets extra joins.
 
 import Testing
 
@@ -36,6 +39,7 @@ struct PartitionHealerTests {
 
     let counts = draw(3_000, from: healer, at: now, activePeers: 1)
 
+    // The seed is one of three entries, so it gets a third of the draws.
     #expect((900...1_100).contains(counts.seeds))
     #expect((70...130).contains(counts.members[longGone.address, default: 0]))
     // The recent member gets nearly half of the draws, as if the other member were not in the book.
@@ -81,7 +85,8 @@ struct PartitionHealerTests {
     #expect(!lateJoins.isEmpty)
   }
 
-  /// The whole cluster should send four joins a second, so one of 20 peers sends a join in every fifth second.
+  /// The whole cluster should send four joins a second, so each of 20 peers sends one every five seconds. No node sends
+  /// more than one a second.
   @Test(arguments: [
     (activePeers: 3, seconds: 100, expectedJoins: 99...101),
     (activePeers: 20, seconds: 500, expectedJoins: 75...125),
@@ -113,7 +118,7 @@ struct PartitionHealerTests {
 
     let joins = fixture.advance(by: .seconds(5)).sent(.join, to: member.address)
 
-    #expect(joins.count == 5)
+    #expect(joins.count == 5, "one join a second")
   }
 
   // MARK: Seeds
@@ -127,7 +132,7 @@ struct PartitionHealerTests {
 
     let effects = fixture.advance(by: .seconds(200))
 
-    #expect((8...35).contains(effects.lookUpCount))
+    #expect((8...35).contains(effects.lookUpCount), "20 on average")
   }
 
   @Test func `with a long book, a missing seed is looked up each second, but an unchanged result seldom causes a join`()

@@ -1,4 +1,9 @@
 // How a node finds out from notices that its advertised address does not lead to it, and when that problem ends.
+//
+// A node that gets no pings sends a join to a member now and then. The member responds with a *notice* if it finds the
+// address unreachable, or taken by another process. Notices from two members raise a *complaint*, which makes the node
+// unready. With only one peer, both may come from the same sender. Peer 0 is the node itself, and times in a timeline
+// are milliseconds.
 
 import Testing
 
@@ -24,6 +29,7 @@ struct ReachabilityMonitorTests {
     var now = 0
     let end = Int(duration.microseconds / 1000)
     while now < end {
+      // Advance to the node's next event or the next notice, whichever comes first.
       let nextNotice = notices.first?.at ?? end
       let next = min(now + fixture.millisecondsToNextEvent, nextNotice, end)
       var effects = fixture.advance(by: .milliseconds(next - now))
@@ -80,13 +86,13 @@ struct ReachabilityMonitorTests {
 
     let timeline = Self.refuseJoins(&fixture, for: .seconds(600))
 
-    let changeTimes = timeline.times { !$0.states.isEmpty }
+    let changeTimes = timeline.times { effects in !effects.states.isEmpty }
     #expect(changeTimes.count == 1)
     #expect(changeTimes.allSatisfy { $0 < 3_000 })
     #expect(fixture.node.health.state.addressComplaint == Self.unreachableForPeer1)
     #expect(fixture.status.state.addressComplaint?.problem == .unreachable)
     #expect(fixture.node.state.unreadyReason == .unreachable(.unreachable, by: Peer(1).address))
-    #expect(fixture.status.counters.addressNotices > 100)
+    #expect(fixture.status.counters.addressNotices > 100, "about one every five seconds")
   }
 
   /// Members that do not list a node take no stamp from its datagrams.
@@ -124,7 +130,7 @@ struct ReachabilityMonitorTests {
     #expect(effects.states == [.ready(.synchronised)])
     #expect(fixture.status.state.addressComplaint?.problem == nil)
 
-    // If the address is refused again, the node reports that at once.
+    // Notices are ignored for five seconds after a ping. Later ones raise the complaint again.
     fixture.advance(by: .seconds(6))
     Self.refuseJoins(&fixture, for: .seconds(15))
     #expect(fixture.node.health.state.addressComplaint == Self.unreachableForPeer1)
@@ -150,6 +156,7 @@ struct ReachabilityMonitorTests {
     fixture.responding = []
     let timeline = fixture.timeline(.seconds(40))
 
+    // A published state without an unready reason means ready. The node checks only every five seconds.
     let readyTimes = timeline.times { $0.unreadyReasons == [nil] }
     let readyAt = try #require(readyTimes.first)
     #expect((25_000...36_000).contains(readyAt))
@@ -166,14 +173,14 @@ struct ReachabilityMonitorTests {
       let nonce = Self.sendJoin(to: Peer(3), from: &fixture)
       fixture.receive(.notice(.unreachable), from: Peer(3), nonce: nonce)
       let effects = fixture.advance(by: .milliseconds(400))
-      #expect(effects.sent(.join, to: Peer(1).address).isEmpty)
+      #expect(effects.sent(.join, to: Peer(1).address).isEmpty, "a node that gets pings does not check its address")
     }
 
     #expect(fixture.status.state.addressComplaint?.problem == nil)
     #expect(fixture.status.counters.addressNotices == 40)
   }
 
-  /// The notices come from peer 2, and the node is peer 0.
+  /// A ping from `sender` for `target` arrives, and then two notices from peer 2.
   @Test(arguments: [
     (sender: 2, target: 0, problem: AdvertisedAddressProblem.unreachable, isBelieved: false),
     (sender: 3, target: 0, problem: .unreachable, isBelieved: true),
@@ -205,10 +212,12 @@ struct ReachabilityMonitorTests {
     seconds: Int, otherPeers: Int, isForgotten: Bool
   ) {
     var reachability = ReachabilityMonitor(at: start)
+    // Peer 1 pings first, and then the others. Repeated pings of one peer take only one entry.
     for peer in 1...(1 + otherPeers) {
       for _ in 1...3 { reachability.unverifiedPingReceived(from: Peer(peer).address, at: start) }
     }
     for _ in 1...2 {
+      // `among` is the number of active peers.
       reachability.noticeReceived(.unreachable, from: Peer(1).address, among: 1, at: start + .seconds(seconds))
     }
 
@@ -257,6 +266,7 @@ struct ReachabilityMonitorTests {
     reachability.noticeReceived(.unreachable, from: Peer(2).address, among: 2, at: start + .seconds(2))
     #expect(reachability.complaint?.reporter == Peer(2).address)
 
+    // `countConfirmation` returns the sender of the last ack once there are enough acks.
     var confirmedBy: [Address?] = []
     for _ in 1...3 {
       reachability.ackReceived(from: Peer(1).address)
@@ -296,6 +306,7 @@ struct ReachabilityMonitorTests {
   @Test func `a node that no member pings sends at most one join every five seconds`() {
     var fixture = Self.fixture()
     let joinTimes = fixture.timeline(.seconds(60)).sendTimes(of: .join, to: Peer(1).address)
+    // Twelve joins in a minute, and a few more because the first checks are only a second apart.
     #expect((5...14).contains(joinTimes.count), "\(joinTimes)")
   }
 
@@ -305,7 +316,7 @@ struct ReachabilityMonitorTests {
 
     Self.refuseJoins(&fixture, for: .seconds(120), as: .taken)
 
-    #expect(fixture.node.state.waitReason == nil)
+    #expect(fixture.node.state.waitReason == nil, "the wait for the value is over")
     #expect(!fixture.node.state.hasBeenReady)
   }
 

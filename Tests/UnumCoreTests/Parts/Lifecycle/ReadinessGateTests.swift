@@ -1,4 +1,9 @@
 // When a starting node becomes ready and authoritative, and what happens to writes until then.
+//
+// A starting node waits for the cluster's value, and is *authoritative* once that wait is over. The wait ends when an
+// authoritative member sends its stamp, or 3 s after the seeds' first look-up (1.5 s without seeds). A ready node is
+// `.synchronised` with its members, `.first` if it needs none, or `.alone` if it is cut off. `size` is the configured
+// size of the cluster, and a majority includes the node itself.
 
 import Testing
 
@@ -141,6 +146,7 @@ struct ReadinessGateTests {
     let addresses = failure == nil ? [Peer(2).address] : []
     _ = fixture.handle(.resolved(seed: 1, addresses, failure: failure))
     fixture.advance(by: .seconds(1))
+    // A repeated look-up does not restart the wait.
     fixture.resolveSeed(to: [Peer(1).address])
     Self.expectReady(&fixture, .alone, after: .seconds(2))
 
@@ -184,7 +190,7 @@ struct ReadinessGateTests {
     #expect(fixture.node.state == .ready(.alone))
   }
 
-  @Test func `a majority does not shorten the wait, and a member that is authoritative needs none`() {
+  @Test func `a majority does not shorten the wait, and an authoritative member ends it without a majority`() {
     var fixture = Self.lookedUp { $0.size = 3 }
 
     fixture.join([Peer(2).nonAuthoritative])
@@ -193,7 +199,7 @@ struct ReadinessGateTests {
     var minority = Self.lookedUp { $0.size = 5 }
     let effects = minority.join([Peer(2)])
     #expect(effects.readyReports == [.synchronised])
-    #expect(minority.node.state == .ready(.alone))
+    #expect(minority.node.state == .ready(.alone), "two of five are ready, but cut off from the majority")
   }
 
   /// The node may lose the majority again, and readiness is never taken back.
@@ -220,6 +226,8 @@ struct ReadinessGateTests {
     var joined = fixture
     let withMajority = joined.join([Peer(2).nonAuthoritative])
     #expect(withMajority.readyReports == [.synchronised])
+
+    // The copy without a majority waits for the rest of the minute.
     Self.expectReady(&fixture, .alone, after: .seconds(50))
   }
 
@@ -236,7 +244,8 @@ struct ReadinessGateTests {
     var joined = fixture
     let withMajority = joined.join([Peer(2).nonAuthoritative])
     #expect(withMajority.readyReports == [.synchronised])
-    // The seed has stopped.
+
+    // The seed has stopped. Its last datagram counts for ten seconds, of which two have passed.
     Self.expectReady(&fixture, .alone, after: .seconds(8))
   }
 

@@ -1,5 +1,8 @@
 // Seeds whose names resolve to many addresses. A node tries all of them, a few at a time, and keeps them if a later
 // look-up fails.
+//
+// A *round* tries each address once. A node sends joins in batches of 16 while it is joining, and every 100 ms while
+// addresses are untried. Later batches have 4.
 
 import Testing
 
@@ -50,6 +53,7 @@ struct SeedAddressesTests {
 
     seed.replaceAddresses(with: addresses(8...9), using: &generator)
 
+    // Peer 1 is an active member, so the address at which it has responded is not missing.
     #expect(seed.missingAddresses(Context.withPeers(1)) == [Peer(9).address])
   }
 
@@ -59,6 +63,7 @@ struct SeedAddressesTests {
     let all = addresses(1...1500)
 
     var tried: Set<Address> = []
+    // Each look-up keeps a random sample of 1,024 addresses, so it takes many look-ups to try all.
     for _ in 0..<1200 {
       seed.replaceAddresses(with: all, using: &generator)
       tried.formUnion(seed.next(16, using: &generator))
@@ -90,7 +95,7 @@ struct SeedAddressesTests {
     fixture.resolveSeed(1, to: [Peer(800).address])
     let tried = fixture.advance(by: .seconds(1)).joinTargets
 
-    #expect(tried.count >= 160)
+    #expect(tried.count >= 160, "ten batches of 16")
     #expect(tried.count { $0 == Peer(800).address } <= 2)
   }
 
@@ -134,7 +139,7 @@ struct SeedAddressesTests {
       tried.formUnion(effects.joinTargets)
     }
 
-    #expect(tried == Set(addresses(21...40)))
+    #expect(tried == Set(addresses(21...40)), "the first 20 are members already")
   }
 
   @Test func `a failed look-up contacts the last known addresses`() {
@@ -190,6 +195,7 @@ struct SeedAddressesTests {
     let firstLookUp = fixture.resolveSeed(to: ownAddresses + silentAddresses)
     #expect(firstLookUp.joinTargets.count == 16)
 
+    // Each failed look-up tries another batch of the known addresses. Joins to our own addresses come back.
     for _ in 0..<6 {
       let joins = fixture.handle(.resolved(seed: 0, [], failure: "no answer")).sent(.join)
       for join in joins where ownAddresses.contains(join.to) { fixture.receive(message: join.message, source: join.to) }

@@ -1,4 +1,7 @@
 // `Ancestry` knows which stamps led to the latest write. It is compared with a tree of all writes.
+//
+// Each write carries a *lineage*: short hashes of the eight stamps before it. An ancestry joins the lineages of the
+// writes that it follows. `contains` returns nil if it cannot tell.
 
 import Testing
 
@@ -19,6 +22,7 @@ struct AncestryTests {
     mutating func grow(using generator: inout Generator) -> TreeNode {
       let stepsBack = generator.below(min(nodes.count, 20))
       var node = nodes[nodes.count - 1 - stepsBack]
+      // Some branches are longer than a lineage reaches, and leave a gap in the ancestry.
       let maximumLength = generator.chance(0.2) ? 12 : 3
       for _ in 0...generator.below(maximumLength) {
         node.write = childWithoutHashCollision(of: node.write)
@@ -44,7 +48,7 @@ struct AncestryTests {
 
     mutating func follow(_ node: TreeNode) {
       let lineageLength = node.write.lineage == .unknown ? 0 : Int(Lineage.reach)
-      let revealed = node.path.suffix(lineageLength + 1)
+      let revealed = node.path.suffix(lineageLength + 1)  // The lineage, and the write's own stamp.
       // Older ancestors stay known only if the revealed stamps connect to them.
       if ancestors.isDisjoint(with: revealed) { ancestors = [] }
       ancestors = ancestors.intersection(node.path).union(revealed)
@@ -76,7 +80,7 @@ struct AncestryTests {
 
   @Test func `an ancestry forgets its older half when it grows to twice its reach`() {
     let reach = UInt64(Ancestry.reach)
-    let lastGeneration = 2 * reach - 1
+    let lastGeneration = 2 * reach - 1  // Generations count from 0.
     var write = StampWithLineage.initial
     var ancestry = Ancestry(of: .initial)
     while write.generation < lastGeneration - 1 {
@@ -92,6 +96,8 @@ struct AncestryTests {
     #expect(ancestry.contains(Stamp(generation: lastGeneration + 1, value: 42)) == nil)
   }
 
+  /// A forced write skips generations. The older half ends at write 32,000, which is forced only with the first
+  /// interval.
   @Test(arguments: [1000, 1001])
   func `an ancestry spans forced writes, also after it forgets its older half`(forceInterval: Int) {
     let generationJump: UInt64 = 1 << 36
@@ -113,12 +119,14 @@ struct AncestryTests {
     let knowsNewerHalf = path[Ancestry.reach...].allSatisfy { ancestry.contains($0) == true }
     #expect(knowsNewerHalf)
 
+    // The 40th forced write is in the newer half.
     let recentForcedWrite = path[40 * forceInterval]
     let skipped = Stamp(generation: recentForcedWrite.generation - 1, value: 1)
     #expect(ancestry.contains(skipped) == false)
   }
 
   @Test func `a lineage that reaches before the first generation does no harm`() {
+    // This lineage claims eight ancestors, all with the hash 0xFFFF, which is not that of the initial stamp.
     let write = StampWithLineage(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
     var ancestry = Ancestry(of: .initial)
     ancestry.follow(write)

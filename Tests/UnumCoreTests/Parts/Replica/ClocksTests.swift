@@ -1,4 +1,9 @@
 // How much clock skew a node tolerates, and how it recovers from more.
+//
+// A node refuses generations above a *ceiling*: its clock in microseconds, plus a day for a notify (a stamp from
+// outside the cluster), or plus about two years for a member. If the clock steps back so far that the node's own stamp
+// is above the members' ceiling, the node *gives up* (retracts) that stamp. An incarnation begins as the wall-clock
+// time of a member's start, so it shows that member's clock.
 
 import Testing
 
@@ -57,6 +62,7 @@ struct ClocksTests {
     fixture.correctClock()
     fixture.advance(by: .seconds(5))
 
+    // The timed write has become generation 1, and its end is generation 2.
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 9))
   }
 
@@ -118,7 +124,7 @@ struct ClocksTests {
     _ = fixture.handle(.timePassed)
 
     #expect(fixture.node.stamp == member.stamp)
-    // The member has sent nothing since the node's stamp changed.
+    // `behind` has sent nothing since the node's stamp changed.
     #expect(fixture.member(behind)?.convergence == .unheard)
     #expect(fixture.status.clocksAhead == 0)
   }
@@ -148,6 +154,7 @@ struct ClocksTests {
     let skews = fixture.join([member]).reportedSkews
 
     #expect(!skews.isEmpty)
+    // We are 300 days behind, and the member is 30 days ahead.
     #expect(skews.allSatisfy { (days(329)..<days(331)).contains($0) })
   }
 
@@ -164,6 +171,7 @@ struct ClocksTests {
     #expect(fixture.status.retractions == 0)
   }
 
+  /// A rumour whose incarnation is over a day ahead counts as dropped.
   @Test(
     arguments: [
       (ahead: day - second, drops: 0),
@@ -181,6 +189,7 @@ struct ClocksTests {
   }
 
   @Test func `a node whose clock is far behind accepts rumours about incarnations that it knows first-hand`() {
+    // Without a release date, the node cannot use that date in place of its slow clock.
     var fixture = NodeFixture(wall: NodeFixture.wall - 30 * Self.day) { $0.released = 0 }
     fixture.join([one, two])
     let accusation = two.record(.suspect, accuser: one.address)
@@ -210,6 +219,7 @@ struct ClocksTests {
     var skews = fixture.join([member]).reportedSkews
     for _ in 0..<3600 { skews += fixture.advance(by: .seconds(1)).reportedSkews }
 
+    // The interval starts at 10 s and doubles, which gives about nine reports in an hour.
     #expect((8...10).contains(skews.count))
     #expect(skews.allSatisfy { $0 > days(2) })
     #expect(skews.allSatisfy { $0 <= days(3) })
@@ -228,7 +238,7 @@ struct ClocksTests {
     #expect(fixture.status.clocksAhead == 0)
   }
 
-  @Test func `a node that gives up its stamp adopts a member's, even from the lowest address`() {
+  @Test func `a node that gives up its stamp adopts a member's, even if that member is first in its list`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)
     var fixture = nodeAhead(years: 3, at: Peer(9).address, knowing: [member])

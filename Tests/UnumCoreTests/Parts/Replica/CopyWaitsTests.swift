@@ -1,4 +1,8 @@
 // Clients that wait until other members hold their write: when they get their results, and what that costs.
+//
+// A wait ends with a *receipt*, whose copies include the node's own. `size` is the configured size of the cluster. A
+// node that changes its address is listed twice for a while, so members count together only if their acks show that
+// they ran at the same instant.
 
 import Foundation
 import Testing
@@ -37,7 +41,7 @@ extension NodeFixture {
 struct CopyWaitsTests {
   /// A node with four peers, 100 ms after a client has begun to wait for its write.
   /// - Parameter responding: how many of the peers respond.
-  private func write(
+  private func startWait(
     _ goal: CopyGoal, responding: Int, within timeout: Duration = .seconds(2)
   ) -> (receipts: [Receipt], fixture: NodeFixture) {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
@@ -54,7 +58,7 @@ struct CopyWaitsTests {
     (goal: .count(1), needed: 1),
   ])
   func `a client learns when enough members hold its write`(goal: CopyGoal, needed: Int) throws {
-    let (receipts, _) = write(goal, responding: 4)
+    let (receipts, _) = startWait(goal, responding: 4)
 
     let receipt = try #require(receipts.first)
     #expect(receipt.outcome == .copied)
@@ -127,7 +131,8 @@ struct CopyWaitsTests {
       _ = fixture.handle(.setRequested(5, RequestID(number)))
       var effects = fixture.handle(
         .copiesWanted(Stamp(generation: number, value: 5), .all, within: .seconds(2), RequestID(number)))
-      for _ in 0..<10 where effects.receipts.isEmpty { effects += fixture.advance(by: .milliseconds(1)) }
+      let deadline = fixture.elapsed + .milliseconds(10)
+      while effects.receipts.isEmpty, fixture.elapsed < deadline { effects += fixture.advance(by: .milliseconds(1)) }
       let receipt = try #require(effects.receipts.first)
       slowest = max(slowest, receipt.waited)
     }
@@ -139,6 +144,7 @@ struct CopyWaitsTests {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = 3 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.advance(by: .seconds(2))
+    // p2 leaves, and p3 and p4 die. A receipt names the dead first.
     fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.advance(by: .seconds(30))
@@ -156,6 +162,7 @@ struct CopyWaitsTests {
     }
   }
 
+  /// Two members that ran at the same time are different nodes, so the namesake has not replaced p2.
   @Test func `a wait for all names a dead member that ran beside its namesake`() throws {
     var fixture = NodeFixture.settled(peers: 2) { $0.size = 2 }
     var namesake = Peer(14, named: "p2")
@@ -192,7 +199,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `a node that restarts at a new address does not count twice`() throws {
-    var fixture = write(.majority, responding: 1, within: .milliseconds(300)).fixture
+    var fixture = startWait(.majority, responding: 1, within: .milliseconds(300)).fixture
 
     // p1 falls silent, and p9 appears. They may be the same node.
     fixture.responding = []
@@ -208,17 +215,18 @@ struct CopyWaitsTests {
   }
 
   @Test func `a join takes no copies away`() throws {
-    var fixture = write(.all, responding: 3, within: .milliseconds(300)).fixture
+    var fixture = startWait(.all, responding: 3, within: .milliseconds(300)).fixture
     fixture.responding = []
 
     fixture.join([Peer(9)])
     let effects = fixture.advance(by: .milliseconds(200))
 
-    #expect(effects.receipts.map(\.copies) == [4])
+    #expect(effects.receipts.map(\.copies) == [4], "the node, and the three peers that responded before the join")
   }
 
   @Test func `a newcomer counts once the others have responded again`() {
-    var fixture = write(.count(6), responding: 4).fixture
+    var fixture = startWait(.count(6), responding: 4).fixture
+    // Without probes, only the wait's own pings can bring those responses.
     fixture.node.detector.probe.stop()
 
     fixture.join([Peer(9)])
@@ -229,7 +237,7 @@ struct CopyWaitsTests {
 
   @Test(arguments: [false, true])
   func `a node that restarts at another member's address does not count twice`(hasLeft: Bool) {
-    var fixture = write(.majority, responding: 1, within: .milliseconds(300)).fixture
+    var fixture = startWait(.majority, responding: 1, within: .milliseconds(300)).fixture
     if hasLeft { fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]) }
 
     // p1 falls silent, and a new process appears at the address of p2. They may be the same node.
@@ -259,7 +267,7 @@ struct CopyWaitsTests {
     #expect(effects.receipts.map(\.copies) == [4])
   }
 
-  /// It takes 100 ms to ask all members once.
+  /// It takes 100 ms to ask all 400 peers once, and a member joins every 25 ms. So `joins` sets the time limit.
   @Test(arguments: [
     (goal: CopyGoal.majority, joins: 4),
     (goal: .all, joins: 8),
@@ -294,7 +302,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `a client that times out learns how many members hold its write`() throws {
-    var (receipts, fixture) = write(.majority, responding: 1, within: .milliseconds(500))
+    var (receipts, fixture) = startWait(.majority, responding: 1, within: .milliseconds(500))
     #expect(receipts.isEmpty)
 
     receipts = fixture.advance(by: .milliseconds(500)).receipts
@@ -307,7 +315,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `a client that waits in vain holds up no other`() throws {
-    var fixture = write(.count(9), responding: 4, within: .seconds(300)).fixture
+    var fixture = startWait(.count(9), responding: 4, within: .seconds(300)).fixture
     fixture.advance(by: .seconds(1))
     _ = fixture.handle(.setRequested(6, RequestID(3)))
 
@@ -318,7 +326,7 @@ struct CopyWaitsTests {
   }
 
   @Test func `a client that is gone is forgotten`() {
-    var (receipts, fixture) = write(.all, responding: 1, within: .seconds(300))
+    var (receipts, fixture) = startWait(.all, responding: 1, within: .seconds(300))
     #expect(receipts.isEmpty)
 
     receipts = fixture.handle(.copiesUnwanted(RequestID(2))).receipts
@@ -360,7 +368,7 @@ struct CopyWaitsTests {
     }
     let pingsForOne = pings(clients: 1)
 
-    #expect((4..<200).contains(pingsForOne))
+    #expect((4..<200).contains(pingsForOne), "four pings a round, and at most one round every 8 ms")
     #expect(pings(clients: 1000) == pingsForOne)
   }
 
@@ -422,6 +430,7 @@ struct CopyWaitsTests {
     #expect((100...160).contains(pingCount), "100 pings in ten seconds, plus the usual probes")
   }
 
+  /// A usual sync takes 2 ms. Each ping delays the next round of pings by 0.25 ms, which makes 5 ms for 20 peers.
   @Test(arguments: [
     (peers: 1, milliseconds: 2),
     (peers: 20, milliseconds: 5),

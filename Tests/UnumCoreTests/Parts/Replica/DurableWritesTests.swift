@@ -1,4 +1,7 @@
 // A node with a disk: what it shows, returns and sends before and after the disk has a write.
+//
+// The event `.stored` ends the current sync, and `.notified` brings a stamp from elsewhere. Stamps are ordered by
+// generation, then by value, and the greater one wins.
 
 import Testing
 
@@ -73,8 +76,8 @@ struct DurableWritesTests {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
 
-    let winner = fixture.handle(
-      .notified(Stamp(generation: 1, value: 8), Lineage.unknown.child(of: .initial), by: "other", RequestID(2)))
+    let onTopOfInitial = Lineage.unknown.child(of: .initial)
+    let winner = fixture.handle(.notified(Stamp(generation: 1, value: 8), onTopOfInitial, by: "other", RequestID(2)))
     #expect(winner.published == [Stamp(generation: 1, value: 8)])
     #expect(fixture.status.overwrittenWrites == 0, "the disk may still refuse it")
 
@@ -115,7 +118,7 @@ struct DurableWritesTests {
     #expect(fixture.status.unknownWrites == 0)
   }
 
-  /// Our second write keeps the first one alive, although it is not visible yet.
+  /// The other stamp beats our first write. But our second write builds on the first, and wins if the disk stores it.
   @Test(
     arguments: [
       (syncResult: Event.stored, overwritten: 0, value: 2),
@@ -179,6 +182,7 @@ struct DurableWritesTests {
     for request: UInt64 in 2...100 {
       fixture.advance(by: .milliseconds(500))
       _ = fixture.handle(.setRequested(5, RequestID(request)))
+      // The sync that ends here is that of the previous write.
       let effects = fixture.handle(.stored)
       #expect(effects.results == [.done(Stamp(generation: request - 1, value: 5))])
     }

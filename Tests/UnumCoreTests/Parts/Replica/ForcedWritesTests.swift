@@ -1,4 +1,9 @@
 // A forced write takes the clock as its generation, replaces earlier plain writes, and is never lost in silence.
+//
+// A lost write is *replaced* if a later forced write took its place on purpose, *overwritten* if a concurrent write
+// won, and *unknown* if the winner's lineage cannot tell. A *lineage* has eight entries for a stamp's latest ancestors.
+// A plain write takes one entry, and a forced write takes five. A stamp *keeps* a forced write if it is on top of it,
+// or repeats its value and timer, or follows from it by several such steps.
 
 import Testing
 
@@ -61,10 +66,12 @@ struct ForcedWritesTests {
     #expect(effects.reports == [.writesReplaced(through: Stamp(generation: 20, value: 5))])
     #expect(fixture.lostWrites == LostWrites(replaced: 20))
 
+    // The clock has not moved, so the next generation is used.
     effects = fixture.force(.set(0))
     #expect(effects.results == [.done(Stamp(generation: fixture.clock + 1, value: 0))])
   }
 
+  /// Two entries mark a forced write, so the mark stays in the lineage for six more writes.
   @Test(arguments: [
     (writesOnTop: 0, expected: LostWrites(replaced: 20)),
     (writesOnTop: 6, expected: LostWrites(replaced: 20)),
@@ -138,6 +145,7 @@ struct ForcedWritesTests {
 
   /// The branches that a member gossips after our forced write of the value 1, and the outcome of that write.
   private static let histories: [([Branch], Receipt.Outcome)] = [
+    // The last stamp keeps our write.
     ([.onOurs(.forced(1))], .copied),
     ([.onOurs(.forced(2))], .copied),
     ([.onOurs(.plain(2), .plain(3), .forced(4), .plain(5))], .copied),
@@ -156,11 +164,13 @@ struct ForcedWritesTests {
         .onInitial(.forced(6)),
       ], .copied
     ),
+    // The lineage shows that the last stamp does not keep our write.
     ([.onInitial(.forced(2))], .overwritten),
     ([.onInitial(.forcedTimed(1))], .overwritten),
     ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3))], .overwritten),
     ([.onInitial(.forced(1)), .onInitial(.forced(2))], .overwritten),
     ([.onOurs(.plain(2)), .onInitial(.forced(2))], .overwritten),
+    // The lineage does not reach back far enough to tell.
     ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3), .plain(3))], .unknown),
     ([.onInitial(.forced(2), .forced(3))], .unknown),
     ([.onOurs(.forced(2), .forced(3))], .unknown),
@@ -182,7 +192,7 @@ struct ForcedWritesTests {
     for branch in branches {
       tip = branch.isOnOurs ? ours : .initial
       for step in branch.steps {
-        clock += 20
+        clock += 20  // Milliseconds between writes.
         tip = step.apply(to: tip, clock: clock)
       }
       effects += fixture.receiveGossip(tip, from: Peer(1))
@@ -208,6 +218,7 @@ struct ForcedWritesTests {
     var effects = fixture.receiveGossip(ourValueAgain, from: Peer(1))
     #expect(effects.receiptOutcomes == [])
 
+    // Two alternatives: p2 holds the rival, or it holds our write.
     var fork = fixture
     effects = fixture.receiveGossip(rival, from: Peer(2))
     #expect(effects.receiptOutcomes == [])
@@ -232,6 +243,7 @@ struct ForcedWritesTests {
     #expect(effects.receiptOutcomes == [.copied])
   }
 
+  /// A stamp with our value, 1, keeps our write whatever its lineage is.
   @Test(arguments: [
     (value: Int64(1), expected: LostWrites()),
     (value: Int64(2), expected: LostWrites(unknown: 1)),
@@ -272,6 +284,7 @@ struct ForcedWritesTests {
     #expect(fixture.lostWrites == LostWrites())
 
     fixture.receiveNotify(StampWithLineage.initial.forcing(Stamp(generation: fixture.clock + 500, value: 0)))
+    // The node tracks its last nine forced writes one by one. The three before them are unknown.
     #expect(fixture.lostWrites == LostWrites(replaced: 20, overwritten: 9, unknown: 3))
   }
 

@@ -1,5 +1,8 @@
 // How a node decides whether its own writes were overwritten: single cases, and thousands of random histories that are
 // checked against the full truth.
+//
+// A write is *overwritten* if it is not an ancestor of the winning stamp. A stamp's *lineage* names its last eight
+// ancestors; a write that the lineage does not reach is *unknown*. The *ancestry* joins successive lineages.
 
 import Testing
 
@@ -50,6 +53,7 @@ struct OwnWriteOutcomesTests {
   @Test func `a write stays an ancestor however old it gets, until a stamp comes without its lineage`() {
     var own = register(writes: 30, of: 1)
 
+    // Five writes at a time keep the lineages connected, until the ancestry has forgotten our writes.
     for _ in 0..<Ancestry.reach / 2 {
       var later = own.latest
       for _ in 0..<5 { later = later.next(9) }
@@ -62,6 +66,7 @@ struct OwnWriteOutcomesTests {
     #expect(losses == Losses(unknown: 30))
   }
 
+  /// The winning stamp and its eight ancestors cover nine generations.
   @Test func `a lineage names nine of our writes at most, and those before them are unknown`() {
     var own = register(writes: 20, of: 1)
 
@@ -98,6 +103,7 @@ struct OwnWriteOutcomesTests {
 
   /// What an attacker would try: a lineage of real stamps in a random order.
   private func forgedLineage(from stamps: [Stamp], using generator: inout Generator) -> Lineage {
+    // Some lineages start out full of a made-up hash.
     var lineage = generator.chance(0.1) ? Lineage(recent: .max, older: .max) : .unknown
     for _ in 0..<generator.below(9) {
       let parent = stamps[generator.below(stamps.count)]
@@ -113,7 +119,7 @@ struct OwnWriteOutcomesTests {
       var seen: [Stamp] = [.initial]
       for _ in 0..<12 {
         let value = Int64(generator.below(9))
-        let isOwnWrite = generator.below(5) < 2
+        let isOwnWrite = generator.below(5) < 2  // Two steps in five.
         if isOwnWrite {
           own.set(value)
         } else {
@@ -164,7 +170,7 @@ struct OwnWriteOutcomesTests {
   private func runRandomCluster(seed: UInt64) throws -> [TrackedRegister] {
     var generator = Generator(seed: seed)
     var cluster = Array(repeating: TrackedRegister(), count: 2 + generator.below(4))
-    let mergeProbability = 0.1 + 0.2 * Double(generator.below(5))
+    let mergeProbability = 0.1 + 0.2 * Double(generator.below(5))  // 10 % to 90 %.
     for step in 0..<80 {
       let index = generator.below(cluster.count)
       let other = cluster[generator.below(cluster.count)]
@@ -172,6 +178,7 @@ struct OwnWriteOutcomesTests {
         let isCorrect = cluster[index].merge(other)
         if !isCorrect { try #require(hasHashCollision(cluster), "wrong losses with seed \(seed), at step \(step)") }
       } else {
+        // The random part decides which write wins, and the step makes the value unique.
         let uniqueValue = generator.below(1_000) * 1_000 + step
         cluster[index].write(Int64(uniqueValue))
       }

@@ -1,4 +1,4 @@
-// The register, which holds a node's stamp and its lineage.
+// The register, which holds a node's stamp and its lineage (the hashes of the stamps that led to it).
 
 import Testing
 
@@ -67,7 +67,7 @@ struct RegisterTests {
     #expect(older.published.isEmpty)
     #expect(fixture.node.stamp == kept)
 
-    // A write waits as on any new node: others may hold a newer stamp.
+    // A write waits 1.5 s, as on any new node: others may hold a newer stamp.
     var effects = fixture.handle(.setRequested(5, RequestID(2)))
     effects += fixture.advance(by: .milliseconds(1499))
     #expect(effects.results.isEmpty)

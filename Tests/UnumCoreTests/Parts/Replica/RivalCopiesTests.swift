@@ -1,5 +1,7 @@
 // A member counts as a copy if it holds the client's write, or a write on top of it. A rival, which is a greater stamp
 // from a concurrent write, does not count.
+//
+// A stamp's *lineage* names its last eight ancestors (`Lineage.reach`). A notify may bring a stamp without its lineage.
 
 import Testing
 
@@ -22,6 +24,7 @@ struct RivalCopiesTests {
   func `a member that holds a greater rival is not a copy, until it takes our later write`(durability: DurabilityState)
   {
     var fixture = Self.waiting()
+    // Our second write beats the rival, so the first is not overwritten.
     fixture.write(times: 1)
 
     var effects = fixture.receiveGossip(Self.rival, durability)
@@ -85,6 +88,7 @@ struct RivalCopiesTests {
     #expect(effects.receiptOutcomes == [fate.outcome])
   }
 
+  /// After the larger number of writes, the node's ancestry has forgotten the awaited write.
   @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
   func `a node's own later writes neither overwrite a write nor hide its copies`(hasDisk: Bool, laterWrites: Int) {
     var fixture = Self.waiting(hasDisk: hasDisk)
@@ -113,6 +117,7 @@ struct RivalCopiesTests {
   @Test func `our own disk is not a copy while it holds a greater rival`() {
     var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
     fixture.write(times: 1)
+    // The disk stores the rival. Then a write on top of ours wins, and still waits for its sync.
     fixture.receiveGossip(Self.rival)
     _ = fixture.handle(.stored)
     fixture.receiveGossip(Self.ours.next(5))
@@ -134,6 +139,7 @@ struct RivalCopiesTests {
     let acks = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
     let ack = try #require(acks.first)
     #expect(ack.message.sender.durability == .storing)
+    // Turn the node's ack into gossip from p1.
     var message = ack.message
     message.body = .gossip
     message.rumours = []

@@ -23,6 +23,7 @@ struct SkewReporterTests {
     var fixture = NodeFixture.settled(peers: 1)
     let fourYears = Duration.seconds(4 * 365 * 86_400)
     var peer = Peer(1)
+    // The node reads such a generation as the sender's clock, in microseconds.
     peer.stamp = Stamp(generation: fixture.now.wall + UInt64(fourYears.microseconds), value: 1)
 
     let skews = fixture.receive(from: peer).reportedSkews

@@ -1,4 +1,8 @@
 // A client asks for the cluster's status: whom the node pings, how often, and what it makes of the acks.
+//
+// A *round* pings each member whose last reply is a second old or lacks our stamp. It makes up to six *passes* over the
+// silent members, 250 ms apart. Rounds are numbered from 1. In `polledMembers`, index 0 is the node itself and index n
+// is peer n. A member's *convergence* says whether it holds our stamp.
 
 import Testing
 
@@ -84,7 +88,7 @@ struct StatusPollerTests {
     #expect(effects.pinged.count == 400)
 
     let rest = fixture.advance(by: .milliseconds(100))
-    #expect(rest.pinged.count == 36)
+    #expect(rest.pinged.count == 36, "the rest of the 500")
     #expect(rest.finishedRounds == [1])
   }
 
@@ -108,7 +112,7 @@ struct StatusPollerTests {
     let wait = Event.copiesWanted(fixture.node.stamp, .all, within: .seconds(10), RequestID(2))
 
     var effects = fixture.handle(wait)
-    #expect(effects.pinged.count == 64)
+    #expect(effects.pinged.count == 64, "a wait pings at most 64 members at once")
 
     effects = fixture.advance(by: .milliseconds(10))
     #expect(effects.pinged.isEmpty, "the round waits for the rate limit")
@@ -124,11 +128,12 @@ struct StatusPollerTests {
 
     var effects = fixture.requestStatus(thenWait: .milliseconds(1_499))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 6)
-    #expect(effects.pinged.count == 7)
+    #expect(effects.pinged.count == 7, "peer 1 is asked once")
     #expect(effects.finishedRounds.isEmpty)
 
     effects = fixture.advance(by: .milliseconds(1))
     #expect(effects.finishedRounds == [2])
+    // The member list still has what the member said earlier, but the round's result does not.
     #expect(fixture.member(Peer(2))?.convergence == .current)
     #expect(fixture.polledMembers[2].convergence == .unheard)
   }
@@ -160,6 +165,7 @@ struct StatusPollerTests {
     var fixture = Self.withoutProbes(peers: 1)
     fixture.join([Peer(3)])
     fixture.advance(by: .seconds(6))
+    // Peer 3 is silent. Peer 2 will be inserted before it in the list, which is sorted by address.
     fixture.responding.removeLast()
     fixture.requestStatus()
 
@@ -184,6 +190,7 @@ struct StatusPollerTests {
     #expect(fixture.polledMembers[1].alarms == ["cut_off"])
   }
 
+  /// The node holds generation 0 with the value 42. `.minimum` stands for a stamp that the member withholds.
   @Test(arguments: [
     (stamp: Stamp(generation: 0, value: 43), expected: Convergence.behind),
     (stamp: Stamp(generation: 1, value: 0), expected: .current),
@@ -224,7 +231,7 @@ struct StatusPollerTests {
 
   @Test func `a presumed member gets four pings a second, however often clients write and ask`() throws {
     var fixture = Self.withoutProbes(peers: 70)
-    // So many hints at once make the node list some of these peers as presumed, without verifying them.
+    // So many rumours at once make the node list some of these peers as presumed, without verifying them.
     let crowd = (1000..<1030).map { Peer($0) }
     fixture.responding += crowd
     fixture.receive(from: Peer(1), rumours: crowd.map { $0.record() })
@@ -234,6 +241,7 @@ struct StatusPollerTests {
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var effects = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(2), RequestID(2)))
 
+    // Each request takes 10 ms, so these take just under a second.
     for _ in 1...99 { effects += fixture.requestStatus() }
 
     #expect((1...4).contains(effects.sent(.ping, to: victim).count))

@@ -1,4 +1,7 @@
 // Timed writes and writes of single bits on one node: the countdown, its end, and writes on top.
+//
+// `.setTimed(5, for: duration, then: 9)` holds 5 for that long, and then 9 in the next generation. With `then: nil`,
+// the earlier value returns.
 
 import Testing
 
@@ -61,7 +64,7 @@ struct TimedWritesTests {
       #expect(effects.published.isEmpty)
     }
 
-    // A write on top of a timed one skips the generation that its end would take.
+    // A write on top of a timed one skips the generation that its end would take. So the timed writes took 2, 4 and 6.
     let effects = fixture.advance(by: .seconds(0.5))
 
     #expect(effects.published == [Stamp(generation: 7, value: 3)])
@@ -113,7 +116,7 @@ struct TimedWritesTests {
 
     let effects = fixture.write(.setBit(0, to: true))
 
-    #expect(effects.published.map(\.value) == [8, 9])
+    #expect(effects.published.map(\.value) == [8, 9], "the timer ends with 8, and setting bit 0 makes that 9")
   }
 
   @Test func `a restart goes on with the time on the disk`() {
@@ -140,6 +143,7 @@ struct TimedWritesTests {
 
   @Test func `the disk gets the time each minute and at a leave`() {
     var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
+    // A process that is less than a minute old would store more often.
     fixture.advance(by: .seconds(60))
 
     var effects = fixture.write(.setTimed(5, for: .seconds(100), then: 0))
@@ -162,6 +166,7 @@ struct TimedWritesTests {
     voter.receive(
       .commit(VoterFixture.state(round: 6, stamp: .timed(generation: 4, value: 5, seconds: 100, then: 0))), from: 1)
 
+    // Skip the sync of the commit. The next sync comes 60 seconds into the 100.
     voter.advance(by: .seconds(30))
     let times = voter.advance(by: .seconds(31)).compactMap {
       if case .storeVotes(_, _, let left) = $0 { left } else { nil }
@@ -170,6 +175,7 @@ struct TimedWritesTests {
     #expect(times == [.seconds(40)])
   }
 
+  /// A datagram to an unverified peer has no room for the timer, and the stamp would never end without it.
   @Test func `an unverified peer learns nothing of a timed stamp`() throws {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.receiveGossip(timedStamp, secondsLeft: 8)
@@ -183,6 +189,7 @@ struct TimedWritesTests {
   @Test func `a member that withholds its stamp does not count towards the majority`() {
     var fixture = NodeFixture { $0.size = 3 }
     var peer = Peer(1)
+    // These two fields together mean that the stamp is withheld.
     peer.stamp = .minimum
     peer.isAuthoritative = false
     fixture.join([peer], responding: false)
@@ -222,6 +229,7 @@ struct TimedWritesTests {
     let effects = fixture.write(.setBit(1, to: true))
     #expect(effects.results == [.timerRunning(timed)])
 
+    // One sync for the first write, and one for the two that waited behind it.
     for _ in 0..<2 { _ = fixture.handle(.stored) }
     #expect(fixture.node.stamp == timed)
   }

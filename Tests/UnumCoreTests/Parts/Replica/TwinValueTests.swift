@@ -44,6 +44,7 @@ private struct Pair {
   }
 
   mutating func setWallClock(_ wall: Int) {
+    // The fixture adds the elapsed time again. The subtraction wraps for a wall clock of 0.
     fixture.wallAtStart = UInt64(wall) &- UInt64(fixture.time)
     clock = TwinValue.effectiveClock(wall: wall, built: Int(Settings().released))
   }
@@ -159,6 +160,8 @@ struct TwinValueTests {
     0, release - 1, release + 1, release + TwinValue.day, release + 400 * TwinValue.day,
   ]
 
+  /// The ceiling is the highest generation that a node accepts: its clock in microseconds, plus a margin. A clock that
+  /// is before the release date counts as that date.
   @Test(arguments: wallClocks)
   func `a node and its twin refuse the same stamps at the edges of the ceiling`(wall: Int) {
     var initial = Pair()

@@ -106,6 +106,7 @@ struct VoterCopiesTests {
     var effects = voter.receive(.accept(VoterFixture.ballot, next), from: 1)
     effects += voter.receive(.commit(next), from: 1)
     effects += voter.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
+    // The vote's sync ends. The stamp's own sync begins after 100 ms.
     effects += voter.fixture.handle(.stored)
     effects += voter.advance(by: .milliseconds(101))
     #expect(effects.storedVotes.count == 2)
