@@ -1,4 +1,8 @@
-"""The checks themselves: `.ci/run` fails if a step fails or is skipped, and tests leave no hosts behind."""
+"""The checks themselves: `.ci/run` fails if a step fails or is skipped, and tests leave no hosts behind.
+
+In that script, a *step* is a function `step_NAME`, and a *list* is a function `list_NAME` that calls steps. `run` runs
+steps in the foreground, `start` and `start_idle` run them in the background, and `await` waits for those.
+"""
 
 import os
 import re
@@ -72,6 +76,16 @@ def test_a_list_stops_if_an_essential_step_fails(step):
     assert "it ran" not in result.stdout
 
 
+@pytest.mark.parametrize("step, part", [("readme", "run"), ("tests", "test"), ("readme_install", "install")])
+def test_a_step_runs_its_part_of_the_readme_before_any_other_build(step, part):
+    # Builds go through `quietly`. This stub prints the first one, and ends the step.
+    stubs = 'swift() { true; }; quietly() { echo "$@"; exit; }'
+
+    result = run_in_script(f"{stubs}; run {step}")
+
+    assert f"\n.ci/readme {part}\n" in result.stdout
+
+
 @pytest.fixture(params=["script", "pytest", "swift with a reason", "swift without a reason"])
 def list_with_a_skip(request, tmp_path):
     """The code of a list whose step `skips` reports a skip with the word "absent"."""
@@ -126,6 +140,7 @@ def test_an_invalid_regular_expression_excuses_no_skip():
 
 
 def source_of(list_name):
+    # From "list_NAME() {" to the next "}" at the start of a line.
     return re.search(rf"(?ms)^list_{list_name}\(\) \{{(?P<body>.*?)^\}}", SCRIPT)["body"]
 
 
@@ -187,9 +202,20 @@ def test_a_list_has_installed_its_debian_packages_before_another_step_begins(lis
         assert step not in INSTALLING_STEPS
 
 
+def test_only_the_installing_steps_install_debian_packages():
+    definitions = run_in_script("declare -f").stdout
+    functions = re.finditer(r"(?ms)^(?P<name>\w+) \(\) \n(?P<body>.*?)^\}", definitions)
+    installation = re.compile(r"apt_install|apt-get install|\.ci/engine")
+
+    installers = {function["name"] for function in functions if installation.search(function["body"])}
+
+    assert installers == {"apt_install"} | {f"step_{step}" for step in INSTALLING_STEPS}
+
+
 def test_a_host_ends_with_the_script_that_made_it(tmp_path):
     if os.geteuid() != 0:
         pytest.skip("network namespaces need root")
+    # A host's `holder` is the process that keeps its namespaces alive.
     script = f"from unum_harness.hosts.namespaces import Network; print(Network('{tmp_path}').host().holder.pid)"
 
     output = run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", timeout=20)
