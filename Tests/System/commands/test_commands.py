@@ -1,4 +1,8 @@
-"""The client commands as a script or a person at a terminal uses them: what they print, and their exit statuses."""
+"""The client commands as a script or a person at a terminal uses them: what they print, and their exit statuses.
+
+A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+`start` names its nodes n1, n2 and so on.
+"""
 
 import contextlib
 import http.server
@@ -88,7 +92,8 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
     first = start().await_writable()
     second = start()
 
-    # The first node reports too few copies. 6 s is longer than the silence after which a node counts as down.
+    # The nodes are separate clusters, so `--wait 2` never gets its second copy. The command must not fail over, even
+    # though 6 s is longer than it usually waits for a silent node.
     for timeout in ("1ms", "6s"):
         result = unum(f"set 4 {first.url} {second.url} --wait 2 --timeout {timeout}")
         assert result.returncode == ExitStatus.NOT_AS_ASKED
@@ -96,7 +101,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
 
     # The first node dies before it responds.
     write = spawn(f"set 5 {first.url} {second.url} --wait 2 --timeout 300s")
-    until(lambda: first.etag() == "4.5")
+    until(lambda: first.etag() == "4.5")  # The two writes above took the generations 2 and 3.
     first.kill()
     assert write.wait(DEFAULT_TIMEOUT) == ExitStatus.UNKNOWN_OUTCOME
     assert "unknown" in write.output()
@@ -105,6 +110,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
 
 
 def test_advice_to_force_a_write_names_the_option_instead_of_the_query_parameter(start):
+    # One node of three is no majority, so it refuses plain writes.
     node = start("--size", "3")
     cause = "Not written: n1 has just started, and reaches no other node."
     until(lambda: node.ask("POST /set/1").text == f"{cause} To write now, add ?force.\n")
@@ -129,6 +135,7 @@ def test_a_forced_write_accepts_a_timeout_that_it_does_not_need(start):
 
 
 def test_too_few_copies_without_a_receipt_is_an_unknown_outcome():
+    # A real node would add a receipt, which says how far the write has been replicated.
     with fake_node(504, {"reason": "too_few_copies", "detail": "Too few."}) as address:
         result = unum(f"set 5 --wait 2 {address}")
 
@@ -136,6 +143,7 @@ def test_too_few_copies_without_a_receipt_is_an_unknown_outcome():
 
 
 def test_shortfalls_show_that_a_write_was_applied_even_without_a_receipt():
+    # A shortfall is something that an applied write has not achieved. The command does not know the second one.
     problem = {"reason": "too_few_copies", "detail": "Hidden.", "shortfalls": ["too_few_copies", "of_a_later_release"]}
 
     with fake_node(504, problem) as address:
@@ -160,7 +168,7 @@ def test_the_exit_status_of_an_agreed_write_says_whether_it_was_applied(start):
     expect_output("get --etag", "8.7\n")
     expect_conflict("set 1 --if 7.10")
     expect_conflict("add 1 --if 8.6")
-    expect_conflict(f"add {INT64_MAX}")
+    expect_conflict(f"add {INT64_MAX}")  # It would overflow.
     expect_output("set -1 --if 8.7", "-1\n")
     expect_output("add 3 --if 9.-1 --wait all", "2\n")
     expect_output("get --linearizable --etag --timeout 2m", "10.2\n")
@@ -236,8 +244,10 @@ def test_a_watch_that_changes_nodes_skips_older_stamps(start, spawn):
 
 
 def test_trace_shows_what_a_node_did_and_starts_no_thread_pool(start):
-    # Only NIO's singleton pools would start a thread for each processor. These variables simulate 64 processors.
-    node = start(NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64, NIO_SINGLETON_GROUP_LOOP_COUNT=64).await_writable()
+    # Only NIO's singleton pools would start a thread for each processor. These variables simulate many processors.
+    processors = 64
+    node = start(NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=processors, NIO_SINGLETON_GROUP_LOOP_COUNT=processors)
+    node.await_writable()
 
     whole = unum(f"trace {node.url}").stdout
     about_itself = unum(f"trace {node.url} --about n1 --last 4s").stdout
@@ -250,9 +260,10 @@ def test_trace_shows_what_a_node_did_and_starts_no_thread_pool(start):
     assert '"exact":true' in as_json
     assert about_unknown_member.startswith("Nothing in this time mentions n9; ")
 
+    # `cat` fails if a thread exits meanwhile. NIO puts "SGLTN" into the names of its singleton threads.
     thread_names = run(f"cat /proc/{node.process.pid}/task/*/comm || true").splitlines()
     singleton_threads = [name for name in thread_names if "SGLTN" in name]
-    assert 0 < len(thread_names) < 32
+    assert 0 < len(thread_names) < processors / 2
     assert singleton_threads == []
 
 

@@ -1,4 +1,7 @@
-"""A node with `--expect-watch NAME` raises an alarm while no watch of that name is connected."""
+"""A node with `--expect-watch NAME` raises an alarm while no watch of that name is connected.
+
+A watch holds a *stream* open: a request for /watch?name=NAME. It sends its heartbeats to /watch?alive=NAME.
+"""
 
 import pytest
 
@@ -61,6 +64,7 @@ def test_each_expected_name_needs_its_own_stream(start, spawn):
     alarms.await_ended(node, "watch_missing")
 
 
+# `--expect-watch` takes a list with commas and optional spaces, or the word "none".
 @pytest.mark.parametrize("name", ["", "a,b", " a", "none"])
 def test_a_name_that_no_node_can_expect_is_refused(spawn, name):
     watch = spawn(["watch", "--name", name])
@@ -117,4 +121,5 @@ def test_a_run_that_times_out_raises_an_alarm_even_if_it_cannot_be_killed(start,
     watch = spawn(f"watch {node.url} --timeout 1s --exec sleep 60", wrapper=without_kill)
 
     alarms.await_raised(node, "watch_failing")
+    # The watch prints this when a run has ended, so the alarm has come while the run was still going.
     assert "trying again" not in watch.output()

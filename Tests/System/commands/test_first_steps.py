@@ -97,7 +97,7 @@ def test_a_client_warns_of_unknown_variables_without_printing_their_values(node)
 def test_the_variables_in_the_help_cause_no_warning():
     help_text = unum("--experimental-dump-help").stdout
     variables = {name: "x" for name in re.findall(r"UNUM_[A-Z_]+", help_text)}
-    assert len(variables) > 5
+    assert len(variables) > 5, "the pattern no longer finds the variables"
 
     result = unum("keygen", **variables)
 
@@ -125,6 +125,7 @@ def test_a_node_logs_unknown_variables_and_suggests_the_right_ones(start):
     warnings = json_log_entries(node, containing="UNUM_")
     for name, warning in zip(unknown, warnings, strict=True):
         assert warning["message"].startswith(f"{name} ")
+        # The warning ends by asking whether the suggested variable was meant.
         assert warning["message"].endswith(f" {suggestions[name]}?")
 
 
@@ -169,7 +170,7 @@ def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, arguments, 
         # Drop the capabilities that let root ignore permissions.
         wrapper = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
 
-    result = unum(arguments, tmp_path, wrapper, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
+    result = unum(arguments, directory=tmp_path, wrapper=wrapper, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
 
     assert result.returncode != 0, result.stderr
     assert message in result.stderr

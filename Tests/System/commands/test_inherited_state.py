@@ -16,7 +16,7 @@ PROBE = r"""
 import json, os, pathlib, re, signal, sys
 
 UNUM_VARIABLES = r"UNUM_(FENCING_TOKEN|RUN_\d+|VALUE|GENERATION|PREVIOUS)"
-GLIBC_SIGNALS = [32, 33]
+GLIBC_SIGNALS = [32, 33]  # glibc reserves these for its threads.
 
 proc = pathlib.Path("/proc/self")
 status = dict(re.findall(r"(\w+):(.*)", (proc / "status").read_text()))
@@ -85,12 +85,13 @@ def test_a_command_inherits_what_it_would_under_flock(voter, loopback, tmp_path,
         arguments = [*bash_wrapper(CALLERS[caller]), *wrapper, *command]
         return loopback.spawn(arguments, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
 
-    flock = probe_under("flock", "--close", "script")
+    lock_file = "script"  # Any file will do.
+    flock = probe_under("flock", "--close", lock_file)
     expected_state = read_state(flock)
 
     lock = probe_under(PROGRAM, "lock", voter.url, "--")
     assert read_state(lock) == expected_state
-    assert lock.wait(DEFAULT_TIMEOUT) == 3
+    assert lock.wait(DEFAULT_TIMEOUT) == 3, "the probe's exit status is passed on"
 
     watch = probe_under(PROGRAM, "watch", voter.url, "--exec")
     assert read_state(watch) == expected_state

@@ -1,6 +1,9 @@
 """How a command without an address finds the local node, the cluster's name and the secrets.
 
 It reads the node's environment variables, or the config files /etc/default/unum and /etc/default/unum@<cluster>.
+
+The node's variables are those such as HTTP_ADDR and CLUSTER_NAME. Variables that begin with UNUM_ are for clients.
+Hosts and their nodes are named h1, h2 and so on. A new node holds the value 42.
 """
 
 import re
@@ -61,12 +64,13 @@ def test_every_command_needs_only_the_cluster_name(host, two_clusters, spawn):
     watch = spawn("watch --cluster rollout", host.nsenter)
     until(lambda: watch.output() == "10\n")
 
+    # `set 0` frees the lock for the next command.
     for line in ("add 1", "set 0", "lock -- true", *READING_COMMANDS):
         command, _, arguments = line.partition(" ")
         result = unum_on(host, f"{command} --cluster rollout {arguments}")
         assert result.returncode == 0, result
 
-    # No write has gone to the other cluster.
+    # No write has gone to "shop": it still has generation 0 and value 0.
     assert unum_on(host, "get --cluster shop --etag").stdout == "0.0\n"
 
 
@@ -84,11 +88,12 @@ def test_a_bare_command_uses_the_variables_or_else_the_only_config_file(host, tw
     host.run(f"rm /etc/default/{removed_config}")
 
     assert unum_on(host, "get", **variables).stdout == "10\n"
+    # `set 0` frees the lock for the next command.
     for command in ("add 1", "set 0", "lock -- /run/unum get", *READING_COMMANDS):
         result = unum_on(host, command, **variables)
         assert result.returncode == 0, result
 
-    # No write has gone to the other cluster.
+    # No write has gone to "shop": it still has generation 0 and value 0.
     assert unum_on(host, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
 
 
@@ -165,7 +170,7 @@ def test_health_takes_the_usual_addresses_and_needs_no_secrets(host, two_cluster
         assert unum_on(host, f"health {address}", HTTP_ADDR=CLOSED_PORT).returncode == 0
     assert unum_on(host, f"health {CLOSED_PORT}").returncode == ExitStatus.FAILURE
 
-    # Unlike other commands, it ignores UNUM_ADDR.
+    # Unlike other commands, `health` ignores UNUM_ADDR.
     assert unum_on(host, "health", UNUM_ADDR=CLOSED_PORT).returncode == 0
 
     for wrong_token_file in ("/missing", "/run/rollout/tokens"):
@@ -243,6 +248,7 @@ def test_an_explicit_token_or_address_wins_over_the_config_file(host, two_cluste
 
 
 def test_unreadable_tokens_are_an_error_only_if_the_node_wants_a_token(host, two_clusters):
+    # Give the tokens' directory a group whose name the error must show.
     host.run("chgrp daemon /run/rollout")
 
     get = unum_on(host, "get --cluster rollout", AS_NOBODY)
@@ -277,6 +283,7 @@ def test_advice_about_tls_does_not_guess_a_port(host):
     keygen_output = host.run("/run/unum keygen /run/secrets")
     assert ports_in(keygen_output) == []
 
+    # With a CA file, a command refuses to send its token to another host without TLS.
     host.run("touch /run/secrets/ca.crt")
     result = unum_on(host, "get --secrets-dir /run/secrets 192.0.2.1:8082")
     error = assert_fails(result, ExitStatus.USAGE)

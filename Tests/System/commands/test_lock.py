@@ -4,6 +4,9 @@ The *supervisor* is the process of `unum lock`. A *run* is its command with all 
 a session of its own. The *watchdog* is a shell that kills the run if the supervisor dies.
 
 LeaseTests.swift tests lost and late responses, with a fake cluster.
+
+The lock is free while the value is 0. A holder takes it with a timed write that reverts to 0, whose duration (`--for`)
+is the *lease*. A process is *unmarked* if it lacks the environment variable that identifies its run.
 """
 
 import contextlib
@@ -191,6 +194,7 @@ def test_the_lock_is_unavailable_without_a_node():
 
 
 def test_a_missing_command_leaves_the_lock_free_despite_at_least(voter):
+    # `--at-least 1h` would keep the lock for an hour if the command had started.
     result = unum(f"lock --at-least 1h {voter.url} -- missing")
 
     assert "no such program" in assert_fails(result, ExitStatus.NOT_STARTED)
@@ -199,6 +203,7 @@ def test_a_missing_command_leaves_the_lock_free_despite_at_least(voter):
 
 @pytest.mark.parametrize("command, separator", [("lock", "--"), ("watch", "--exec")])
 def test_a_missing_command_is_named_although_it_looks_like_a_secret(voter, spawn, command, separator):
+    # Error messages hide long words that could be tokens.
     process = spawn([command, voter.url, separator, "RotateAllTLSCertificates"])
 
     until(lambda: "RotateAllTLSCertificates" in process.output())
@@ -248,6 +253,7 @@ def test_only_a_few_of_many_waiters_race_at_each_release(lock, voter):
     for waiter in waiters:
         assert "waiting" in waiter.stderr.readline()
     voter.await_watchers(waiter_count)
+    # A waiter that loses a race gets the status 412 for its conditional write.
     conflicts_before = request_count(voter, route="set", status=412)
 
     voter.write(FREE)
@@ -327,14 +333,16 @@ def test_addresses_in_two_clusters_need_a_cluster_name(voter, start, spawn):
 
     named = unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran")
     assert named.stdout == "ran\n"
-    assert other.etag() == "0.0"
+    assert other.etag() == "0.0", "nothing was written to the other cluster"
 
 
 def test_a_waiter_takes_the_lock_of_a_cluster_that_restarts_at_a_lower_generation(host, tmp_path):
+    # The cluster starts at generation 50 with the value 1, so the lock is not free.
     node = host.start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=tmp_path / "old")
     # Block the waiter's watch, so that it depends on the voter's responses. `@ih` matches bits of the TCP payload.
     prefix = b"GET /watch"
-    host.drop(f"tcp dport 8080 @ih,0,{8 * len(prefix)} 0x{prefix.hex()}")
+    prefix_bits = 8 * len(prefix)
+    host.drop(f"tcp dport 8080 @ih,0,{prefix_bits} 0x{prefix.hex()}")
     waiter = host.spawn(unum_command("lock -- true"), stderr=subprocess.PIPE, text=True)
     until(lambda: "waiting" in waiter.stderr.readline())
 
@@ -369,7 +377,7 @@ else:
         # A terminal sends these signals to the whole process group.
         ("SIGINT", "SIGINT"),
         ("SIGQUIT", "SIGQUIT"),
-        # These signals reach only the command.
+        # These signals reach only the command, so the child's first signal is the one that wakes it.
         ("SIGTERM", "SIGWINCH"),
         ("SIGHUP", "SIGWINCH"),
         ("SIGUSR1", "SIGWINCH"),
@@ -425,6 +433,7 @@ def test_a_second_signal_kills_the_rest_of_the_run(stopping_holder, voter, secon
     stopping_holder.send_signal(second_signal)
 
     assert stopping_holder.await_exit() == SIGTERM_STATUS
+    # A child that had survived would print "finished" now.
     stdout, _ = stopping_holder.communicate("\n", DEFAULT_TIMEOUT)
     assert stdout == ""
     assert lock_value(voter) == FREE
@@ -471,6 +480,7 @@ def test_without_renewals_even_a_stopping_run_is_killed_before_the_lease_ends(lo
     child = holder.read_pid()
     holder.terminate()
     assert holder.stdout.readline() == "got SIGTERM\n"
+    # Wait for a renewal, which raises the generation and starts a full lease.
     generation = lock_generation(voter)
     until(lambda: lock_generation(voter) > generation)
     renewed_at = time.monotonic()
@@ -481,6 +491,7 @@ def test_without_renewals_even_a_stopping_run_is_killed_before_the_lease_ends(lo
         assert is_running(child)
         await_dead(child)
 
+        # The last tenth of the lease is a safety margin.
         assert time.monotonic() - renewed_at < 0.9 * lease_seconds
         assert holder.await_exit() == ExitStatus.LOCK_LOST
         assert "not renewed in time" in holder.stderr.read()
@@ -578,6 +589,7 @@ def test_only_the_daemons_of_its_own_run_die_with_a_killed_supervisor(lock):
 
     await_dead(daemon)
     assert is_running(earlier_daemon)
+    # The watchdog suspends processes before it kills them, and must not even do that.
     assert not is_stopped(earlier_daemon)
     os.kill(earlier_daemon, signal.SIGKILL)
 
@@ -632,6 +644,7 @@ def test_the_watchdog_is_told_when_unmarked_daemons_start_and_exit(lock):
     # The watchdog's parent leads the command's process group.
     [watchdog] = children_of(os.getpgid(command))
 
+    # The supervisor sends the run's PIDs to the watchdog's stdin, as a new line whenever they change.
     with intercepted_stdin(watchdog) as pipe:
         holder.send_line()
         daemon, short_lived_daemon = holder.read_pids()
@@ -673,6 +686,7 @@ def test_the_watchdog_stops_known_processes_before_it_searches_for_others(lock, 
 
 def test_the_watchdog_finds_an_unmarked_orphan_by_its_session(lock):
     start_orphan_in_own_group = "bash -c 'set -m; sleep 100 > /dev/null & echo $!'"
+    # `env -i` removes the marker, and `setsid` gives the command a session that the orphan shares.
     holder = lock(f"echo $({start_orphan_in_own_group}); read line", wrapper=["env", "-i", "setsid"])
     orphan = holder.read_pid()
 
@@ -682,6 +696,7 @@ def test_the_watchdog_finds_an_unmarked_orphan_by_its_session(lock):
 
 
 def test_the_watchdog_spares_an_unrelated_process_with_a_line_break_in_its_name(lock, loopback):
+    # The watchdog reads /proc line by line, so such a name could confuse it.
     script = r"printf 'a\nb' > /proc/self/comm; echo renamed; read line; echo $line"
     unrelated = loopback.spawn(["sh", "-c", script], **PIPES)
     unrelated.stdout.readline()
@@ -710,7 +725,7 @@ def shells_reading_from(supervisor):
 
 
 def test_a_watchdog_that_is_killed_during_the_wait_is_replaced(lock, voter):
-    voter.write(5)
+    voter.write(5)  # The lock is not free, so the supervisor waits.
     supervisor = lock(SURVIVE_SIGTERM)
     assert "waiting" in supervisor.stderr.readline()
     watchdog_pids = shells_reading_from(supervisor)
@@ -835,6 +850,7 @@ def test_keep_daemons_spares_nothing_after_sigterm(lock, trap, status):
 
 
 def test_keep_daemons_spares_nothing_if_the_exit_status_reports_a_signal(lock):
+    # The inner shell dies of SIGTERM. The command itself gets no signal, and only passes that status on.
     holder = lock(f"{START_DAEMON}; read line; sh -c 'kill $$'; exit $?", "--keep-daemons")
     daemon = holder.read_pid()
 

@@ -1,4 +1,7 @@
-"""Five hosts contend for one lock, while name servers, disks, voters and the holders themselves fail."""
+"""Five hosts contend for one lock, while name servers, disks, voters and the holders themselves fail.
+
+A holder's *supervisor* is its process of `unum lock`. Its *token* is the fencing token, which rises with each holder.
+"""
 
 import dataclasses
 import itertools
@@ -64,6 +67,7 @@ class Voters:
         restart(node)
 
     def await_renewals(self, count):
+        # Each renewal of the lease is a write, which raises the generation by one.
         target_generation = self._latest_generation() + count
         until(lambda: self._latest_generation() >= target_generation)
 
@@ -89,15 +93,16 @@ class Contenders:
         self._log.touch()
         self._finish_flag = network.directory / "finish"
         self.hosts = {}
-        for number, wrapper in enumerate(wrappers, start=11):
-            host = network.host(f"10.0.0.{number}/24")
+        for last_octet, wrapper in enumerate(wrappers, start=11):
+            host = network.host(f"10.0.0.{last_octet}/24")
             host.resolv_conf.write_text(f"nameserver {PRIMARY_DNS}\noptions timeout:1 attempts:1\n")
             self._start_contending(host, wrapper)
             self.hosts[host.name] = host
 
     def _start_contending(self, host, wrapper):
         export_pids = ["sh", "-c", 'export SUPERVISOR_PID=$PPID WRAPPER_PID=$$; exec "$@"', "sh"]
-        # The writer is hard to stop: it is a child process, and ignores SIGTERM.
+        # The loop appends to the log until it can remove the finish flag. It is hard to stop on purpose: it runs in a
+        # child process, and ignores SIGTERM.
         script = f"""
             trap '' TERM
             until rm {self._finish_flag} 2> /dev/null; do
@@ -109,6 +114,7 @@ class Contenders:
         """
         command = [*export_pids, *wrapper, "sh", "-c", script]
         lock = unum_command(["lock", "--for", f"{LEASE_SECONDS}s", VOTERS_DNS_NAME, "--", *command])
+        # `--pdeathsig` kills the supervisor when the test kills this shell.
         host.spawn(["sh", "-c", f"while true; do setpriv --pdeathsig KILL {shlex.join(lock)}; sleep 0.1; done"])
 
     def finish_command(self):
@@ -154,22 +160,23 @@ def kill_process(pid):
 
 
 def check_holder_survives_tolerable_faults(voters, contenders):
+    """Each fault lasts for several renewals, and the lock must not change hands."""
     first_holder = contenders.await_holder()
 
     # The contenders' only name server goes silent.
     voters.primary_dns.drop("udp dport 53")
-    voters.await_renewals(9)
+    voters.await_renewals(count=9)
 
     # Every voter moves to a new address. Lookups work again, but are slow, because the silent server is asked first.
     for host in contenders.hosts.values():
         host.resolv_conf.write_text(f"nameserver {PRIMARY_DNS}\nnameserver {SECONDARY_DNS}\n")
-    for number, node in enumerate(voters.nodes, start=21):
-        voters.move(node, f"10.0.0.{number}")
-        voters.await_renewals(4)
+    for last_octet, node in enumerate(voters.nodes, start=21):
+        voters.move(node, f"10.0.0.{last_octet}")
+        voters.await_renewals(count=4)
 
     # All disks become slow.
     voters.slow_disks_flag.touch()
-    voters.await_renewals(5)
+    voters.await_renewals(count=5)
     voters.slow_disks_flag.unlink()
 
     assert contenders.await_holder() == first_holder

@@ -15,6 +15,7 @@ RECIPE = ROOT / "deploy/examples/single-active-service"
 def crontab_lock_options():
     """The options of `unum lock` in the guide's crontab line."""
     guide = (ROOT / "deploy/docs/Locks.md").read_text()
+    # The five time fields of a crontab line.
     schedule = r"([\d*/]+ ){5}"
     match = re.search(rf"^{schedule}unum lock (?P<options>.*) -- ", guide, re.MULTILINE)
     return match["options"]
@@ -62,6 +63,7 @@ def start_recipe_nodes(network):
 
 def start_service(node, unit):
     """Runs the unit's command on the node's host."""
+    # Run the service's program from the recipe's folder, because it is not installed.
     command = unit["ExecStart"].replace("/usr/local/bin", str(RECIPE)).split()
     return node.host.spawn(["env", unit["Environment"], *command], log=node.directory / "service.log")
 
@@ -86,6 +88,7 @@ def test_the_recipes_service_is_active_on_one_host_and_moves_when_it_is_stopped(
     standbys = [node for node in nodes if node is not active]
 
     # The service outlives its local node: it renews its lease twice through the other nodes.
+    # Each renewal adds one generation.
     active.kill()
     generation = standbys[0].stamp().generation
     until(lambda: standbys[0].stamp().generation >= generation + 2)

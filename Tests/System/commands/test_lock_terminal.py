@@ -1,4 +1,7 @@
-"""`unum lock` at a terminal: which process gets the input, and what Ctrl-C and Ctrl-Z do."""
+"""`unum lock` at a terminal: which process gets the input, and what Ctrl-C and Ctrl-Z do.
+
+The *outer script* runs `unum lock`, and the *command* runs under the lock.
+"""
 
 import os
 import pty
@@ -70,10 +73,10 @@ def unum_lock(voter):
     "prefix, wrapper",
     [
         ("", ""),
-        ("< /dev/null", ""),
+        ("< /dev/null", ""),  # The terminal is not stdin.
         ("", "timeout --foreground 100"),
-        (JOB_CONTROL, "timeout 100"),
-        (JOB_CONTROL, "env --ignore-signal=TTIN"),
+        (JOB_CONTROL, "timeout 100"),  # The command gets a process group of its own.
+        (JOB_CONTROL, "env --ignore-signal=TTIN"),  # A read from the background would fail, and not suspend it.
     ],
 )
 def test_the_command_can_read_from_the_terminal_and_gives_it_back(terminal, unum_lock, prefix, wrapper):
@@ -105,6 +108,7 @@ def test_the_rest_of_a_pipeline_can_read_from_the_terminal(terminal, unum_lock, 
     pager = f"(read piped_line; {ECHO_TERMINAL_INPUT})"
     terminal.start(f"{prefix} {unum_lock} -- sh -c '{command}' | {pager}")
 
+    # Type the line twice, because the command may consume one before the pager reads.
     terminal.type("one\none\n")
 
     terminal.expect("got one")
@@ -123,13 +127,13 @@ def test_the_rest_of_a_pipeline_can_read_from_the_terminal(terminal, unum_lock, 
 )
 def test_ctrl_c_releases_the_lock_and_ends_the_outer_script(terminal, unum_lock, voter, command):
     shell = terminal.start(f"{unum_lock} -- sh -c '{command}'; exit 0")
-    terminal.type("\n")
+    terminal.type("\n")  # For the command's `read line`.
     terminal.expect("started")
 
     terminal.type(CTRL_C)
 
     assert shell.wait(DEFAULT_TIMEOUT) == -signal.SIGINT
-    assert voter.linearizable_read().json["value"] == 0
+    assert voter.linearizable_read().json["value"] == 0, "the lock is free"
 
 
 def test_keep_daemons_spares_nothing_after_ctrl_c_even_if_the_command_exits_with_0(terminal, unum_lock, tmp_path):
@@ -144,7 +148,7 @@ def test_keep_daemons_spares_nothing_after_ctrl_c_even_if_the_command_exits_with
         {IDLE}
     """)
     shell = terminal.start(f"{unum_lock} --keep-daemons -- sh {script}; exit 0")
-    terminal.type("\n")
+    terminal.type("\n")  # For the command's `read line`.
     terminal.expect("started")
     daemon = int(pid_file.read_text())
 
@@ -168,6 +172,7 @@ def test_a_background_command_that_reads_is_reported_and_continues_in_the_foregr
 def test_a_command_gets_its_input_under_sudo_in_a_pipeline(terminal, unum_lock, tmp_path):
     sudo = require_tool("sudo")
     sudoers = tmp_path / "sudoers"
+    # With `use_pty`, sudo runs its command in a second terminal, and relays the input.
     sudoers.write_text("Defaults use_pty, !fqdn\nroot ALL=(ALL) ALL\n")
     sudoers.chmod(0o440)
     script = tmp_path / "script"

@@ -66,17 +66,17 @@ def assert_avoids_isolated_node(client, addresses):
 
 
 def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn, tmp_path):
-    certificate = Certificate("peers", issuer=AUTHORITY)
+    certificate = Certificate("nodes", issuer=AUTHORITY)
     tls = tls_options(tmp_path, certificate.chain, certificate.key_text())
     cluster = network.cluster(3, "--https", "0.0.0.0", *tls)
     isolated, *peers = cluster
     client = network.host("10.0.0.9/24")
-    client.set_names({"peers": NODE_ADDRESSES, "single": [isolated.address]})
+    client.set_names({"nodes": NODE_ADDRESSES, "single": [isolated.address]})
 
-    watch_of_all = spawn("watch peers", client.nsenter)
+    watch_of_all = spawn("watch nodes", client.nsenter)
     watch_of_one = spawn("watch single", client.nsenter)
     until(lambda: watch_of_all.output() and watch_of_one.output())
-    # There are three streams, because a watch follows two nodes if it can.
+    # A watch follows two nodes if it can, so `watch_of_all` has two streams, and `watch_of_one` has one.
     until(lambda: sum(node.metrics()["unum_http_watchers"] for node in cluster) == 3)
 
     isolate(network, isolated, peers)
@@ -86,8 +86,8 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
     assert_avoids_isolated_node(client, all_addresses)
     # A name's addresses come in random order, so one try would prove little.
     for _ in range(4):
-        assert_avoids_isolated_node(client, "peers")
-        assert_avoids_isolated_node(client, f"--ca-file {tmp_path}/root.pem https://peers:8443")
+        assert_avoids_isolated_node(client, "nodes")
+        assert_avoids_isolated_node(client, f"--ca-file {tmp_path}/root.pem https://nodes:8443")
     assert isolated.value() == str(STALE_VALUE)
     members = unum_on(client, f"members {all_addresses}")
     assert members.returncode == 0, members.stderr
@@ -100,7 +100,8 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
         assert f"{isolated.address}:8080 is cut off" in result.stderr
 
     # The same holds for watches.
-    until(lambda: watch_of_all.output().endswith(f"{CURRENT_VALUE}\n") and "cut off" in watch_of_one.output())
+    until(lambda: watch_of_all.output().endswith(f"{CURRENT_VALUE}\n"))
+    until(lambda: "cut off" in watch_of_one.output())
     assert "cut off" not in watch_of_all.output()
 
     # A watch leaves the isolated node as soon as it has a choice.
@@ -111,6 +112,7 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
 def test_a_watch_leaves_an_isolated_node_behind_a_load_balancer(network, spawn):
     cluster = network.cluster(3)
     isolated, *peers = cluster
+    # `join` moves this thread onto the client's host, so the balancer listens at that host's default address.
     client = network.join("10.0.0.9/24")
 
     with contextlib.closing(LoadBalancer(backend=isolated)) as balancer:

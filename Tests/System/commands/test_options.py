@@ -101,7 +101,7 @@ def test_every_option_validates_its_value():
     control_character = "\x01"
     help_text = unum("serve --help").stdout
     options_with_values = re.findall(r"^  (--[a-z-]+) <", help_text, re.MULTILINE)
-    assert len(options_with_values) > 15
+    assert len(options_with_values) > 15, "the pattern no longer finds the options"
 
     for option in options_with_values:
         result = unum([option, control_character])
@@ -127,7 +127,7 @@ def test_every_option_validates_its_value():
 def test_a_bad_secret_file_is_refused_without_showing_the_secret(tmp_path, option, setup, message):
     write_secret(tmp_path / "secret", "write abcdefghijklmnopqrstuvwxyz\n")
 
-    result = unum(f"{option} secret", tmp_path, bash_wrapper(f'{setup}; exec "$@"'))
+    result = unum(f"{option} secret", directory=tmp_path, wrapper=bash_wrapper(f'{setup}; exec "$@"'))
 
     error = assert_fails(result, ExitStatus.USAGE)
     assert message in error
@@ -160,12 +160,13 @@ def test_repeated_list_options_accumulate(start):
     seed = start()
     notified = [start(), start()]
     notify_options = [f"--notify=127.0.0.1:{target.port}" for target in notified]
+    # If only the last of each option counted, the node would miss its real seed and one of its targets.
     node = start("--join", seed.address, "--join=127.0.0.1:1", *notify_options)
 
     until(lambda: seed.write(5))
 
     receivers = [node, *notified]
-    until(lambda: all(receiver.etag() == "1.5" for receiver in receivers))
+    until(lambda: all(receiver.etag() == "1.5" for receiver in receivers))  # Generation 1, value 5.
 
 
 @pytest.mark.parametrize(
@@ -217,7 +218,7 @@ def test_the_help_of_serve_has_every_option_in_a_titled_group():
 
     titled_groups, default_group = help_text.split("\nOPTIONS:\n")
     ungrouped_options = set(re.findall(r"--[a-z-]+", default_group))
-    assert "[CLUSTER_ADDR;" in titled_groups
+    assert "[CLUSTER_ADDR;" in titled_groups  # A sample: the help of --join.
     assert ungrouped_options <= {"--help", "--version"}
 
 
@@ -230,7 +231,7 @@ def test_the_help_does_not_crash_on_a_broken_pipe(tmp_path):
         exec "$@" >&4
     """)
 
-    result = unum("--help", tmp_path, into_broken_pipe)
+    result = unum("--help", directory=tmp_path, wrapper=into_broken_pipe)
 
     assert result.returncode == 0
 
@@ -241,7 +242,7 @@ def test_the_manual_page_has_the_current_help_of_every_command_and_option():
     page = roff.replace("\n", " ").replace(no_hyphenation_mark, "")
     dump = unum("--experimental-dump-help").stdout
     abstracts = [json.loads(quoted) for quoted in re.findall(r'"abstract" : (".*")', dump)]
-    assert len(abstracts) > 50
+    assert len(abstracts) > 50, "the pattern no longer finds the abstracts"
 
     missing = [abstract for abstract in abstracts if abstract not in page]
 

@@ -1,4 +1,8 @@
-"""A node as a Unix process: signals, standard error, systemd, open files and memory."""
+"""A node as a Unix process: signals, standard error, systemd, open files and memory.
+
+With `--drain N`, a node that is told to stop reports that it is not ready, but serves for another N seconds. `start`
+names its nodes n1, n2 and so on.
+"""
 
 import contextlib
 import os
@@ -114,7 +118,10 @@ def test_a_local_cluster_shares_a_value_and_stops_cleanly(spawn):
 
 @pytest.fixture(scope="module")
 def setenv_library(compile_library):
-    """A library that calls `setenv` before `main`. That moves the environment, next to which Swift seeks arguments."""
+    """A library that calls `setenv` before `main`.
+
+    That moves the environment in memory, and Swift's runtime looks for the arguments next to the environment.
+    """
     return compile_library("""
         #include <stdlib.h>
         __attribute__((constructor)) static void add_variable(void) { setenv("AGENT_OPTIONS", "on", 0); }
@@ -144,7 +151,7 @@ def test_empty_and_long_arguments_survive_a_preloaded_library(node, setenv_libra
 
     result = unum(["watch", node.url, "--exec", *count_arguments_and_stop_watch, *arguments], LD_PRELOAD=setenv_library)
 
-    assert result.stdout == "3 on\n"
+    assert result.stdout == f"{len(arguments)} on\n"
 
 
 # The log
@@ -167,6 +174,7 @@ def full_pipe(request):
     "arguments, signals, allowed_statuses",
     [
         ("serve", [signal.SIGTERM], {0}),
+        # Two signals race: they may be handled in either order, and two equal ones may count as one.
         ("--drain 600", [signal.SIGTERM, signal.SIGINT], {SIGINT_STATUS, SIGTERM_STATUS}),
         ("local --nodes 2 --log-level info", [signal.SIGTERM], {0}),
         ("local --nodes 2 --log-level info", [signal.SIGTERM, signal.SIGTERM], {0, SIGTERM_STATUS}),
@@ -189,6 +197,7 @@ def test_a_usage_error_exits_although_nobody_reads_it(loopback, full_pipe):
 
 
 def test_dropped_log_lines_are_counted(start):
+    # The first line has the ports, which `start` needs. The periodic reports then go to a closed pipe.
     close_log_after_first_line = bash_wrapper('exec "$@" 2> >(read -r line; echo "$line")')
 
     node = start("--report-interval", "1", wrapper=close_log_after_first_line)
@@ -300,7 +309,7 @@ def test_a_node_runs_although_the_notify_socket_does_not_exist(start):
 
 
 def test_a_node_raises_its_soft_file_limit_to_the_hard_limit(start):
-    node = start(file_limit="20:300")
+    node = start(file_limit="20:300")  # soft:hard
 
     soft_limit, hard_limit = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
 
@@ -343,7 +352,8 @@ def test_a_flood_of_connections_blocks_no_probe_and_its_memory_is_released(start
     node = start().await_writable()
     idle_mib = node.process.memory_mib("VmRSS")
     unfinished_request = request("GET /get", "X: " + "x" * 15_000).removesuffix(b"\r\n\r\n")
-    sources = range(2, 10)
+    sources = range(2, 10)  # Eight clients, at 127.0.0.2 to 127.0.0.9.
+    connection_count = 1500
     minimum_growth_mib = 14  # Two thirds of the bytes that are sent.
 
     def peak_growth_mib():
@@ -352,7 +362,7 @@ def test_a_flood_of_connections_blocks_no_probe_and_its_memory_is_released(start
     def current_growth_mib():
         return node.process.memory_mib("VmRSS") - idle_mib
 
-    for index in range(1500):
+    for index in range(connection_count):
         source = sources[index % len(sources)]
         with contextlib.suppress(OSError):
             node.connect(source=source).write(unfinished_request)
@@ -366,6 +376,8 @@ def test_a_flood_of_connections_blocks_no_probe_and_its_memory_is_released(start
 
 
 def test_a_raised_share_of_connections_lets_one_client_evict_another(start):
+    # A full node first evicts clients that exceed their share. Nobody exceeds this one, so the oldest connection goes.
+    # The low file limit lets the flood fill the node.
     node = start("--connections-per-client", "1000", file_limit=300)
     oldest = node.connect(source=2)
     oldest.ask("GET /livez")
@@ -374,7 +386,7 @@ def test_a_raised_share_of_connections_lets_one_client_evict_another(start):
     flood = [node.connect(source=3) for _ in range(200)]
     flood[-1].ask("GET /livez")
 
-    assert oldest.read_to_end() == b""
+    assert oldest.read_to_end() == b"", "the node has closed the connection"
 
 
 def has_extra_arenas(process):

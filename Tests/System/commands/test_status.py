@@ -1,4 +1,8 @@
-"""`unum status` and `/status`, and the other commands that show the same count and alarms."""
+"""`unum status` and `/status`, and the other commands that show the same count and alarms.
+
+`--size` is the expected number of members. A node becomes ready once it has met a majority of them, or without a
+majority if it has `--alone`. `start` names its nodes n1, n2 and so on.
+"""
 
 import json
 
@@ -93,6 +97,7 @@ def test_a_pending_status_request_survives_a_half_close_and_a_shutdown(oversized
     n3.process.pause()
     connection = n1.connect().send("GET /status").half_close()
     text = connection.response().text
+    # The wording depends on whether n1 has declared n3 dead by now.
     assert "n3 did not answer n1." in text or "unreachable: n3." in text
 
     # n1 shuts down while it waits for n2. The response to /livez shows that n1 is reading the connection.
@@ -103,18 +108,20 @@ def test_a_pending_status_request_survives_a_half_close_and_a_shutdown(oversized
     assert connection.response().status == 200
     exit_status = n1.stop()
     assert exit_status == 0
-    assert connection.response().status in (200, 503)
+    assert connection.response().status in (200, 503), "the pending /status still gets a response"
 
 
 @pytest.mark.parametrize("size, exit_status", [("1", 0), ("3", ExitStatus.FAILURE)], ids=["ready", "not ready"])
 def test_health_shows_alarms_only_with_a_token_and_they_do_not_change_its_exit_status(
     start, tmp_path, size, exit_status
 ):
+    # A key file with two keys raises the alarm `key_change_unfinished`.
     two_keys = unum("keygen").stdout + unum("keygen").stdout
     node = start("--size", size, tokens=READ_TOKEN, keys=two_keys)
     token_file = write_secret(tmp_path / "token", READ_TOKEN)
     health = f"health --http 127.0.0.1:{node.port}"
-    until(lambda: "key_change_unfinished" in node.log() and unum(health).returncode == exit_status)
+    until(lambda: "key_change_unfinished" in node.log())
+    until(lambda: unum(health).returncode == exit_status)
 
     with_option = unum(f"{health} --token-file {token_file}")
     with_variable = unum(health, UNUM_TOKEN_FILE=token_file)
@@ -127,6 +134,7 @@ def test_health_shows_alarms_only_with_a_token_and_they_do_not_change_its_exit_s
     with_token_for_another_node = unum(health, UNUM_TOKEN_FILE=token_file, UNUM_ADDR="elsewhere")
     for result in (without_token, with_missing_file, with_token_for_another_node):
         assert result.returncode == exit_status
+        assert "Alarm" not in result.stdout
         assert result.stdout.count("\n") == 1
         assert result.stderr == ""
 
@@ -193,6 +201,7 @@ def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
         text = status_text(node)
         assert "NOT healthy" in text
         assert "If gone for good, set --size (CLUSTER_SIZE) to 2" in text
+        # Only /status judges the cluster. /members must say neither "healthy" nor "NOT healthy".
         assert "healthy" not in node.ask("GET /members").text
 
 
@@ -210,14 +219,14 @@ def test_a_member_that_left_is_named_only_while_the_cluster_is_too_small(oversiz
 
 
 def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
-    first = start("--size", "3", name="w")
-    start("--size", "3", "--join", first.address, name="w")
-    third = start("--size", "3", "--join", first.address, name="w")
+    first = start("--size", "3", name="web")
+    start("--size", "3", "--join", first.address, name="web")
+    third = start("--size", "3", "--join", first.address, name="web")
     alarms.await_healthy(first)
 
     third.stop()
 
-    await_status(first, "on 2 of 3 nodes", "\nw is down or unreachable. Start it")
+    await_status(first, "on 2 of 3 nodes", "\nweb is down or unreachable. Start it")
 
 
 def test_after_a_power_cut_status_shows_the_address_of_the_missing_node(start):

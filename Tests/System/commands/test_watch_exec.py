@@ -1,6 +1,9 @@
 """`unum watch --exec`: when the command runs, how failures are reported, and what happens to its processes.
 
 A *run* is one execution of the command, with all its descendants.
+
+A *daemon* is a descendant in a session of its own. `start_watch` watches the shared `node`, whose value is 1 at first.
+It runs in `tmp_path`, which contains the named pipe `fifo`.
 """
 
 import os
@@ -56,7 +59,8 @@ def test_the_command_runs_at_the_start_and_after_each_change_of_the_file(node, s
     watch = start_watch("--file", "value", script=script, INHERITED="yes")
     assert watch.next_line() == f"stamp={node.etag()} previous= file=1 inherited=yes"
 
-    # A write of the same value neither runs the command nor replaces the file. An open file's inode cannot be reused.
+    # A write of the same value neither runs the command nor replaces the file. Keep the file open, so that a
+    # replacement could not reuse its inode number.
     file = tmp_path / "value"
     with file.open():
         inode = file.stat().st_ino
@@ -86,6 +90,7 @@ def test_a_watch_of_one_bit_sees_only_the_changes_of_that_bit(node, start_watch,
     watch = start_watch("--bit", bit, *options)
     assert watch.next_line() == line_format.format(value=0, previous="")
 
+    # `mask` is the watched bit. The two lowest bits change too, which the watch must ignore.
     write_and_settle(node, 0b10)
     node.write(mask | 0b10)
     assert watch.next_line() == line_format.format(value=1, previous=0)
@@ -119,6 +124,7 @@ def test_a_failed_run_is_retried_with_backoff_even_if_the_value_changes_back(nod
         watch.end_run(status=3)
         assert watch.next_line() == f"unum: sh failed with status 3, for the value 2; trying again within {backoff}"
 
+    # The failed runs may have applied 2 in part, so the command must run for 1 again.
     node.write(1)
     line = watch.next_line()
     while line != "1 after [1]":
@@ -156,12 +162,12 @@ def test_a_printing_watch_also_shows_a_write_of_the_same_value(node, start_watch
 
 def test_a_second_node_with_another_initial_value_is_ignored_until_it_gets_a_write(start, spawn):
     configured = start("--initial", "0")
-    unconfigured = start()
+    unconfigured = start()  # It has the default initial value, 42.
 
     watch = spawn(f"watch {configured.url} {unconfigured.url}")
     until(lambda: watch.output().startswith("0\n"))
 
-    unconfigured.await_writable()
+    unconfigured.await_writable()  # This writes 42 as generation 1.
     until(lambda: watch.output().startswith("0\n42\n"))
     assert unconfigured.etag() == "1.42"
 
@@ -192,7 +198,7 @@ def test_systemd_is_told_ready_only_after_a_successful_run(start_watch, systemd,
     assert not systemd.has_message()
     watch.end_run(status=0)
     messages = {systemd.receive(), systemd.receive()}
-    assert messages == {"READY=1", "STATUS="}
+    assert messages == {"READY=1", "STATUS="}  # The empty status clears the error.
     assert (tmp_path / "value").read_text() == "1\n"
 
 
@@ -251,6 +257,7 @@ def test_peers_see_a_failing_watch_across_a_reconnect_until_it_recovers(start, s
 
 
 def test_a_web_page_on_another_site_cannot_report_a_failure(node):
+    # A watch reports a failure by opening a stream with ?failing=<its name>.
     response = node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site")
 
     assert response.status == 403
@@ -260,14 +267,15 @@ def test_a_failure_report_is_escaped_and_truncated_and_ends_with_its_stream(star
     node = start()
     # A newline, an escape character and a quote follow the "a".
     sent_name = "a%0A%1B%22" + "x" * 900
-    shown_name = r"a\u{A}\u{1B}\"" + "x" * 249 + "…"
+    shown_x_count = 249  # The name is cut after 253 characters, and four precede the first "x".
+    shown_name = r"a\u{A}\u{1B}\"" + "x" * shown_x_count + "…"
     expected_detail = f'the watch "{shown_name}" at 127.0.0.1 and 1 more cannot apply the value from n1'
 
     def alarm_details():
         status = node.ask("GET /status?format=json").json
         return [alarm["detail"] for alarm in status["alarms"]]
 
-    node.watch()
+    node.watch()  # A healthy watch, which must not be counted.
     node.watch(f"?failing={sent_name}")
     node.watch("?failing=b")
     until(lambda: alarm_details() == [expected_detail])
@@ -292,6 +300,7 @@ def test_closing_one_failing_watch_keeps_the_report_of_another(start):
     "command, contents, mode, reason",
     [
         ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
+        # The carriage return becomes part of the interpreter's name.
         ("./job", "#!/bin/sh\r\n", 0o755, "(its interpreter is missing;"),
         ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"),
         ("./other", "", 0o755, "(there is no such program;"),

@@ -1,4 +1,8 @@
-"""`unum watch --file` keeps the value in a file, despite failing disks, missing permissions and other writers."""
+"""`unum watch --file` keeps the value in a file, despite failing disks, missing permissions and other writers.
+
+`start_watch` watches the shared `node`, whose value is 1 at first. It runs in `tmp_path`, which contains the named pipe
+`fifo`. A watch normally replaces its file atomically, by renaming a temporary file.
+"""
 
 import dataclasses
 import os
@@ -68,7 +72,10 @@ def test_systemd_is_told_ready_once_the_file_is_written(start_watch, systemd, fi
 
 @pytest.fixture
 def link_target(tmp_path):
-    """The directory that the symlink `folder` points to. Without the symlink, a watch would just recreate it."""
+    """The directory that the symlink `folder` points to.
+
+    A watch recreates a missing directory, but not the target of a symlink.
+    """
     target = tmp_path / "target"
     target.mkdir()
     (tmp_path / "folder").symlink_to(target.name)
@@ -187,7 +194,7 @@ def test_systemd_is_not_told_ready_while_the_disk_is_full(start_watch, small_dis
 
     filler.unlink()
     messages = {systemd.receive(), systemd.receive()}
-    assert messages == {"READY=1", "STATUS="}
+    assert messages == {"READY=1", "STATUS="}  # The empty status clears the error.
 
 
 # Owners and permissions

@@ -1,4 +1,8 @@
-"""`unum watch --file` keeps running and follows its cluster, whatever happens to nodes, config files and tokens."""
+"""`unum watch --file` keeps running and follows its cluster, whatever happens to nodes, config files and tokens.
+
+A watch without an address finds its node in the config file /etc/default/unum. A new node holds the value 42.
+`node.start()` kills a running node, and starts it again.
+"""
 
 import contextlib
 
@@ -38,7 +42,7 @@ def add_setting(host, setting):
 def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
     node = host.start("--size", "1")
     node.write(5)
-    node.write(1)
+    node.write(1)  # Generation 2.
     watch = spawn(f"watch --file {file}", host.nsenter)
     await_value(file, 1)
 
@@ -49,7 +53,7 @@ def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
 
     # The watch accepts generation 1, although it has seen generation 2 before.
     write = unum("set 0 --etag", wrapper=host.nsenter)
-    assert write.stdout == "1.0\n"
+    assert write.stdout == "1.0\n"  # Generation 1, value 0.
     await_value(file, 0)
 
 
@@ -79,7 +83,7 @@ def test_a_healthy_watch_stays_with_its_node_and_notifies_systemd_only_once(host
     assert timed_write.returncode == 0
     until(lambda: file.read_text() == "7\n", timeout=seconds + DEFAULT_TIMEOUT)
 
-    assert "now using" not in watch.output()
+    assert "now using" not in watch.output(), "the watch has switched to another address"
     assert not systemd.has_message(), systemd.receive()
 
 
@@ -159,7 +163,7 @@ def test_a_watch_accepts_a_new_cluster_name_only_before_its_first_value(host, sp
     host.run("echo CLUSTER_NAME=typo > /etc/default/unum")
     old_node = host.start("--cluster", "shop")
     watch = spawn(f"watch --file {file}", host.nsenter)
-    until(lambda: "cluster" in watch.output())
+    until(lambda: "cluster" in watch.output(), description="the watch complains about the cluster's name")
 
     # The watch has no value yet, so it accepts the corrected name.
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum")

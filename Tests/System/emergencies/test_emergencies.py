@@ -1,6 +1,6 @@
 """What an operator sees in six emergencies. Each test records a transcript, and compares it with a text file.
 
-UNUM_REWRITE=1 rewrites the files. The tests never wait for a message's wording, so that works after any rewording.
+UNUM_REWRITE=1 rewrites the files. The tests never wait for a message's wording, so rewriting works after any change.
 """
 
 import dataclasses
@@ -25,7 +25,7 @@ ALL_NAMES = "node1,node2,node3"
 TIMEOUT = 90
 # The parts of an output that differ from run to run.
 PATTERNS_BY_PLACEHOLDER = {
-    "<clock>": r"\b\d{13}\b",
+    "<clock>": r"\b\d{13}\b",  # The generation of a forced write: Unix time in milliseconds.
     "<key>": r"\b[0-9a-f]{16}\b",
     "<time>": r"\b\d[\d.]* (m?s|seconds?)\b",
 }
@@ -69,7 +69,10 @@ class Transcript:
         self._entries.append(entry)
 
     def record_status(self, node, alive, unheard=(), **members_by_alarm):
-        """Records `unum status` once the node sees these members with these alarms, and all other members as dead."""
+        """Records `unum status` once the node sees these members with these alarms, and all other members as dead.
+
+        Each extra keyword is an alarm: `cut_off=[node2]` expects the alarm "cut_off" on node2.
+        """
         expected_views = {}
         for member in (*alive, *unheard):
             raised = {alarm for alarm, members in members_by_alarm.items() if member in members}
@@ -151,6 +154,7 @@ def replace_node2_with_node1(text):
             return match["both"]
         return replacements[match["single"]]
 
+    # A list of both nodes matches first, which protects the node2 in it.
     return re.sub(f"(?P<both>{both})|(?P<single>{node2})", replace, text)
 
 

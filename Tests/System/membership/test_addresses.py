@@ -1,4 +1,7 @@
-"""Which address a node advertises, what it does when its host's addresses change, and how it joins through NAT."""
+"""Which address a node advertises, what it does when its host's addresses change, and how it joins through NAT.
+
+A *seed* is an address in `--join`. Nodes gossip on port 7946. `set_names` sets the host names that a host can resolve.
+"""
 
 import re
 
@@ -53,6 +56,7 @@ def test_a_node_advertises_the_address_on_the_route_to_its_seed(network, seed):
     until(lambda: seed.alive_addresses() == {"10.0.0.1:7946", "10.0.0.2:7946"})
 
 
+# At first, the name "seed" does not resolve, and there is no route to 10.0.0.1.
 @pytest.mark.parametrize("has_container, join", [(False, "seed"), (True, "10.0.0.1")])
 def test_a_node_waits_for_its_network_instead_of_advertising_a_docker_bridge(network, seed, has_container, join):
     host = network.host()
@@ -187,7 +191,8 @@ def test_a_node_corrects_its_address_when_its_seed_resolves_late(network, seed):
 
     host.set_names({"seed": [seed.address]})
 
-    # The node needs 3 s to learn that it is unreachable, and 2 s to move. Without the seed's notices it needs 15 s.
+    # The seed tells the node within 3 s that it is unreachable, and the move takes 2 s. Without that help the node
+    # would need 15 s, which this timeout rules out.
     until(lambda: "10.0.0.2:7946" in seed.alive_addresses() and node.is_ready(), timeout=10)
     assert "because members cannot reach the old address" in node.log()
 
@@ -196,6 +201,7 @@ def test_a_detected_loopback_address_is_replaced_but_an_explicit_address_is_kept
     host = network.host("10.0.0.9/24")
     explicit = host.start("--advertise", "10.0.0.9", "--bind", ":7000", "--http", ":8000", port=8000)
     host.run("ip -4 address flush dev eth0")
+    # The host has only loopback now.
     detecting = host.start()
     assert detecting.advertised_address() == "127.0.0.1:7946"
 

@@ -1,6 +1,9 @@
 """An alarm is raised when its cause appears, is visible to the other members, and ends when its cause is gone.
 
 Alarms about disks, voters, addresses and secrets are checked by the tests that already cause those faults.
+
+`--size` is the expected number of members. A node is *cut off* while it reaches no majority of them, and its header
+Unum-State is then "alone". With `--alone`, a new node becomes ready without a majority.
 """
 
 import time
@@ -159,6 +162,7 @@ def test_no_node_can_force_a_write_until_the_clock_has_reached_the_generation(ne
     # A forced write uses the time in milliseconds as its generation.
     future_generation = end_time * 1000
 
+    # Give the cluster the value 7 with that generation.
     assert two.ask(f"POST /notify/7/{future_generation}").status == 200
     detail = alarms.await_raised(one, "cannot_force", seen_by=two)
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(end_time))

@@ -1,6 +1,7 @@
 """Runs `deploy/chaos` on real clusters. The real program must pass, and each planted bug must be found.
 
-The seeds are fixed, so that every checkout meets the same faults. The step `chaos` of `.ci/run nightly` tries new ones.
+The random seeds are fixed, so that every checkout meets the same faults.
+The step `chaos` of `.ci/run nightly` tries new ones.
 """
 
 import os
@@ -85,7 +86,7 @@ def test_containers_with_disks_and_keys_pass(program_image, chaos, leftover_netw
 
 @pytest.mark.slow
 def test_processes_without_disks_and_keys_pass(chaos):
-    # With this seed a node is replaced, and is muted before it has learnt the value.
+    # With this seed a node is replaced, and its outgoing traffic is blocked before it has learnt the value.
     summary = chaos("--engine", "netns", "--binary", PROGRAM, "--seed", "283663425")
 
     assert summary.verdict.startswith("OK: ")
@@ -103,6 +104,7 @@ def test_containers_with_voters_pass(image, chaos):
 
 @pytest.mark.parametrize("bug", sorted(PLANTED_BUGS.glob("*.swift")), ids=lambda path: path.stem)
 def test_a_planted_bug_is_found(chaos, patched, bug):
+    # Comments in the bug's file name the violation that it causes, and any options that it needs.
     source = bug.read_text()
     # Any other violation, such as a program that exits at once, would not show that the check for this bug works.
     expected_kind = re.search(r"// Violation: (\w+)", source).group(1)

@@ -62,7 +62,10 @@ def start_behind_port_mappings(network, count):
 
 
 def write_to_random_nodes(nodes, seconds):
-    """Writes at a steady rate, and returns the fraction of the writes that were lost."""
+    """Writes at a steady rate, and returns the fraction of the writes that were lost.
+
+    A write is lost if another node uses the same generation before gossip has reached it.
+    """
     write_count = seconds * WRITES_PER_SECOND
     first_generation = max(node.stamp().generation for node in nodes)
     start_time = time.monotonic()

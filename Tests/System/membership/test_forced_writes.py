@@ -1,6 +1,9 @@
 """Forced writes as operators make them: on several hosts at once, with a wrong clock, and after a power cut.
 
 A forced write uses the time in milliseconds as its generation, so it wins over earlier writes that it has not seen.
+
+The history calls a plain write "replaced" if a forced write has superseded it, and a write "overwritten" if it has lost
+to a concurrent one. A *shortfall* is something that an applied write has not achieved.
 """
 
 import concurrent.futures
@@ -43,7 +46,7 @@ def test_the_force_parameter_accepts_true_and_false(start):
     now_ms = int(time.time() * 1000)
     forced = node.ask("POST /set/1?force=true")
 
-    assert plain.etag == "2.1"
+    assert plain.etag == "2.1"  # Just the next generation, 2, with the value 1.
     assert invalid.status == 400
     assert forced.stamp.generation >= now_ms
 
@@ -103,6 +106,7 @@ def test_a_forced_write_that_loses_to_a_fast_clock_is_reported(network):
     assert one.ask("POST /set/5?wait=all&timeout=10s").status == 200
 
     network.partition([one, two], [fast])
+    # The earlier write gets the higher generation, because its clock is two minutes ahead.
     assert fast.ask("POST /set/0?force").status == 200
     assert one.ask("POST /set/1?force").status == 200
     network.heal()
@@ -110,12 +114,13 @@ def test_a_forced_write_that_loses_to_a_fast_clock_is_reported(network):
     nodes.await_value(0)
     until(lambda: "Overwritten write" in one.log())
     assert accepted_writes(one) == [Write(5, outcome="replaced"), Write(1, forced=True, outcome="overwritten")]
-    until(lambda: one.ask("GET /history").text.count(", forced") == 2)
+    until(lambda: one.ask("GET /history").text.count(", forced") == 2, description="both forced writes are listed")
 
 
 def test_a_write_that_cannot_be_forced_is_reported_to_the_client_and_in_the_log(network):
     node, _ = network.cluster(2, "--size", 2)
     generation_an_hour_ahead = int(time.time() + 3600) * 1000
+    # Give the node the value 7 with a generation that the clock cannot beat.
     assert node.ask(f"GET /notify/7/{generation_an_hour_ahead}").status == 200
 
     response = node.ask("POST /set/2?force")

@@ -53,7 +53,8 @@ def test_if_udp_is_blocked_writes_spread_over_tcp_and_an_alarm_is_raised(network
     blocked.host.drop("iif eth0 meta l4proto udp")
     for node in one, two:
         node.host.drop(f"ip saddr {blocked.address} meta l4proto udp")
-    until(lambda: len(one.alive_addresses()) == 2 and len(blocked.alive_addresses()) == 1)
+    until(lambda: len(one.alive_addresses()) == 2)
+    until(lambda: len(blocked.alive_addresses()) == 1)
 
     assert one.write(7)
 
@@ -82,6 +83,7 @@ def test_nodes_that_all_move_while_dns_is_stale_accept_no_write_until_they_have_
     one = start_at("10.0.0.11", volume="one")
     two = start_at("10.0.0.12", volume="two")
     for node in one, two:
+        # Each node has met only itself, and two of three would be a majority.
         until(lambda: "has met 1 of the 2 nodes" in node.ask("GET /readyz").text)
         assert node.ask("POST /set/9").status == 503
 
@@ -111,7 +113,7 @@ def test_a_node_warns_when_another_cluster_reuses_a_dead_members_address(network
     until(lambda: is_formed([seed, member]))
     member.kill()
     until(lambda: len(seed.alive_addresses()) == 1)
-    # The other cluster's seed takes three seconds to become ready. By then, the first seed no longer counts as new.
+    # A node that has just started does not warn of a merge. This wait takes three seconds, which is long enough.
     other_seed = network.host("10.0.0.3/24").start("--join", "10.0.0.3")
     until(other_seed.is_ready)
 

@@ -1,4 +1,8 @@
-"""Joining a cluster. A node that cannot or must not join says why: its address, cluster name, version, key or data."""
+"""Joining a cluster. A node that cannot or must not join says why: its address, cluster name, version, key or data.
+
+A *seed* is an address in `--join`. Nothing listens on port 9. A stamp or ETag such as "1.42" is "generation.value". A
+new node holds 0.42, and `await_writable` makes that 1.42. /notify/<value>/<generation> gives a node a stamp directly.
+"""
 
 import contextlib
 import re
@@ -97,7 +101,7 @@ def fake_seed(version):
             with contextlib.suppress(TimeoutError):
                 datagram, sender = seed.recvfrom(2048)
                 flags = 0
-                cluster_hash = datagram[2:10]
+                cluster_hash = datagram[2:10]  # The eight bytes after the version and the flags.
                 seed.sendto(bytes([version, flags]) + cluster_hash, sender)
 
         with repeating(respond):
@@ -160,7 +164,11 @@ def test_a_request_for_another_cluster_is_refused_before_authentication_without_
 
 
 class KeyRotation:
-    """Two running nodes whose key files are changed step by step."""
+    """Two running nodes whose key files are changed step by step.
+
+    A node encrypts with the first key in its file, and accepts all of them. With a line "prefer", it also accepts
+    unencrypted datagrams. With "accept", it does so too, and does not encrypt its own.
+    """
 
     def __init__(self, start, lines):
         text = "\n".join(lines) + "\n"
@@ -182,6 +190,7 @@ class KeyRotation:
         else:
             until(lambda: self._agreed_key() == self.active_key)
 
+        # Each step writes its own number, so the generation equals the value.
         assert self.one.ask(f"POST /set/{self.step_count}?wait=all").status == 200
         assert self.two.stamp() == Stamp(generation=self.step_count, value=self.step_count)
 
@@ -228,6 +237,7 @@ def test_a_running_cluster_turns_on_encryption_and_rotates_its_key_without_dropp
         [key_series] = [series for series in metrics if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', series)]
         assert metrics[key_series] == 2, "both members use one key"
         assert " is dead" not in node.log()
+        # A node with keys also refuses an unauthenticated /notify.
         assert node.ask("GET /notify/1/99").status == 401
 
 
@@ -263,6 +273,7 @@ def test_a_copied_directory_started_with_join_none_never_rejoins_the_original_cl
     until((tmp_path / "data/members").exists)
     run("cp -R data copy; cp -R data control", cwd=tmp_path)
 
+    # `await_writable` writes to the copy. Those writes must never reach the original.
     copy = start("--join", "none", "--data", tmp_path / "copy").await_writable()
     assert "this node ignores the members of its last run (1)" in copy.log()
     copy.kill()

@@ -1,4 +1,7 @@
-"""Writes with `?wait=majority` or `?wait=all`: on a lagging node, with too small a size, and with a dead member."""
+"""Writes with `?wait=majority` or `?wait=all`: on a lagging node, with too small a size, and with a dead member.
+
+`--size` is the expected number of members.
+"""
 
 import concurrent.futures
 
@@ -18,6 +21,7 @@ def test_a_majority_write_on_a_lagging_node_reports_that_it_was_replaced(network
         assert write_to_majority(current, value).status == 200
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
+        # The lagging node writes 8 as generation 1, and then learns of generation 3.
         command = pool.submit(unum, "set 8 --wait majority --timeout 20s", wrapper=lagging.host.nsenter)
         until(lambda: lagging.value() == "8")
         lagging.host.clear_firewall()
@@ -36,7 +40,7 @@ def test_if_the_size_is_too_small_a_majority_is_counted_from_the_members(network
 
     response = write_to_majority(seed, 5)
 
-    assert response.json["wanted"] == 2
+    assert response.json["wanted"] == 2, "the write waits for two copies: a majority of three"
     until(lambda: "The size is too small" in seed.log())
 
 

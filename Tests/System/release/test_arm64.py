@@ -58,7 +58,7 @@ def add_concurrently(nodes):
             responses.extend(repeat_until_ok(node.add))
 
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(add_on, nodes))
+        list(pool.map(add_on, nodes))  # Reading the results raises the threads' exceptions.
     return responses
 
 
@@ -73,7 +73,7 @@ def assert_each_addition_counted_once(nodes, responses, before, after):
 
 
 def test_a_mixed_cluster_counts_each_addition_once_and_its_voters_keep_their_seats_on_the_other_processor(loopback):
-    cluster = loopback.voters(names="", keys=unum("keygen").stdout)
+    cluster = loopback.voters(names=[], keys=unum("keygen").stdout)
     nodes = start_mixed(cluster, PROGRAM, ARM64)
     repeat_until_ok(lambda: nodes[0].ask(f"POST /set/{VALUE}"))
 
@@ -82,7 +82,7 @@ def test_a_mixed_cluster_counts_each_addition_once_and_its_voters_keep_their_sea
     assert_each_addition_counted_once(nodes, responses, before=VALUE, after=total)
 
     # Each node restarts from its disk, on the other processor.
-    cluster.kill("abcd")
+    cluster.kill()
     nodes = start_mixed(cluster, ARM64, PROGRAM)
     assert {agreed_value(node) for node in nodes} == {total}
 

@@ -119,6 +119,7 @@ COMMON_METRICS = {metric_of(series) for series in COMMON_SERIES}
 def test_the_guide_lists_the_published_metrics():
     guide = (ROOT / "deploy/docs/Monitoring.md").read_text()
 
+    # The first cell of each table row that begins with a metric's name.
     first_column = "".join(re.findall(r"(?m)^\| `unum_[^|]+", guide))
     documented = set(re.findall(r"unum_(\w+)", first_column))
 
@@ -156,6 +157,7 @@ def resolve(parameter, openapi):
 def methods_and_parameters(path, openapi):
     """The names of the route's methods, headers and query parameters."""
     route = openapi["paths"][path]
+    # In OpenAPI, a route has a key for each method, and "parameters" for those that all methods share.
     methods = route.keys() - {"parameters"}
     parameters = list(route.get("parameters", []))
     for method in methods:

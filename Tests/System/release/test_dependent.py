@@ -1,6 +1,6 @@
 """An application in a folder of its own depends on a tagged copy of Unum, with the line that the README shows.
 
-SwiftPM treats a dependency by version more strictly than one by path, as `test_example.py` has it. The folder
+SwiftPM treats a dependency by version more strictly than one by path, which `test_example.py` uses. The folder
 stays between runs, so that only what has changed is compiled again.
 """
 
@@ -21,6 +21,7 @@ pytestmark = pytest.mark.builds
 FOLDER = ROOT / ".build-platforms/dependent"
 REPOSITORY = FOLDER / "unum.git"
 APPLICATION = FOLDER / "application"
+# The README's line `.package(url: "…", from: "1.2.3")`.
 README_DEPENDENCY = re.search(
     r'(?m)^\.package\(url: "(?P<url>.+?)", from: "(?P<major_minor>\d+\.\d+)\..*', (ROOT / "README.md").read_text()
 )
@@ -79,6 +80,6 @@ def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
 
     with Sandbox(tmp_path) as sandbox:
         example = sandbox.spawn([f"{products}/example", cluster_size], log=tmp_path / "log")
-        until(lambda: "Now it is 5\n" in example.output() or example.poll() is not None)
+        until(lambda: "Now it is 5\n" in example.output() or example.has_exited())
 
         assert "Now it is 5\n" in example.output()

@@ -1,4 +1,7 @@
-"""Users' builds: the checks type the README's commands as they stand, and a warning fails the checks but no build."""
+"""Users' builds: the checks type the README's commands as they stand, and a warning fails the checks but no build.
+
+`.ci/readme PART` runs the commands of one part of the README: "run", "test" or "install".
+"""
 
 import os
 import re
@@ -40,7 +43,7 @@ class FakeCheckout:
         self.readme.write_text(self.readme.read_text().replace(old, new))
 
     def run_readme_script(self, part):
-        # A step in the background ignores SIGINT too.
+        # Ignore SIGINT, as a background step of `.ci/run` does. The script must still be able to send Ctrl-C.
         ignoring_sigint = bash_wrapper('trap "" INT; exec "$@"')
         # UNUM_FUZZ must not reach the README's commands.
         variables = {"PATH": f"{self.folder}:{os.defpath}", "UNUM_FUZZ": "1"}

@@ -197,6 +197,7 @@ def test_a_break_of_the_last_releases_api_fails_until_it_is_listed(package):
 
     result = compare_api(package)
     assert_refused(result, "func promised() has been removed")
+    # Neither the functions of earlier tags, `old` and `older`, nor a function that was never public count.
     assert "old" not in result.stdout
     assert "inner" not in result.stdout
 

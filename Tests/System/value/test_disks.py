@@ -1,4 +1,9 @@
-"""No acknowledged write is missing from a node's disk, even if the node is killed or its system calls fail."""
+"""No acknowledged write is missing from a node's disk, even if the node is killed or its system calls fail.
+
+A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+`node.start()` kills a running node, and starts it again. A write gets the status 503 if it is refused, and 504 if its
+outcome is unknown.
+"""
 
 import concurrent.futures
 import os
@@ -122,6 +127,7 @@ def test_both_copies_of_a_record_are_written_before_the_sync(start, data, value_
     def both_copies_are_new():
         content = value_file.read_bytes()
         second_copy = content[SECOND_COPY_OFFSET:]
+        # The file begins with the first copy, so this compares the two copies.
         return content != old_content and content.startswith(second_copy)
 
     with syncs_take(FOREVER, [node]):
@@ -169,6 +175,7 @@ def test_a_node_whose_disk_fails_at_startup_exits_and_leaves_a_usable_directory(
 @pytest.mark.parametrize(
     "call, error, nth_call",
     [
+        # Each write takes two pwrite64 calls and one fdatasync, so at least the first write succeeds.
         ("pwrite64", "EIO", 3),
         ("pwrite64", "EIO", 4),
         ("pwrite64", "ENOSPC", 3),
@@ -194,22 +201,25 @@ def test_a_node_whose_disk_fails_later_refuses_writes_and_loses_none(host, data,
     assert loaded_generation(node) >= statuses.count(200)
 
 
+# `failed_reads` selects pread64 calls by their number. A copy has three blocks. One call reads a healthy copy, and each
+# failed call loses one block.
 @pytest.mark.parametrize("failed_reads", ["1", "1..3", "2..4"], ids=["one block", "the first copy", "the second copy"])
 def test_a_node_that_cannot_read_one_copy_uses_the_other(host, data, value_file, failed_reads):
     node = host.start("--data", data)
     until(node.is_ready)
-    for value in range(7):
+    write_count = 7
+    for value in range(write_count):
         stamp = node.write(value)
-    assert stamp.generation == 7
+    assert stamp.generation == write_count
 
     node.start(wrapper=failing_call("pread64", "EIO", when=failed_reads, paths=[value_file]))
 
-    assert loaded_generation(node) == 7
+    assert loaded_generation(node) == write_count
     assert "is incomplete" in node.log()
 
     # The blocks are readable again. The node must not mistake that for a modified file.
     stamp = until(lambda: node.write(1))
-    assert stamp.generation == 8
+    assert stamp.generation == write_count + 1
 
 
 def test_a_file_that_cannot_be_read_is_reported_as_an_io_error(host, data, value_file):
@@ -267,13 +277,17 @@ def test_a_failing_file_check_delays_writes_and_is_logged_once(start, data, valu
             assert value_file.read_bytes() == old_content
         assert write.result().status == 200
 
-    until(lambda: "has ended" in node.log())
+    until(lambda: "has ended" in node.log(), description="the alarm ends")
     assert node.log().count(message) == 1
 
 
-@pytest.mark.parametrize("change, status", [("true", 200), ("rm value", 504)], ids=["file unchanged", "file removed"])
+@pytest.mark.parametrize(
+    "shell_command, status", [("true", 200), ("rm value", 504)], ids=["file unchanged", "file removed"]
+)
 @pytest.mark.skipif(not IS_ROOT, reason="it needs root, to enter a directory that the node may not")
-def test_a_synced_write_is_acknowledged_only_after_a_successful_file_check(start, data, value_file, change, status):
+def test_a_synced_write_is_acknowledged_only_after_a_successful_file_check(
+    start, data, value_file, shell_command, status
+):
     node = start("--data", data, wrapper=UNPRIVILEGED).await_writable()
     old_content = value_file.read_bytes()
 
@@ -286,7 +300,7 @@ def test_a_synced_write_is_acknowledged_only_after_a_successful_file_check(start
         until(lambda: f"may not enter {data}" in node.log())
         assert not write.done()
 
-        run(change, cwd=data)
+        run(shell_command, cwd=data)
         data.chmod(0o700)
         assert write.result().status == status
 
@@ -346,6 +360,7 @@ def test_probes_are_infrequent_and_do_not_write_to_a_replaced_directory(start, d
     probe = later_node.directory / "data/probe"
     until(lambda: probe.exists() and probe.stat().st_size > 0, timeout=60)
     first_probe_time = probe.stat().st_mtime
+    # The extra second keeps the first probe from being counted twice.
     until(lambda: probe.stat().st_mtime > first_probe_time + 1, timeout=60)
 
     seconds_between_probes = probe.stat().st_mtime - first_probe_time
@@ -419,6 +434,7 @@ def test_no_write_is_acknowledged_after_another_process_changes_the_file(start, 
     first_write = node.ask("POST /set/7?wait=1")
     second_write = node.ask("POST /set/8")
 
+    # It is 503 if the node has noticed the change before this write, and otherwise 504.
     assert first_write.status in (503, 504)
     assert reason in first_write.text
     assert second_write.status == 503

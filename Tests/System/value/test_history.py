@@ -1,4 +1,9 @@
-"""A cluster's initial value, and how the history and the log record who wrote each later value."""
+"""A cluster's initial value, and how the history and the log record who wrote each later value.
+
+A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+`start` names its nodes n1, n2 and so on. /notify/<value>/<generation> gives a node a stamp directly. The history calls
+its sender a *notifier*.
+"""
 
 import datetime
 import json
@@ -116,6 +121,7 @@ def test_a_disk_stores_a_write_but_not_an_initial_value(start, tmp_path):
         assert select(history(node), "stamp", "origin") == [(f"0.{initial}", "initial")]
         node.stop()
 
+    # Write once. Remove the saved history, so that the next node's only entry says where its value came from.
     start("--data", data).await_writable().kill()
     (data / "history").unlink(missing_ok=True)
     node = start("--data", data, "--initial", "100")
@@ -173,11 +179,13 @@ def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
     post(node, "/set/3?force", AS_ALICE)
 
     writes = history(node)[-3:]
+    # The writes of 1, 2 and 3. None means that the entry lacks the field.
     assert column(writes, "forced") == [True, None, True]
     assert column(writes, "outcome") == [None, "replaced", None]
 
 
 def test_a_token_from_a_file_with_several_writers_is_not_attributed_to_a_person(start, tmp_path):
+    # If a command picks its token from a file with several writers, the history says "a shared file" instead of a name.
     generic_admin = f"admin {OTHER_ADMIN_TOKEN} admin\n"
     node = start(tokens=TOKENS + generic_admin).await_writable(AS_ROOT)
     file_text_by_recorded_name = {
@@ -210,6 +218,7 @@ def test_a_remote_client_cannot_hide_its_name_by_claiming_a_shared_token(network
     node = network.host("10.0.0.1/24").start(tokens=TOKENS).await_writable(AS_ROOT)
     remote_host = network.host("10.0.0.2/24")
     require_tool("curl")
+    # With this header, a command says that its token is from a shared file. Only local clients are believed.
     curl = f"curl -fsS -H '{AS_ALICE}' -H 'Unum-Shared-Token: true'"
 
     # One write comes directly, and one as if through a proxy on the node's host.
@@ -248,7 +257,7 @@ def test_the_history_keeps_the_last_500_entries_and_marks_lost_and_possibly_lost
     assert select(latest, "stamp", "outcome") == [
         ("599.598", "unknown"),
         ("600.599", "unknown"),
-        ("601.600", "overwritten"),
+        ("601.600", "overwritten"),  # It has lost to a higher value of the same generation.
         ("601.9999", None),
         ("602.1", "unknown"),
         ("700.2", None),
@@ -286,6 +295,7 @@ def check_history_is_incomplete_if_n2_refuses_the_token(node, n2):
     assert result.returncode == ExitStatus.FAILURE
     assert result.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
     assert result.stderr.count("incomplete") == 1
+    # Only n2 knows the client that wrote 2.4. The other nodes know only who brought it.
     entries = json.loads(result.stdout)["entries"]
     assert select(entries[-2:], "stamp", "origin") == [("1.5", "client"), ("2.4", "notifier")]
 
@@ -312,6 +322,7 @@ def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(star
 
     assert result.returncode == ExitStatus.SUCCESS
     assert result.stderr == ""
+    # The columns are the generation, the value, the node, the origin and the outcome.
     assert printed_rows(result.stdout) == [
         "0 42 n1 the initial value -",
         "1 3 n2 written by 127.0.0.2 as root -",
@@ -380,6 +391,7 @@ def test_a_long_member_table_lists_departed_members_only_on_request(start):
         until(lambda: node.statuses().get(member.name) == "alive")
         return member
 
+    # A table counts as long above 20 rows. This one gets 21.
     add_member(0).kill()
     until(lambda: node.statuses()["other0"] == "dead")
     for number in range(1, 20):
@@ -403,6 +415,7 @@ def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start)
     n1 = start(tokens=TOKENS).await_writable(AS_ALICE)
     n2 = start(tokens=TOKENS).await_writable(AS_UNNAMED)
     # One side of a partition repeats 42. The other side writes 0, and then learns of root's write, 3.42.
+    # These writes get the generations 2, 3 and 4.
     for writer in AS_ALICE, AS_ROOT, AS_ALICE:
         post(n1, "/set/42", writer)
     post(n2, "/set/0", AS_UNNAMED)
@@ -423,6 +436,7 @@ def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_
         for _ in range(times):
             post(node, f"/set/1?for={duration}&then=0&{WAIT_FOR_BOTH_NODES}", writer)
 
+    # Each timed write reserves the next generation for its end.
     write_timed(one, AS_ALICE, "1h", times=3)  # Generations 2, 4 and 6.
     write_timed(two, AS_ALICE, "1h", times=2)  # 8 and 10.
     write_timed(one, AS_ROOT, "1h", times=2)  # 12 and 14.
@@ -438,6 +452,7 @@ def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_
 
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     levels = re.findall(r"(debug|info).* NewVal: 1 ", one.log(), re.IGNORECASE)
+    # One level for each write. Only the generations 2, 12 and 16 bring a new token or a new duration.
     assert levels == ["info", "debug", "debug", "debug", "debug", "info", "debug", "info"]
 
 
@@ -446,19 +461,21 @@ def test_repeating_a_value_on_alternating_nodes_evicts_no_entry(start, options):
     n1 = start(*options, tokens=TOKENS, disk=True).await_writable(AS_ROOT)
     n2 = start(*options, "--join", n1.address, tokens=TOKENS)
     until(lambda: len(n1.statuses()) == 2 and n2.is_ready())
-    value = 42 + 2**40
+    value = 42 + 2**40  # It turns on bit 40 of the current value.
     target = f"/set/{value}?{WAIT_FOR_BOTH_NODES}"
 
     post(n1, target, AS_ALICE)
     # Together these are more writes than the history's 500 entries.
-    for _ in range(260):
+    writes_per_node = 260
+    for _ in range(writes_per_node):
         post(n2, target, AS_ROOT)
         post(n1, target, AS_ROOT)
 
     _initial, _first_write, change, on_n2, on_n1 = printed_rows(run_history(n1).stdout)
+    repetitions = writes_per_node - 1
     assert change.endswith(f" {value} (bit 40 on) n1 written by 127.0.0.1 as alice@ops -")
-    assert f" {value} n2 written by 127.0.0.1 as root repeated 259 times until " in on_n2
-    assert f" {value} n1 written by 127.0.0.1 as root repeated 259 times until " in on_n1
+    assert f" {value} n2 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n2
+    assert f" {value} n1 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n1
 
 
 # The log
@@ -511,6 +528,7 @@ def test_a_write_with_an_unknown_outcome_is_logged_with_its_client(start, voter)
         voter.process.resume()
         return response
 
+    # 504 means an unknown outcome. Retry, because the follower may refuse the write instead.
     until(lambda: write_while_voter_is_paused().status == 504)
 
     until(lambda: "may still take effect client=127.0.0.7 token_name=alice@ops" in unquoted_log(follower))

@@ -1,4 +1,8 @@
-"""The history survives a restart, and no problem with its file prevents a start or a write."""
+"""The history survives a restart, and no problem with its file prevents a start or a write.
+
+An entry's *origin* says where its value came from: "initial", "disk" or "client", for example. `await_writable` writes
+42 as a client. A node saves to `history.new` and renames that, and moves an unusable file to `history.old`.
+"""
 
 import json
 import stat
@@ -49,7 +53,7 @@ def restart(node):
 
 
 def await_two_save_cycles(start, node, data, *options):
-    """A node saves its history and its member list in the same cycle. So this adds members until two were saved."""
+    """A node saves its history and its member list in the same cycle. So each saved new member marks one cycle."""
     members_file = data / "members"
     for _ in range(2):
         member = start("--join", node.address, *options)
@@ -59,7 +63,8 @@ def await_two_save_cycles(start, node, data, *options):
 @pytest.mark.parametrize("ending", ["stop", "crash"])
 def test_all_fields_of_the_history_survive_a_restart(start, data, ending):
     node = start("--data", data).await_writable()
-    # These writes fill the entries' optional fields.
+    # These writes fill the optional fields: /notify overwrites the 2, the 4 is repeated, and the forced 5 replaces it.
+    # With `source=7` they come from 127.0.0.7.
     for target in "/set/2", "/notify/3/2", "/set/4", "/set/4", "/set/5?force", "/set/6?for=1h":
         assert node.ask(f"POST {target}", source=7).status == 200
     original_entries = entries(node)
@@ -170,11 +175,11 @@ def test_a_full_disk_raises_an_alarm_and_the_history_is_saved_once_there_is_room
     # The tmpfs is only mounted in the node's namespace.
     mounted_data = Path(f"/proc/{node.process.pid}/root{data}")
     assert node.write(5)
-    assert len(saved_entries(mounted_data)) == 2, "only the entries of the first run are saved"
+    assert len(saved_entries(mounted_data)) == 2, "only the initial value and the first write are saved"
     until(lambda: not (mounted_data / "history.new").exists())
 
     (mounted_data / "filler").unlink()
-    until(lambda: len(saved_entries(mounted_data)) == 4)
+    until(lambda: len(saved_entries(mounted_data)) == 4, description="the two later writes are saved too")
     alarms.await_ended(node, "disk_degraded")
     assert node.log().count("No space") == 1
 
@@ -205,7 +210,7 @@ def test_an_idle_node_does_not_rewrite_the_file(start, data):
 
 def test_the_renewals_of_a_lock_are_saved_only_at_shutdown(start, data):
     node = start("--data", data, "--voters", "n1").await_writable()
-    node.write(0)
+    node.write(0)  # This frees the lock.
     node.host.spawn([PROGRAM, "lock", node.url, "--", "sleep", "600"])
     entry_count = 4  # The initial value, two writes, and the lock.
     until(lambda: len(saved_entries(data)) == entry_count)

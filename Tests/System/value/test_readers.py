@@ -46,6 +46,7 @@ def with_failed_disk(start):
 def waiting_with_value(start):
     node = ready(start, disk=True)
     node.kill()
+    # In a cluster of three, the node waits until it has met a majority of two.
     node.start(CLUSTER_SIZE="3")
     await_unready(node, "has met 1 of the 2")
     return node
@@ -58,6 +59,7 @@ def waiting_without_value(start):
 
 
 def unreachable(start, seed):
+    # Nothing listens at the advertised address.
     node = start("--join", seed.address, "--advertise", "127.0.3.12:9")
     await_unready(node, "cannot reach this node")
     return node
@@ -68,9 +70,10 @@ def unreachable_with_value(start):
 
 
 def unreachable_without_value(start):
-    seed_without_value = start("--size", "5")
+    seed_without_value = start("--size", "5")  # It never meets a majority.
     node = unreachable(start, seed_without_value)
-    # Once a later node has stopped waiting for its dead seed, the first node's wait has timed out too.
+    # A new node waits for a value only for a limited time, and that time must be over. Use a later node with a dead
+    # seed as the clock: it becomes ready when its own wait ends.
     later_node = start("--join", "127.0.0.1:9")
     until(later_node.is_ready)
     return node
@@ -97,6 +100,7 @@ def read_with_get(node):
 
 
 def read_with_check(node):
+    # /check only says whether the node holds a given value, so try both candidates.
     for value in WRITTEN_VALUE, INITIAL_VALUE:
         response = node.ask(f"GET /check/{value}?else=403")
         if response.status == 200:

@@ -1,8 +1,11 @@
-"""A node never silently serves a wrong value, uses a wrong directory or leaks a token, and it reports unsafe states."""
+"""A node never silently serves a wrong value, uses a wrong directory or leaks a token, and it reports unsafe states.
 
+A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+"""
+
+import contextlib
 import re
 import secrets
-import socket
 
 import pytest
 
@@ -13,7 +16,8 @@ from unum_harness.commands import ExitStatus, assert_fails, run, unum, write_sec
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
 from unum_harness.stamp import Stamp, Timer
-from unum_harness.waiting import DEFAULT_TIMEOUT, until
+from unum_harness.tools.notify_socket import NotifySocket
+from unum_harness.waiting import until
 
 TOKEN = "w" * 24
 OTHER_TOKEN = "x" * 24
@@ -37,6 +41,7 @@ def assert_no_report_shows_a_value(node):
     assert "stamp" not in node.ask("GET /members", ACCEPT_JSON).json
 
     initial_value = re.compile(r"\b42\b")
+    # Search only the top of the page, because 42 may appear by chance in its styles or further down.
     _head, _, page_content = page_before(node, "<ol").partition("<main>")
     assert page_content
     assert not initial_value.search(page_content)
@@ -75,36 +80,24 @@ def test_reads_and_streams_wait_until_a_starting_node_gives_up_on_its_seed(start
 # Warnings
 
 
-class FakeSystemd:
-    """Receives the notifications of a node whose NOTIFY_SOCKET is `address`."""
+def await_notification(systemd, *phrases):
+    def next_has_all_phrases():
+        notification = systemd.receive()
+        return all(phrase in notification for phrase in phrases)
 
-    def __init__(self, receiver):
-        # The name of an abstract socket begins with a null byte, which NOTIFY_SOCKET spells as "@".
-        name = secrets.token_hex(8)
-        receiver.bind(f"\0{name}")
-        receiver.settimeout(DEFAULT_TIMEOUT)
-        self.receiver = receiver
-        self.address = f"@{name}"
-
-    def await_notification(self, *phrases):
-        def next_has_all_phrases():
-            notification = self.receiver.recv(1024).decode()
-            return all(phrase in notification for phrase in phrases)
-
-        until(next_has_all_phrases)
+    until(next_has_all_phrases)
 
 
 def test_an_exceeded_size_and_an_invalid_token_file_show_in_every_report(start):
     size_warning = "2 members are active, which is more than the size"
     token_warning = "cannot use the new tokens"
 
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as receiver:
-        systemd = FakeSystemd(receiver)
+    with contextlib.closing(NotifySocket(f"@{secrets.token_hex(8)}")) as systemd:
         node = start("--size", "1", tokens=f"write {TOKEN}", wrapper=WITHOUT_TERMINAL, NOTIFY_SOCKET=systemd.address)
         start("--join", node.address)
-        systemd.await_notification(size_warning)
-        node.reload("tokens", "")
-        systemd.await_notification(size_warning, token_warning)
+        await_notification(systemd, size_warning)
+        node.reload("tokens", "")  # An empty token file is invalid.
+        await_notification(systemd, size_warning, token_warning)
 
     members_output = unum(f"members {node.url}").stdout
     top_of_page = page_before(node, "<table>")
@@ -134,6 +127,7 @@ def test_the_log_and_the_health_check_report_that_the_host_refuses_to_send(netwo
 def test_a_watch_reports_that_it_is_refused_and_keeps_retrying(start, spawn, tmp_path):
     node = start(tokens=f"write {TOKEN}", wrapper=WITHOUT_TERMINAL)
     old_token_file = write_secret(tmp_path / "old", f"write {TOKEN}")
+    # Reads need no token until the node has a read token.
     without_token = spawn(f"watch {node.url}")
     with_old_token = spawn(f"watch {node.url} --token-file {old_token_file}")
     node.await_watchers(2)
@@ -220,7 +214,8 @@ def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path,
 
 @pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "unum_0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
 def test_an_error_shows_at_most_the_start_of_a_misplaced_token(node, token):
-    secret_part = token[8:]
+    visible_length = 8
+    secret_part = token[visible_length:]
     commands = [
         token,
         f"set {token}",
@@ -326,11 +321,14 @@ def test_a_duration_may_have_several_parts_if_each_has_a_unit(node):
     assert stamp.value == 1
     assert stamp.timer == Timer(milliseconds=90 * 60 * 1000, then=0)
 
+    # Without `then`, this write inherits the 0 from the running timer.
     response = node.ask("POST /set/1?for=1d1s")
-    assert response.stamp.timer == Timer(milliseconds=86_401_000, then=0)
+    assert response.stamp.timer == Timer(milliseconds=(24 * 3600 + 1) * 1000, then=0)
 
     response = node.ask("POST /set/1?for=1h30")
     assert response.status == 400
+
+    node.write(0)  # Leave no timer on the shared node.
 
 
 def test_a_port_without_a_host_needs_a_colon(node):

@@ -2,6 +2,9 @@
 
 To check that a timer never ends early, the tests measure from before the write is sent until after its end is seen.
 A busy machine can only make that longer. The simulation's `TimedWriteTests` cover partitions and crashes.
+
+`/set/1?for=1h&then=0` holds 1 for an hour, and then 0 in the next generation. Its ETag is
+"generation.value.milliseconds.then".
 """
 
 import dataclasses
@@ -121,6 +124,7 @@ def test_a_timed_write_reverts_to_the_previous_value_on_all_nodes_including_a_pa
         paused.process.resume()
 
     await_end(nodes, end)
+    # Let the shared cluster recover for the next test.
     until(lambda: is_formed(nodes))
 
 
@@ -166,6 +170,7 @@ def test_a_notify_carries_the_timer_to_a_node_outside_the_cluster(start):
 
     written = post(sender, "/set/1?for=1h&then=-7")
 
+    # `await_writable` has used generation 1.
     assert written == Stamp(generation=2, value=1, timer=Timer(HOUR_MS, then=-7))
     until(lambda: receiver.stamp().generation == 2)
     assert receiver.stamp() == written
@@ -176,7 +181,7 @@ def test_the_end_of_a_timer_reaches_streams_hooks_flags_the_history_and_the_log(
     watch = spawn(f"watch {node.url} --file {tmp_path}/value --exec printenv UNUM_VALUE")
 
     def watched_values():
-        # Each value is printed twice: by the watch, and by its hook.
+        # The hook prints each value, and the watch then reports the hook's success. Skip those reports.
         return watch.output().splitlines()[::2]
 
     def flag_value():
@@ -205,6 +210,7 @@ def test_the_end_of_a_timer_reaches_streams_hooks_flags_the_history_and_the_log(
 @pytest.mark.parametrize(
     "target, allowed_statuses",
     [
+        # A timer lasts from one second to 30 days.
         ("/set/1?for=999ms", [400]),
         ("/set/1?for=31d", [400]),
         ("/set/1?for=0", [400]),
@@ -311,7 +317,7 @@ def test_with_voters_writing_the_next_value_early_is_not_attributed_to_the_timer
         return [entry["origin"] for entry in entries if entry["stamp"]["generation"] == written.generation]
 
     origins = until(origins_at_follower)
-    assert origins == ["notifier"]
+    assert origins == ["notifier"], "the value came from another node, and not from the timer"
 
 
 def test_with_voters_a_condition_must_include_the_timer(voters):

@@ -1,6 +1,10 @@
 """Voters with faulty disks, faulty networks and operators' mistakes.
 
 No number is issued twice, every node reports why writes fail, and writes resume when the fault ends.
+
+`add` increments the value, and thereby *issues* a number. An ETag such as "1.43" is "generation.value", and a new
+cluster holds 0.42. A *seat* is the right to vote, which belongs to one disk. A *follower* is a member that does not
+vote.
 """
 
 import functools
@@ -74,6 +78,7 @@ def test_after_a_disk_is_restored_writes_are_refused_until_a_voter_with_the_newe
     cluster.start("c")
 
     for node in cluster["b"], cluster["c"], cluster["d"]:
+        # This reason means that the quorum's value is older than one that a node, here d, has already seen.
         refusal = node.await_problem("below_known")
         assert "older value" in refusal.text
         assert node.add().status == 503
@@ -116,6 +121,7 @@ def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(sta
 @pytest.mark.parametrize("is_template_configured", [True, False])
 def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, tmp_path, is_template_configured):
     cluster_name = secrets.token_hex(8)
+    # Start no node yet. Each will use the data directory <name>.data.
     cluster = loopback.voters(names=[], CLUSTER_NAME=cluster_name)
     options = ["--voters", "a,b,c", "--cluster", cluster_name] if is_template_configured else []
     template = loopback.start(*options, name="template", disk=True)
@@ -171,9 +177,11 @@ def test_a_voter_on_an_empty_directory_cannot_take_over_its_seat_while_another_v
     cluster["a"].kill()
     issued = retry_until_ok(cluster["b"].add)
     proposer = until(cluster["b"].proposer)
+    # Replace the running voter that is not the proposer.
     replaced = "c" if proposer == "b" else "b"
 
     cluster[replaced].kill()
+    # The new node has the same voter name, but its own, empty directory.
     replacement = cluster.start("replacement", name=replaced)
 
     # The health check must fail at once, even before the other nodes notice that this is a new process.
@@ -217,7 +225,7 @@ def test_a_rolling_replacement_of_slow_disks_may_proceed_as_soon_as_a_check_pass
     cluster.await_voters()
     cluster["c"].kill()
     response = cluster["a"].ask("POST /add/1?timeout=15s")
-    assert response.etag == "2.44"
+    assert response.etag == "2.44"  # The second addition.
 
 
 def test_a_voter_on_a_copy_of_another_voters_disk_is_told_to_empty_it(cluster, tmp_path):
@@ -388,6 +396,7 @@ def test_after_an_unknown_outcome_the_advised_conditional_retry_is_applied_once(
     # Advice to read the value would be wrong, because the write may still take effect after that read.
     assert not re.search(r"\bread\b", response.text + result.stderr, re.IGNORECASE)
 
+    # The retry gets 412 if an earlier attempt was applied after all.
     until(lambda: voter.add(1, condition).status in (200, 412))
     cluster.await_voters()
     assert voter.linearizable_read().json["value"] == before.value + 1

@@ -2,6 +2,10 @@
 
 Nodes run on loopback, and a restarted node gets a new address, as a Kubernetes pod does. `test_voter_faults.py` covers
 faulty disks and operators' mistakes, and `deploy/chaos --voters` covers partitions.
+
+A *seat* is the right to vote, which belongs to one disk. A *follower* is a member that does not vote. The *proposer* is
+the voter that leads the rounds of consensus. An ETag such as "1.43" is "generation.value", and a new cluster holds
+0.42. `add()` adds 1.
 """
 
 import functools
@@ -74,7 +78,7 @@ def test_simultaneous_writes_share_one_round_and_each_gets_its_own_result(shared
         member.send_while_paused((connection, request("POST /add/1")) for connection in connections)
 
         sums = [int(connection.response().text) for connection in connections]
-        assert sorted(sums) == list(range(1, 51))
+        assert sorted(sums) == list(range(1, len(connections) + 1))
         return latest_round() - round_before
 
     # Retry, because on a busy machine a new proposer or a stall may add rounds.
@@ -143,6 +147,7 @@ def test_an_add_that_a_client_might_retry_automatically_is_refused(member):
 def test_a_stamp_from_a_client_cannot_bypass_the_voters(member):
     before = member.linearizable_read().etag
 
+    # Both requests claim that the value 9 has the generation 999999999.
     notify = member.ask("POST /notify/9/999999999", ACCEPT_JSON)
     read = member.ask("GET /get?seen=999999999.9")
 
@@ -173,7 +178,7 @@ def test_a_write_can_wait_until_the_follower_has_it_too(shared_cluster):
     response = shared_cluster["a"].ask("POST /add/0?wait=all&timeout=10s", ACCEPT_JSON)
 
     assert response.status == 200
-    assert response.json["copies"] == 4
+    assert response.json["copies"] == len(shared_cluster)
     assert shared_cluster["d"].etag() == response.etag
 
 
@@ -224,6 +229,7 @@ def test_a_conditional_write_with_too_few_copies_is_reported_as_applied(shared_c
     node = shared_cluster["a"]
     stamp = node.write(1)
 
+    # Four nodes can never make nine copies.
     result = unum(f"set 2 --if {stamp} --wait 9 --timeout 1s {node.url}")
 
     assert result.returncode == ExitStatus.NOT_AS_ASKED
@@ -238,7 +244,7 @@ def test_a_local_cluster_with_voters_creates_and_removes_its_data_directories(ne
     until(lambda: "Ctrl-C" in local_cluster.log())
 
     assert host.run(f"{PROGRAM} add 1") == "43"
-    assert host.run(f"{PROGRAM} add 1 127.0.0.1:8084") == "44"
+    assert host.run(f"{PROGRAM} add 1 127.0.0.1:8084") == "44"  # The fifth node, a follower.
     assert list(temporary_directory.iterdir()) != []
 
     assert local_cluster.stop() == ExitStatus.SUCCESS
@@ -251,6 +257,7 @@ def test_a_local_cluster_with_voters_creates_and_removes_its_data_directories(ne
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
     a, b, c, _ = cluster
 
+    # The duplicate has the voter name "c", but its own, empty directory.
     duplicate = cluster.start("duplicate", name="c")
 
     detail = alarms.await_raised(a, "duplicate_voter", seen_by=b)
@@ -342,6 +349,7 @@ def test_without_a_majority_writes_are_refused_promptly_and_local_reads_continue
 
     for node in voter, follower:
         until(lambda: node.inactive_voters() == {"b": "away", "c": "away"} and node.reports_failing_writes())
+        # The last request names a newer stamp than the node has, so it needs the voters too.
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
             assert_refused_within_a_second(node, line, cause="(b is away, c is away)")
         assert unum(f"add 1 {node.url}").returncode == ExitStatus.FAILURE
@@ -414,6 +422,7 @@ def test_a_node_without_the_clusters_key_cannot_take_the_seat_of_a_voter_that_is
     without_key = cluster.start("without_key", name="c", keys=None)
     with_wrong_key = cluster.start("with_wrong_key", name="c", keys=wrong_key)
 
+    # Unencrypted and wrongly encrypted messages are dropped for different reasons.
     until(lambda: count_drop_reasons(cluster["a"]) >= 2, description="the messages of both impostors are dropped")
     until(lambda: cluster["a"].inactive_voters() == {"c": "away"})
     assert without_key.add().status == 503
@@ -460,6 +469,7 @@ def forged_messages():
     """The consensus messages with which the voter c would write the forged value, by their names."""
     disk_identities = {"a": 1, "b": 2, "c": 3}
     seat_of_c = VOTERS.index("c")
+    # A proposer's ID has eight bytes, of which the first is its seat.
     proposer = uint8(seat_of_c) + bytes(7)
     ballot = uint64(FAR_AHEAD) + proposer
 
