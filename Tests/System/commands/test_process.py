@@ -376,8 +376,8 @@ def test_a_flood_of_connections_blocks_no_probe_and_its_memory_is_released(start
 
 
 def test_a_raised_share_of_connections_lets_one_client_evict_another(start):
-    # A full node first evicts clients that exceed their share. Nobody exceeds this one, so the oldest connection goes.
-    # The low file limit lets the flood fill the node.
+    # A full node limits clients that exceed their share. Nobody exceeds a share of 1000, so the node evicts its oldest
+    # connection instead. The low file limit lets the flood fill the node.
     node = start("--connections-per-client", "1000", file_limit=300)
     oldest = node.connect(source=2)
     oldest.ask("GET /livez")
