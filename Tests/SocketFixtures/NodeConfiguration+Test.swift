@@ -9,15 +9,15 @@ extension UnumNode.Configuration {
   package static func test(name: String = "n1", joining seed: UnumNode? = nil) -> Self {
     var configuration = Self(name: name, bind: "\(TestNetwork.randomHost()):0")
     if let address = seed?.address { configuration.seeds = ["\(address)"] }
-    configuration.leaveTimeout = .unreached
-    configuration.diskCloseTimeout = .unreached
-    configuration.tuning.lookUpTimeout = .unreached
-    configuration.tuning.joinTimeout = .unreached
-    configuration.tuning.suspicionMinimum = .unreached
-    configuration.tuning.suspicionMaximum = .unreached
-    configuration.tuning.diskTimeout = .unreached
-    configuration.tuning.maximumSyncTime = .unreached
-    configuration.tuning.quorumWindow = .unreached
+    configuration.leaveTimeout = .longerThanAnyTest
+    configuration.diskCloseTimeout = .longerThanAnyTest
+    configuration.tuning.lookUpTimeout = .longerThanAnyTest
+    configuration.tuning.joinTimeout = .longerThanAnyTest
+    configuration.tuning.suspicionMinimum = .longerThanAnyTest
+    configuration.tuning.suspicionMaximum = .longerThanAnyTest
+    configuration.tuning.diskTimeout = .longerThanAnyTest
+    configuration.tuning.maximumSyncTime = .longerThanAnyTest
+    configuration.tuning.quorumWindow = .longerThanAnyTest
     // A datagram can carry no longer timeout. Pauses do not count towards it, because the core subtracts them.
     configuration.tuning.consensusTimeout = Settings.maximumConsensusTimeout
     // Without seeds, the first write always waits this long.

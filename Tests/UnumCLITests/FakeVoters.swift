@@ -53,7 +53,7 @@ final class FakeVoters: ValueStore, LeaseStore {
   private func sleep(for time: Duration) async throws {
     let end = now + time
     sleeps.add(time)
-    try await eventually("the clock advances", within: .unreached) { now >= end }
+    try await eventually("the clock advances", within: .longerThanAnyTest) { now >= end }
   }
 
   func failNextWrites(_ faults: Fault...) { state.withLockedValue { $0.faults = faults[...] } }
@@ -105,7 +105,7 @@ final class FakeVoters: ValueStore, LeaseStore {
     case .hangs(let applied):
       if applied { _ = try? apply(write) } else { state.withLockedValue { $0.delayedWrite = write } }
       hungWrites.continuation.yield()
-      try? await Task.sleep(for: .unreached)
+      try? await Task.sleep(for: .longerThanAnyTest)
     }
     // In the last three cases, the caller gets no response.
     throw StoreError(.unknown, "unknown")

@@ -24,7 +24,7 @@ import Testing
       return []
     }
     var reloader = FileReloader(name, inUse: [SecretFile.Content(file: file, text: "")], choose: choose) { _ in }
-    reloader.readTimeout = .unreached
+    reloader.readTimeout = .longerThanAnyTest
     return reloader
   }
 
@@ -52,7 +52,7 @@ import Testing
 
   @Test func `one SIGHUP applies a change without the timer, after two readings`() async throws {
     var tokens = reloader("tokens", firstReadHangs: false)
-    tokens.interval = .unreached
+    tokens.interval = .longerThanAnyTest
     let oneHangUp = AsyncStream<Void> { $0.yield() }
 
     try await withThrowingTaskGroup(of: Void.self) { [tokens] tasks in

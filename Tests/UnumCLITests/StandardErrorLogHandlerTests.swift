@@ -55,7 +55,7 @@ import Unum
   }
 
   private func flush(_ writer: LogWriter) {
-    let isFlushed = writer.flush(within: .unreached)
+    let isFlushed = writer.flush(within: .longerThanAnyTest)
     #expect(isFlushed)
   }
 

@@ -25,7 +25,7 @@ import UnumClient
     // Neither the node nor an idle timeout closes a connection, so only the replacement can.
     let node = try await FakeNode(host: "127.0.0.1") { _ in .hold(head + body) }
     let client = try client(node.address.replacing("127.0.0.1", with: host)) {
-      $0.http.connectionPool.idleTimeout = TimeAmount(Duration.unreached)
+      $0.http.connectionPool.idleTimeout = TimeAmount(Duration.longerThanAnyTest)
     }
     #expect(try await client.read().value == 5)
 

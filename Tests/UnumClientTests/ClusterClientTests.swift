@@ -170,7 +170,7 @@ import UnumText
       requests.add(request)
       return requests.all.count < 3 ? .value(7, state: "unready") : .value(8)
     }
-    let reader = try client(starting.address, log: log) { $0.tuning.readinessTimeout = .unreached }
+    let reader = try client(starting.address, log: log) { $0.tuning.readinessTimeout = .longerThanAnyTest }
 
     #expect(try await reader.readAllowingUnready().stamp.value == 8)
     #expect(log.all == [])
@@ -243,7 +243,7 @@ import UnumText
   }
 
   /// `stateLifetime` is how long the client trusts the state that a node has reported.
-  @Test(arguments: [(Duration.unreached, 1), (.zero, 3)])
+  @Test(arguments: [(Duration.longerThanAnyTest, 1), (.zero, 3)])
   func `a write needs a probe only if its node has not just been probed`(stateLifetime: Duration, probes: Int)
     async throws
   {

@@ -27,7 +27,7 @@ import Testing
   }
 
   /// The error always names the exchange's timeout. Outside of this test, the HTTP client's timeout is the longer one.
-  @Test(arguments: [(Duration.milliseconds(1), Duration.unreached), (.unreached, .milliseconds(1))])
+  @Test(arguments: [(Duration.milliseconds(1), Duration.longerThanAnyTest), (.longerThanAnyTest, .milliseconds(1))])
   func `both the exchange's and the HTTP client's timeout are reported as silence`(
     timeout: Duration, httpClientTimeout: Duration
   ) async throws {
@@ -40,7 +40,7 @@ import Testing
     var request = ClientRequest("watch")
     request.handshakeTime = .milliseconds(20)
 
-    let failure = try await failure(of: request, timeout: .milliseconds(1), httpClientTimeout: .unreached)
+    let failure = try await failure(of: request, timeout: .milliseconds(1), httpClientTimeout: .longerThanAnyTest)
 
     #expect(failure?.cause == .silence(.milliseconds(20)))
   }

@@ -130,13 +130,14 @@ final class FakeNode: Sendable {
 
 /// A client that never times out, unless the test sets a timeout.
 func client(
-  _ addresses: String..., token: String? = nil, timeout: Duration = .unreached, log: Log = Log(),
+  _ addresses: String..., token: String? = nil, timeout: Duration = .longerThanAnyTest, log: Log = Log(),
   change: (inout ClusterClient.Configuration) -> Void = { _ in }
 ) throws -> ClusterClient {
   var configuration = ClusterClient.Configuration(addresses: addresses, token: token)
   configuration.timeout = timeout
   configuration.tuning = ClientTuning(
-    watchTimeout: .unreached, traceTimeout: .unreached, firstLookupTimeout: .unreached, stateLifetime: .unreached)
+    watchTimeout: .longerThanAnyTest, traceTimeout: .longerThanAnyTest, firstLookupTimeout: .longerThanAnyTest,
+    stateLifetime: .longerThanAnyTest)
   // This configuration follows redirects, so the tests show that the client turns them off.
   configuration.http = .singletonConfiguration
   change(&configuration)

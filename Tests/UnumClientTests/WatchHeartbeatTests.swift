@@ -10,7 +10,7 @@ import UnumClient
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct WatchHeartbeatTests {
   private static let events = FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":1}\n\n"
 
-  @Test(arguments: [(200, Duration.milliseconds(1)), (503, Duration.unreached)])
+  @Test(arguments: [(200, Duration.milliseconds(1)), (503, Duration.longerThanAnyTest)])
   func `each node gets a heartbeat at once, and another after the interval or a failure`(
     status: Int, interval: Duration
   ) async throws {

@@ -217,7 +217,7 @@ private struct TestServer {
 
   @Test func `a write that the disk's failure interrupts is a 504`() async throws {
     // The write must be the first to find the failure, so the node checks its file only once, at its start.
-    let one = try await start { $0.diskCheckInterval = .unreached }
+    let one = try await start { $0.diskCheckInterval = .longerThanAnyTest }
     try await one.server.node.checkLiveness()
     try await one.waitForQuorum()
     // This failing condition takes a round of consensus, which waits for that check.

@@ -127,7 +127,7 @@ extension UnumRoutes {
   }
 
   @Test func `a wait that ends before disconnect detection starts keeps its connection`() async throws {
-    try await withConnection(detectionDelay: .unreached) { channel, recorder, _ in
+    try await withConnection(detectionDelay: .longerThanAnyTest) { channel, recorder, _ in
       for count in 1...2 {
         // This wait is longer than the default delay of the detection.
         try await channel.writeAndFlush(request("GET /get?after=9.9&wait=1100ms"))

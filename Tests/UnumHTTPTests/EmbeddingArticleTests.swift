@@ -48,7 +48,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
 
     let address = try #require(server.address)
     var configuration = ClusterClient.Configuration(addresses: ["\(address)"])
-    configuration.timeout = .unreached
+    configuration.timeout = .longerThanAnyTest
     let client = try ClusterClient(configuration: configuration, logger: logger)
 
     let router = Router()

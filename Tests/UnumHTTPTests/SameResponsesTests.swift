@@ -139,7 +139,7 @@ import UnumText
     otherNode = UnumNode(configuration: .test(), logger: Log().logger)
     access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(Self.token)"))
     access.allowedOrigins = ["https://shop.example"]
-    access.disconnectDetectionDelay = .unreached
+    access.disconnectDetectionDelay = .longerThanAnyTest
   }
 
   /// Sends all rows and checks their statuses. Returns the responses as text, with sorted fields and without dates.

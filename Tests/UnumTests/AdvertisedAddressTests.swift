@@ -20,12 +20,12 @@ private let defaultPort: UInt16 = 7
     let parsed = try #require(HostPort(configured, defaultPort: 0))
     let address = try #require(Address(ip: parsed.host, port: parsed.port))
     return try await AdvertisedAddress.find(
-      configured: .literal(address), bound: bound, seeds: [], loop: Loopback.group.next(), within: .unreached)
+      configured: .literal(address), bound: bound, seeds: [], loop: Loopback.group.next(), within: .longerThanAnyTest)
   }
 
   private func find(bound: Address, seeds: [String] = []) async throws -> AdvertisedAddress {
     try await AdvertisedAddress.find(
-      configured: nil, bound: bound, seeds: seeds, loop: Loopback.group.next(), within: .unreached)
+      configured: nil, bound: bound, seeds: seeds, loop: Loopback.group.next(), within: .longerThanAnyTest)
   }
 
   @Test func `a configured address is used and defaults to the bound port`() async throws {

@@ -21,7 +21,7 @@ extension Disk {
   }
 
   fileprivate func close(with latest: StampWithLineage? = nil) async {
-    await close(with: latest, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
+    await close(with: latest, within: .longerThanAnyTest, on: MultiThreadedEventLoopGroup.singleton.next())
   }
 }
 

@@ -25,7 +25,7 @@ import UnumCore
   @Test func `each batch gets its own port, and beyond the limit it uses the main socket`() async throws {
     let (main, responses) = try await Loopback.openTransport()
     let (seed, received) = try await Loopback.openTransport()
-    let sockets = EphemeralJoinSockets(beside: main, lifetime: .unreached)
+    let sockets = EphemeralJoinSockets(beside: main, lifetime: .longerThanAnyTest)
     let batchCount = EphemeralJoinSockets.maximumOpen + 1
 
     // Each batch has two datagrams, whose only byte is the batch's number.

@@ -37,7 +37,7 @@ import Testing
     }
 
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
-    await disk.close(with: nil, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
+    await disk.close(with: nil, within: .longerThanAnyTest, on: MultiThreadedEventLoopGroup.singleton.next())
     #expect(!disk.restored.wasTorn)
     #expect(disk.restored.lineage == lineage)
     return disk

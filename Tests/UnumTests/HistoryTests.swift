@@ -325,7 +325,7 @@ struct HistoryTests {
     defer { try? FileManager.default.removeItem(at: directory) }
     let disk = try Disk(directory.path, cluster: "unum")
     let result = Result { try body(disk) }
-    await disk.close(with: nil, within: .unreached, on: Loopback.group.next())
+    await disk.close(with: nil, within: .longerThanAnyTest, on: Loopback.group.next())
     try result.get()
   }
 

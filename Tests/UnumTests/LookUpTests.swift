@@ -34,7 +34,7 @@ import UnumCore
   }
 
   @Test func `stopping a node that is starting does not wait for its name server`() async throws {
-    let finding = Task { try await find(seeds, within: .unreached) }
+    let finding = Task { try await find(seeds, within: .longerThanAnyTest) }
 
     finding.cancel()
     // Without the cancellation, this would wait for the hanging look-ups.

@@ -107,7 +107,9 @@ private final class Backend: MetricsFactory {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { try await node.run() }
       try await node.waitUntilStarted()
-      tasks.addTask { [backend] in await MetricsReporter(node: node, factory: backend, interval: .unreached).run() }
+      tasks.addTask { [backend] in
+        await MetricsReporter(node: node, factory: backend, interval: .longerThanAnyTest).run()
+      }
       tasks.cancelAll()
     }
 
@@ -117,7 +119,7 @@ private final class Backend: MetricsFactory {
   @Test func `the service reports once more when it ends`() async throws {
     let one = try await TestNode.start()
     let reporter = MetricsReporter(
-      node: one.node, factory: backend, dimensions: [("use", "shop")], interval: .unreached)
+      node: one.node, factory: backend, dimensions: [("use", "shop")], interval: .longerThanAnyTest)
 
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await reporter.run() }

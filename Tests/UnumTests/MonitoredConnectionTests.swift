@@ -19,7 +19,7 @@ import UnumSystem
 
   /// A notifier that closes idle connections at once, except those to monitored members.
   private func makeNotifier() -> Notifier {
-    let times = NotifyTimeouts.unreached(idle: .zero)
+    let times = NotifyTimeouts.longerThanAnyTest(idle: .zero)
     return Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) {
       events.add($0)
     }
@@ -90,7 +90,7 @@ import UnumSystem
 
     server.hold()
     // From now on, only the wait for a response times out.
-    notifier.use(.unreached(response: .milliseconds(1)))
+    notifier.use(.longerThanAnyTest(response: .milliseconds(1)))
     notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
 
     try await eventually("the notify and its retry time out") { notifier.count(of: .failed) == 1 }
@@ -100,7 +100,7 @@ import UnumSystem
   }
 
   private static func isOpen(_ address: Address) async throws -> Bool {
-    try await PortProbe.dial(address, within: .unreached, on: Loopback.group.next()).get()
+    try await PortProbe.dial(address, within: .longerThanAnyTest, on: Loopback.group.next()).get()
   }
 
   @Test(.needsRandomHost)

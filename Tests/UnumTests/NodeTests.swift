@@ -106,7 +106,7 @@ import UnumCore
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
     let (one, two) = try await TestNode.pair { $0.size = 3 }
 
-    let written = try await one.node.set(5, waitFor: .majority, timeout: .unreached)
+    let written = try await one.node.set(5, waitFor: .majority, timeout: .longerThanAnyTest)
     let receipt = try #require(written.receipt)
     #expect(receipt.copies == 2)
     #expect(receipt.needed == 2)
@@ -128,7 +128,7 @@ import UnumCore
   @Test func `a concurrent write ends the wait for copies`() async throws {
     let one = try await TestNode.start()
     // A single node never gets two copies, so this write keeps waiting.
-    let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .unreached) }
+    let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .longerThanAnyTest) }
     try await eventually("it is written") { one.node.current!.value == 5 }
 
     // Within one generation, the higher value wins.
@@ -149,7 +149,7 @@ import UnumCore
   // MARK: Members
 
   @Test func `member events begin with the current members, and report one that leaves`() async throws {
-    let (one, two) = try await TestNode.pair { $0.tuning.leaveTimeout = .unreached }
+    let (one, two) = try await TestNode.pair { $0.tuning.leaveTimeout = .longerThanAnyTest }
     var events = one.node.memberEvents.makeAsyncIterator()
     var initialNames: [String] = []
     for _ in 1...2 {
@@ -485,7 +485,7 @@ import UnumCore
 
   @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
     let (one, two) = try await TestNode.pair { $0.traceMemory = 1024 * 1024 }
-    try await one.node.set(5, waitFor: .all, timeout: .unreached)
+    try await one.node.set(5, waitFor: .all, timeout: .longerThanAnyTest)
 
     let all = try traceLines(of: one.node)
     // A trace marks what goes into the core with "<<", and what comes out with ">>".

@@ -21,10 +21,10 @@ import UnumSystem
 
   /// A notifier that never times out, unless the test sets a timeout.
   private func makeNotifier(
-    peers: [String] = [], name: String = "n1", responseTimeout: TimeAmount = .unreached,
+    peers: [String] = [], name: String = "n1", responseTimeout: TimeAmount = .longerThanAnyTest,
     loop: any EventLoop = Loopback.group.next()
   ) -> Notifier {
-    let times = NotifyTimeouts.unreached(response: responseTimeout)
+    let times = NotifyTimeouts.longerThanAnyTest(response: responseTimeout)
     return Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }
   }
 
@@ -218,9 +218,9 @@ import UnumSystem
     let server = try await RawHTTPServer()
     let loop = Loopback.group.next()
 
-    let posting = NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
+    let posting = NotifyConnection.open([gone.address, server.address], on: loop, times: .longerThanAnyTest())
       .flatMap { connection in
-        connection.post("/notify/2/1", within: .unreached).always { _ in connection.close() }
+        connection.post("/notify/2/1", within: .longerThanAnyTest).always { _ in connection.close() }
       }
     let response = try await posting.get()
 

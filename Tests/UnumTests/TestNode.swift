@@ -63,14 +63,16 @@ enum Loopback {
 }
 
 extension TimeAmount {
-  static let unreached = TimeAmount(Duration.unreached)
+  static let longerThanAnyTest = TimeAmount(Duration.longerThanAnyTest)
 }
 
 extension NotifyTimeouts {
   /// Timeouts that never expire in a test, except for those that the caller passes.
-  static func unreached(response: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
+  static func longerThanAnyTest(response: TimeAmount = .longerThanAnyTest, idle: TimeAmount = .longerThanAnyTest)
+    -> NotifyTimeouts
+  {
     var times = NotifyTimeouts()
-    times.connect = .unreached
+    times.connect = .longerThanAnyTest
     times.response = response
     times.idle = idle
     return times

@@ -58,7 +58,7 @@ import UnumCore
     let disk = try Disk(directory, cluster: settings.clusterIdentity)
     // Closing stores the stamp and its time left, as when a node stops.
     await disk.close(
-      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .unreached, on: Loopback.group.next())
+      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .longerThanAnyTest, on: Loopback.group.next())
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
 

@@ -139,12 +139,12 @@ import UnumCore
     let log = Log()
     let a = try await start("a", log: log)
     // b and c wait until their leave is confirmed, so that a is sure to learn of it.
-    let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .unreached }
+    let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .longerThanAnyTest }
     try await eventually("the log names c") {
       log.contains("have not all met yet, which they must do once (c is away)")
     }
 
-    let c = try await start("c", joining: a) { $0.tuning.leaveTimeout = .unreached }
+    let c = try await start("c", joining: a) { $0.tuning.leaveTimeout = .longerThanAnyTest }
     try await waitForQuorum(on: a)
 
     try await stop(b, c)
