@@ -1,19 +1,13 @@
-// Steps that fill a node's address book: look-ups of seeds, and deaths of members.
+// The steps and queries that tests of the address book share.
 
 import Testing
 
 @testable import UnumCore
 
 extension NodeFixture {
-  /// Gives the node the addresses of a seed's name.
-  @discardableResult
-  mutating func finishLookUp(ofSeed seed: Int = 0, with addresses: [Address]) -> [Effect] {
-    handle(.resolved(seed: seed, addresses, failure: nil))
-  }
-
   /// Makes the peer stop responding, and advances the time until the node lists it as dead.
   mutating func crashAndAwaitDeath(of peer: Peer, within limit: Duration) throws {
-    responding.removeAll { $0 == peer }
+    silence(peer)
     indirectlyReachable.removeAll { $0 == peer }
     let hasDied = advance(atMost: limit) { $0.member(peer)?.status == .dead }
     try #require(hasDied)

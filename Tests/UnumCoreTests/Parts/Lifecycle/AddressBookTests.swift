@@ -50,8 +50,8 @@ struct AddressBookTests {
 
   @Test func `a seed that is the node itself counts as reached`() {
     var fixture = NodeFixture { $0.seeds = ["self", "other", "unresolved"] }
-    fixture.finishLookUp(ofSeed: 0, with: [ownAddress])
-    fixture.finishLookUp(ofSeed: 1, with: [Peer(1).address])
+    fixture.resolveSeed(0, to: [ownAddress])
+    fixture.resolveSeed(1, to: [Peer(1).address])
 
     fixture.advance(by: .seconds(4))
 
@@ -78,7 +78,7 @@ struct AddressBookTests {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     let service = Address(ipv4: 0x0A63_0001, port: 7946)
     let seed = Peer(1)
-    let joins = fixture.finishLookUp(with: [service]).sent(.join)
+    let joins = fixture.resolveSeed(to: [service]).sent(.join)
     let join = try #require(joins.first)
 
     // An ack from the service's address does not verify the seed's own address, so the node pings that one.
@@ -97,11 +97,11 @@ struct AddressBookTests {
     let active = Peer(2)
     fixture.join([active])
 
-    fixture.finishLookUp(with: [absent.address, active.address])
+    fixture.resolveSeed(to: [absent.address, active.address])
     fixture.advance(by: .seconds(1))
     #expect(fixture.node.lifecycle.book.hasMissingNodes(fixture.node.context))
 
-    fixture.finishLookUp(with: [active.address])
+    fixture.resolveSeed(to: [active.address])
     fixture.advance(by: .seconds(1))
     #expect(!fixture.node.lifecycle.book.hasMissingNodes(fixture.node.context))
   }
@@ -113,8 +113,8 @@ struct AddressBookTests {
     let multicast = Address(ipv4: 0xE000_0001, port: 7946)
     let withoutPort = Peer(1).address.with(port: 0)
 
-    let forUnusableAddresses = fixture.finishLookUp(with: [ownAddress, unspecified, multicast, withoutPort])
-    let forUnknownSeed = fixture.finishLookUp(ofSeed: 7, with: [Peer(1).address])
+    let forUnusableAddresses = fixture.resolveSeed(to: [ownAddress, unspecified, multicast, withoutPort])
+    let forUnknownSeed = fixture.resolveSeed(7, to: [Peer(1).address])
 
     #expect(forUnusableAddresses.sent.isEmpty)
     #expect(forUnknownSeed.sent.isEmpty)
@@ -126,14 +126,14 @@ struct AddressBookTests {
     let peer = Peer(3)
 
     // The balancer passes the first join back to the node, which then starts alone.
-    let firstJoins = fixture.finishLookUp(with: [balancer]).sent(.join)
+    let firstJoins = fixture.resolveSeed(to: [balancer]).sent(.join)
     let firstJoin = try #require(firstJoins.first)
     _ = fixture.handle(.received(Wire.encode(firstJoin.message, cluster: NodeFixture.cluster), from: balancer))
     fixture.advance(by: .seconds(30))
     #expect(fixture.status.state == .ready(.first))
 
     // The balancer passes a later join to the peer.
-    let laterJoins = fixture.finishLookUp(with: [balancer]).sent(.join, to: balancer)
+    let laterJoins = fixture.resolveSeed(to: [balancer]).sent(.join, to: balancer)
     try #require(laterJoins.count == 1)
     let nonce = laterJoins[0].message.nonce
     let effects = fixture.receive(.ack, from: peer, source: balancer, nonce: nonce, rumours: [peer.record()])

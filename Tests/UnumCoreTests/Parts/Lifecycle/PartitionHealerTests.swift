@@ -126,7 +126,7 @@ struct PartitionHealerTests {
   @Test func `a seed whose addresses are all active members is looked up about every ten seconds`() {
     let seed = Peer(1)
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    let joins = fixture.finishLookUp(with: [seed.address]).sent(.join)
+    let joins = fixture.resolveSeed(to: [seed.address]).sent(.join)
     fixture.responding = [seed]
     fixture.receive(.ack, from: seed, nonce: joins[0].message.nonce, rumours: [seed.record()])
 
@@ -141,13 +141,13 @@ struct PartitionHealerTests {
     var fixture = NodeFixture(lastSeen: fiftyLostMembers) { $0.seeds = ["seed"] }
     fixture.join([Peer(2), Peer(3)])
     fixture.advance(by: .seconds(2))
-    fixture.finishLookUp(with: [seed.address])
+    fixture.resolveSeed(to: [seed.address])
     var joinsAfterLookUps = 0
 
     for _ in 0..<20 {
       let effects = fixture.advance(by: .seconds(1))
       #expect(effects.lookUpCount == 1)
-      joinsAfterLookUps += fixture.finishLookUp(with: [seed.address]).sent(.join).count
+      joinsAfterLookUps += fixture.resolveSeed(to: [seed.address]).sent(.join).count
     }
 
     // A join follows only if the random draw has chosen the seed, as one entry in 51.
@@ -159,7 +159,7 @@ struct PartitionHealerTests {
     let seed = Peer(1)
     var fixture = NodeFixture(lastSeen: fiftyLostMembers) { $0.seeds = ["seed"] }
     fixture.join([Peer(2), Peer(3)])
-    fixture.finishLookUp(with: [seed.address])
+    fixture.resolveSeed(to: [seed.address])
     fixture.advance(by: .seconds(2))
 
     for _ in 0..<20 {
@@ -174,7 +174,7 @@ struct PartitionHealerTests {
     var fixture = NodeFixture(lastSeen: fiftyLostMembers) { $0.seeds = ["service"] }
     fixture.join([member, Peer(2)])
     fixture.advance(by: .seconds(2))
-    let joins = fixture.finishLookUp(with: [alias]).sent(.join, to: alias)
+    let joins = fixture.resolveSeed(to: [alias]).sent(.join, to: alias)
     let join = try #require(joins.first)
     fixture.receive(.ack, from: member, source: alias, nonce: join.message.nonce)
 
