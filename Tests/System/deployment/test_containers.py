@@ -26,7 +26,7 @@ NODES_WITH_VOTERS = [Client(("127.0.0.1", port)) for port in range(8090, 8095)]
 PROMETHEUS = Client(("127.0.0.1", 9090))
 COMPOSE_FOLDER = ROOT / "deploy/compose"
 MIB = 1024 * 1024
-# The program may have 34 MB. The C library and the certificates add six.
+# The program may have 34 MB, and the C library and the certificates add 6 MB. The rest is margin.
 MAX_IMAGE_BYTES = 42_000_000
 COMPLETION_FILES = {
     "bash": "bash-completion/completions/unum",
@@ -119,6 +119,7 @@ def test_a_client_tries_all_addresses_of_a_name_in_the_hosts_file(start_containe
     two_addresses = "--add-host nodes:127.0.0.2 --add-host nodes:127.0.0.3"
     container = start_container(f"--network none {two_addresses} -e HTTP_ADDR=127.0.0.3:8080")
 
+    # The node listens only at the second address. 42 is its initial value.
     until(lambda: try_run("docker", "exec", container, "unum", "get", "nodes").stdout == "42\n")
 
 
@@ -151,8 +152,9 @@ def swarm():
     """Makes the engine a swarm of one machine, and removes what the guide's service leaves behind."""
     volumes = {"unum-1", "unum-2", "unum-3"}
     existing_volumes = run("docker volume ls --quiet").split()
+    has_guide_volumes = not volumes.isdisjoint(existing_volumes)
     is_in_swarm = run("docker info --format '{{.Swarm.LocalNodeState}}'") != "inactive"
-    if is_in_swarm or volumes.intersection(existing_volumes):
+    if is_in_swarm or has_guide_volumes:
         pytest.skip("the engine is in a swarm already, or has volumes of the guide's service")
     (port,) = free_ports(1)
     run(f"docker swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:{port}")
@@ -214,6 +216,7 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
 
     compose("kill")
     compose("down")
+    # The service `more` adds three nodes without disks to the five.
     compose("up --detach --wait --wait-timeout 120 --scale more=3", CLUSTER_SIZE="8")
 
     await_members(NODES, count=8)
@@ -251,6 +254,7 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
 
     compose("--profile monitoring up --detach --wait --wait-timeout 120")
 
+    # The response is JSON, with the sum as a string.
     until(lambda: '"5"' in PROMETHEUS.try_ask("GET /api/v1/query?query=sum(unum_ready)").text, timeout=60)
 
 
@@ -265,6 +269,7 @@ def test_encrypted_containers_rotate_their_key_and_are_still_restarted_after_a_c
     # Use copies, because a developer may have real keys beside the originals.
     files = [shutil.copy(COMPOSE_FOLDER / name, tmp_path) for name in ("compose.yaml", "compose.encrypted.yaml")]
     key_file = tmp_path / "keys/keys"
+    # 10001 is the containers' user.
     run(f"docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin {key_file}")
     compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
     nodes = NODES[:3]

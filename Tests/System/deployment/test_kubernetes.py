@@ -5,6 +5,9 @@
     .ci/kubernetes down
 
 Pytest collects this file only if it is named. Each test has a namespace of its own.
+
+`ValueClients` and `CounterClients` read and write through the service for as long as their context lasts. At its end
+they fail the test if a guarantee was broken, so some tests need no assertion of their own.
 """
 
 import contextlib
@@ -155,6 +158,7 @@ def test_five_pods_are_deployed_and_a_forwarded_port_reaches_them(deployed):
     with ValueClients(deployed) as clients:
         assert_cluster_size(deployed, 5)
         local_client = forward_port(deployed)
+        # The value keeps changing, so accept any stamp that the clients may have written.
         assert clients.judge.written.is_possible(local_client.stamp())
 
 
@@ -200,7 +204,8 @@ def test_adding_a_key_in_one_step_stalls_the_rollout_until_it_is_repaired(deploy
     with ValueClients(deployed):
         with assert_replaces(deployed, "pods", count=1):
             deployed.follow(DEPLOY_ENCRYPTED)
-            # Wait for more than a minute, after which a node that is merely cut off would become ready.
+            # The one pod with the key must stay unready. Wait 100 s, because a node that is merely cut off would
+            # become ready after a minute.
             assert "timed out" in deployed.run(f"! {AWAIT_ROLLOUT.line} --timeout 100s 2>&1")
         with assert_replaces(deployed, "pods", count=5):
             deployed.follow(REPAIR_KEY)
@@ -282,17 +287,18 @@ def test_no_write_is_lost_when_all_pods_are_deleted_behind_a_name_server_that_ca
 
         with clients.outage():
             namespace.follow([delete_pods])
-            # A pod gets a new address while the cache still has the old ones.
+            # Wait until some pod has a new address. The cache must then still have the old ones.
             until(lambda: pod_addresses(namespace) - old_addresses, timeout=KUBERNETES_TIMEOUT)
             assert server.cached_seeds().addresses == old_addresses
             namespace.follow([await_rollout])
 
 
 @nightly
-def test_the_judge_finds_that_pods_without_disks_lose_the_value(namespace):
+def test_the_clients_notice_that_pods_without_disks_lose_the_value(namespace):
     patch_pods(namespace, containers=[{"name": "unum", "env": [{"name": "DATA_DIR", "value": ""}]}])
     namespace.follow(DEPLOY)
 
+    # This shows that the clients of the other tests would notice a lost value.
     with pytest.raises(AssertionError, match="violations"):
         with ValueClients(namespace) as clients, clients.outage():
             namespace.follow(DELETE_ALL)
@@ -340,6 +346,7 @@ def test_pods_serve_a_renewed_certificate_without_a_restart(namespace):
 
 def test_one_write_drains_a_fleet_and_another_brings_it_back(namespace):
     (commands,) = blocks(ROOT / "deploy/examples/kubernetes-drain/README.md")
+    # The example's own commands fail if the fleet does not follow.
     namespace.follow(commands)
 
 
@@ -357,6 +364,7 @@ def test_the_sidecar_follows_the_value_through_a_restart_of_the_nodes(deployed):
     final_stamp = clients.stamp(clients.service.address)
     assert final_stamp
     expected_line = f"The limit is {final_stamp.value}"
+    # The application has two pods.
     until(lambda: last_line_of_each_application_pod(deployed) == [expected_line, expected_line], timeout=60)
 
     deployed.follow([write_value])

@@ -20,6 +20,7 @@ from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
 DEPLOY = ROOT / "deploy"
+# The kustomization.yaml of each overlay.
 UNCHANGED = "resources: [../base]"
 ENCRYPTED = (DEPLOY / "kubernetes/encrypted/kustomization.yaml").read_text()
 VOTERS = (DEPLOY / "kubernetes/voters/kustomization.yaml").read_text()
@@ -243,6 +244,7 @@ def test_two_pods_with_a_key_form_a_cluster_over_ipv6(network, build):
     pod = pods[0]
     assert pod.ask("POST /set/5?wait=2").status == 200
     assert all("key" in member for member in pod.members())
+    # The cluster is named after the namespace.
     assert "cluster a-namespace," in pod.log()
     # `unum health` finds the node with nothing but the pod's variables.
     run([*pod.host.nsenter, PROGRAM, "health"], env=pod.variables | {"PATH": "/usr/bin"})
@@ -283,6 +285,7 @@ def services_with_voters():
 def test_each_compose_node_knows_the_cluster_size():
     size = sum(node.get("scale", 1) for node in NODES.values())
     for node in NODES.values():
+        # The size is the default of a variable that the user may set.
         assert node["environment"]["CLUSTER_SIZE"] == "${CLUSTER_SIZE:-%d}" % size
 
 
@@ -324,7 +327,8 @@ def test_compose_with_voters_publishes_different_local_ports(services_with_voter
     voter_ports = {mapping["published"] for mapping in mappings}
 
     assert voter_ports.isdisjoint(usual_ports)
-    assert len(voter_ports) == len(mappings) == len(usual_ports)
+    assert len(voter_ports) == len(mappings), "a port is published twice"
+    assert len(voter_ports) == len(usual_ports)
     assert {mapping["host_ip"] for mapping in mappings} == {"127.0.0.1"}
 
 
@@ -354,6 +358,7 @@ def test_every_compose_service_has_limits(limit):
 
 
 def test_voters_start_with_a_free_lock(build, services_with_voters):
+    # For `unum lock`, the value 0 means that the lock is free.
     assert build(VOTERS).variables["INITIAL_VALUE"] == "0"
     assert distinct_values(services_with_voters, "INITIAL_VALUE") == {"0"}
 

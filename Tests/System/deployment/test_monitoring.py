@@ -1,4 +1,7 @@
-"""The alerts and the dashboard in deploy/monitoring, tested with promtool and with a real Prometheus."""
+"""The alerts and the dashboard in deploy/monitoring, tested with promtool and with a real Prometheus.
+
+An alarm is a problem that a node itself reports, such as `cut_off`. An alert is a rule of Prometheus, such as UnumDown.
+"""
 
 import contextlib
 import itertools
@@ -28,6 +31,7 @@ GRAPHS = list(itertools.chain.from_iterable(panel["targets"] for panel in PANELS
 # With promtool
 #
 # In its notation for a series, "0+10x60" starts at 0 and rises by 10 for 60 steps, and "_" is a missing sample.
+# "1x60" stays at 1, and "stale" ends the series.
 
 LAST_STEP = 60
 ROLLOUT_NODE_COUNT = 20
@@ -80,6 +84,7 @@ def check_queries(directory, series, expected, unit="m"):
 
 def alive_count(node, minute):
     """How many members a node sees. During the rollout, every third scrape finds one of them missing."""
+    # Adding the node's number makes the nodes disagree in each minute.
     is_third_scrape = (minute + node) % 3 == 0
     if minute in ROLLOUT_MINUTES and is_third_scrape:
         return ROLLOUT_NODE_COUNT - 1
@@ -115,6 +120,7 @@ def test_a_long_rollout_fires_no_alert(tmp_path, series_of):
     for node in range(ROLLOUT_NODE_COUNT):
         series.update(series_of(node))
 
+    # The states that any alert has had in the last hour. Alerts may be pending, but must never fire.
     alert_states = "group by (alertstate) (count_over_time(ALERTS[1h]))"
     only_pending = [sample(1, labels='{alertstate="pending"}')]
     check_queries(tmp_path, series, {alert_states: only_pending})
@@ -140,6 +146,7 @@ def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     assert 'unum_cluster_info{unum_cluster="rollout"}' in series
 
     nothing_for_shop = {query_of(graph, cluster="shop"): [] for graph in GRAPHS}
+    # For its own cluster, the first graph shows the last sample of the series.
     data_for_rollout = {query_of(GRAPHS[0], cluster="rollout"): [sample(60)]}
     check_queries(tmp_path, series, nothing_for_shop | data_for_rollout)
 
@@ -148,6 +155,7 @@ def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     "generations, lost_writes",
     [
         pytest.param("0+20x60", [sample(120)], id="plain"),
+        # A forced write raises the generation to the time in milliseconds. The query must then show nothing.
         pytest.param("0+20x30 1800000000000+20x29", [], id="forced"),
     ],
 )
@@ -155,7 +163,7 @@ def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes)
     queries = code_samples(GUIDE / "Monitoring.md", "promql")
     (query,) = [query for query in queries if "unum_sets_total" in query]
     # Two nodes each accept ten writes a minute, one of them timed. A timed write takes two generations, so the
-    # generation should rise by 22 a minute. It rises by 20.
+    # generation should rise by 22 a minute. It rises by 20, so 120 writes are lost in the hour.
     metrics = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
     series = {}
     for name, values in metrics.items():
@@ -323,6 +331,7 @@ def check_sequential_faults(prometheus, nodes, network):
     network.heal()
     prometheus.await_alerts("UnumWritesOverwritten")
 
+    # No host has this address.
     last_node.start(ADVERTISE_ADDR="10.0.0.99")
     prometheus.await_alerts("address_unreachable", "UnumNotReady")
 
@@ -413,6 +422,7 @@ def test_each_alert_fires_only_during_its_fault_and_every_graph_has_data(network
     nodes[3].start()
     until(lambda: not prometheus.firing(), timeout=90)
 
+    # `await_alerts` has added each alert that it saw to the allowed ones.
     never_fired = ALERTS - prometheus.allowed_alerts
     assert never_fired == ALERTS_TESTED_ONLY_BY_PROMTOOL | ALERTS_WITH_SEPARATE_TESTS
 
@@ -440,6 +450,7 @@ def test_configuration_mistakes_fire_their_alerts(network, tmp_path):
     network.cluster(2, "--size", 1, "--token-file", tokens)
     network.host("10.0.0.3/24").start("--cluster", "other", "--size", 1)
     prometheus = Prometheus(network, target_count=3)
+    # This recording rule has one series for each cluster.
     until(lambda: prometheus.count("unum_cluster:nodes:count") == 2)
 
     # Two more: the other cluster is no longer scraped, and a token is too short.
@@ -511,6 +522,7 @@ def test_voters_and_watches_fire_alerts_for_failures_but_not_for_a_rolling_resta
     watches[follower].restart()
     shutil.copytree(backup, second_disk, dirs_exist_ok=True)
     second.start()
+    # The second voter learns the value from the follower.
     until(lambda: second.value() == "2")
     third.start()
     until(lambda: prometheus.query('ALERTS{alertstate="firing", alarm="no_quorum", instance="10.0.0.3:8080"}'))

@@ -1,4 +1,8 @@
-"""The files that `deploy/package` builds, and their use on a clean system with a real systemd."""
+"""The files that `deploy/package` builds, and their use on a clean system with a real systemd.
+
+The production guide runs the cluster "shop" as a maintenance switch: on each host, the unit unum-watch@maintenance (a
+"watch") follows the value, and nginx shows a maintenance page while the value is 1.
+"""
 
 import concurrent.futures
 import contextlib
@@ -56,7 +60,8 @@ def test_each_file_has_a_checksum(artifacts):
 
     verified = run("sha256sum --check SHA256SUMS", cwd=artifacts).splitlines()
 
-    assert len(verified) == len(files) == 3
+    assert len(files) == 3  # The package, the archive and the notices.
+    assert len(verified) == len(files)
 
 
 def test_the_package_and_the_archive_have_the_images_program_and_the_notices(artifacts, prefixes):
@@ -86,6 +91,7 @@ def test_the_guide_is_installed_where_remedies_and_alerts_point(prefixes, tmp_pa
         for page in folder.rglob("*.md"):
             assert dead_links(page) == []
 
+    # The messages in the program and the alerts name pages by their installed paths.
     find_paths = ["grep", "--text", "--only-matching", "--no-filename", "-E", r"[a-z/]*deploy/docs/\w+\.md"]
     mentioned_paths = run([*find_paths, PROGRAM, "deploy/monitoring/alerts.yaml"]).split()
     for path in mentioned_paths:
@@ -117,6 +123,7 @@ def find_notice(notices, title_pattern):
 def test_the_notices_have_each_linked_package(notices):
     manifest = (ROOT / "Package.swift").read_text()
     direct_dependencies = re.findall(r'\.package\(url: ".*/([\w-]+)"', manifest)
+    # swift-collections stands for the indirect dependencies.
     linked = {*direct_dependencies, "swift-collections"} - UNLINKED_PACKAGES
 
     for name in linked:
@@ -251,7 +258,7 @@ def install(machine):
 
 
 def upgrade(machine):
-    """Installs the same files as a later version."""
+    """Repacks the package with "+1" appended to its version, and installs that."""
     machine.run("""
         dpkg-deb --raw-extract /.build-package/*.deb /tmp/later
         sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control
@@ -337,10 +344,12 @@ def test_the_archive_has_working_units(machine):
     start_cluster(machine)
     await_value(machine, INITIAL_VALUE)
 
+    # A watch without options only copies the value into a file.
     machine.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
     assert machine.run("cat /var/lib/unum-watch/file/value") == str(INITIAL_VALUE)
 
-    # A watch with the name of an instance must be told which cluster to follow. Other watches show no such hint.
+    # A watch that is named like an instance does not start until it is told which cluster to follow. The hint about
+    # that ("Not started") must not show in the status of other watches.
     assert not machine.succeeds("systemctl start unum-watch@b")
     assert "also has the cluster of unum@b" in machine.journal()
     assert "Not started" not in machine.run("systemctl status --full unum-watch@file")
@@ -495,6 +504,7 @@ def hand_out_and_revoke_token(hosts):
 
     run_on(hosts, REVOKE_TOKEN)
 
+    # The guide has put the token into /root/writer.
     reads = [f"unum get --secrets-dir /root/writer https://node{number}:8443" for number in (1, 2, 3)]
     until(lambda: not any(client.succeeds(read) for read in reads))
     _, write_with_token = HAND_OUT_TOKEN
@@ -525,6 +535,7 @@ def reboot_each(hosts):
     for host in hosts:
         host.reboot()
         check_switch(host)
+        # At boot, nginx must wait for the watch.
         assert "unum-watch@maintenance.service" in host.run("systemctl show --property After nginx")
 
 
@@ -539,6 +550,7 @@ def drill_restore(hosts):
 
     follow(first, CHECK_RESTORE)
     check_switch(third)
+    # This line comes from the second host's watch, which has kept working through the restore.
     assert "succeeded, for the value 1" in second.journal()
 
 
@@ -597,6 +609,7 @@ def add_cron_lock(hosts):
 def check_write_cannot_reach_wrong_cluster(host):
     """An operator wants a rollout of 1 %, but omits the port. On the default port, a 1 would close the site."""
     careless_write = "unum set 1 --secrets-dir /etc/unum@rollout"
+    # Without an address, the command asks which cluster is meant. With one, the default port refuses the token.
     assert "--cluster reports or --cluster rollout or --cluster shop" in error_of(host, careless_write)
     assert "refused the token" in error_of(host, f"{careless_write} localhost")
 

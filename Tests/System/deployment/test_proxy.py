@@ -168,6 +168,7 @@ def test_each_write_is_applied_once_when_the_backend_has_just_lost_power(client,
 
 def test_the_proxy_does_not_retry_a_write_that_has_reached_a_node(client, nodes):
     node = backend_of(client, nodes)
+    # The witness is a node that keeps running. A repeated write would raise its generation twice.
     witness, paused = [other for other in nodes if other is not node]
     after_one_write = Stamp(node.stamp().generation + 1, value=11)
     # The write waits for all three nodes, so this keeps its request open.
@@ -197,6 +198,7 @@ def test_a_client_stays_on_a_node_that_is_cut_off_but_leaves_one_that_is_not_rea
     node.start()
     assert not node.is_ready()
     until(lambda: client.post("/set/3").status_code == 200)
+    # So the proxy has sent the write to another node.
     assert node.value() != "3"
 
 

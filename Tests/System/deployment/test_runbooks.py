@@ -1,6 +1,9 @@
 """Runs each runbook on three hosts with systemd, both for unum.service and for an instance of unum@.service.
 
 Most tests are marked `release` only because they are slow. They work with any build of the program.
+
+A block is the list of commands in one code block of a document. Most recoveries move the value from the cluster "shop"
+to a new one, "shop2". If an old host returns, both sides raise the alarm `seed_incompatible`.
 """
 
 import contextlib
@@ -48,6 +51,7 @@ class Terminal:
         self.follow("Name the unit", unit=unit)
 
     def run(self, script, input=None):
+        # Each call is a new shell, so it loads the variables from a file, and saves them again.
         # The status is passed on explicitly, because `bash -e` does not exit for a failure before `&&`.
         wrapped = f"""
             cd /root
@@ -183,6 +187,7 @@ def rejoin(returning, members):
     """Follows "When an old machine returns": the `returning` hosts join the `members` of the new cluster."""
     for host in returning:
         host.type(STOP)
+    # The returning hosts get the full size first, because a restarted member waits for a majority of its size.
     members[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
     for host in returning:
         members[0].copy("shop2", to=host)
@@ -195,7 +200,7 @@ def rejoin(returning, members):
 
 def back_up(host):
     (commands,) = blocks(GUIDE / "Backup.md", "Back up")
-    _, save = commands
+    _write_example_value, save = commands
     host.run(save.line.replace("unum get", "unum get --cluster $cluster"))
 
 
@@ -205,6 +210,7 @@ def back_up(host):
 @pytest.mark.parametrize("unit", [pytest.param("unum", marks=pytest.mark.release), "unum@shop"])
 def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_tokens(start_cluster, unit):
     survivor, *lost = start_cluster(VOTERS=ALL_HOSTS)
+    # Lose the quorum while one of the lost hosts holds the lock.
     lost[0].run("systemd-run unum lock --cluster shop --for 5s -- sleep infinity")
     free_lock = "0"
     until(lambda: survivor.run("unum get --cluster shop") != free_lock)
@@ -269,6 +275,7 @@ def test_a_restore_keeps_the_timer_and_wins_over_a_machine_that_returns_with_lat
     absent.run("for value in 1 2 3 4; do unum set $value --cluster shop; done")
     power_off(absent)
     erase_value([first, second])
+    # The cluster has started over with its initial value.
     first.await_value(0)
 
     first.follow("Restore a backup")
@@ -334,6 +341,7 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     await_alarm(hosts, "seed_incompatible")
     rejoin([absent], members=[first, second])
 
+    # The value has survived, and a forced write works again.
     absent.await_value(5)
     assert absent.output("unum set 6 --force --cluster shop2") == "6"
     if has_watch:
@@ -344,6 +352,7 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
 
 
 def replace_leaked_token(host, check):
+    """The block `check` prints what the runbook shows only if the host refuses the token in the file `leaked`."""
     host.run("umask 077; grep ^write /etc/$unit/tokens > leaked")
     assert not host.prints_as_shown(check)
     new_token = "n" * 24
@@ -397,6 +406,7 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
     await_healthy(hosts)
     for host in hosts:
         report = host.run(line_of(key_check))
+        # The dead attacker has another key, so the report lists each key with its users: "<key ID> on node1, …".
         key_ids = re.findall(r"\b(\w{16}) on node1", report)
         assert key_ids
         assert old_key_id not in key_ids
@@ -461,6 +471,7 @@ def test_the_check_of_a_revocation_finds_the_host_that_was_off(tls_hosts):
     hand_out, revoke, check = blocks(GUIDE / "Production.md", "Hand out a token, and revoke it")
     first.type(hand_out)
 
+    # The check passes only when all three hosts refuse the token.
     power_off(absent)
     first.type(revoke)
     second.type(revoke)
@@ -516,6 +527,7 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
     # The new host has the old name, but another address.
     new = add_host(number=3, address="10.0.0.4")
     for host in first, second, new:
+        # Rewrite the file in place, which `sed -i` would not do.
         host.run("sed s/10.0.0.3/10.0.0.4/ /etc/hosts > hosts; cat hosts > /etc/hosts")
     first.type(pack)
     first.copy("host.tar", to=new)

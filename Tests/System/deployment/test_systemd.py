@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 UNIT = ROOT / "deploy/systemd/unum.service"
 TEMPLATE = ROOT / "deploy/systemd/unum@.service"
-# The size of the thread pool imitates a machine with 64 processors.
+# The node is cut off unless a test starts its seed. The size of the thread pool imitates a machine with 64 processors.
 VARIABLES = """\
 CLUSTER_ADDR=127.0.0.1:7947
 ADVERTISE_ADDR=127.0.0.1
@@ -65,7 +65,8 @@ def test_a_started_unit_is_ready_and_reports_to_systemd(machine):
     data_permissions = machine.run("stat -Lc %a /var/lib/unum")
     assert data_permissions == "700"
 
-    # Count the threads, because `TasksMax` may not be enforced in these namespaces.
+    # Even after serving a trace, the node stays below `TasksMax`. Count its threads, because that limit may not be
+    # enforced in these namespaces.
     assert machine.ask("GET /trace").status == 200
     pid = machine.unit_property("MainPID")
     threads = machine.run(f"ls /proc/{pid}/task").split()
@@ -131,7 +132,7 @@ def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance(
     only_in_unit = settings_of(UNIT) - settings_of(TEMPLATE)
 
     for line in only_in_template - {"DynamicUser=yes"}:
-        assert "%i" in line
+        assert "%i" in line  # systemd replaces this with the instance's name.
     replaced_keys = {line.split("=")[0] for line in only_in_unit}
     assert replaced_keys == {"Description", "Environment", "EnvironmentFile", "StateDirectory", "User"}
 
@@ -178,6 +179,7 @@ def test_the_guides_instances_are_isolated_from_each_other(installed):
     assert owner_of(machine, "/var/lib/unum@limits") != owner_of(machine, "/var/lib/unum@rollout")
 
     # Each has its own secrets.
+    # 8082 is the HTTP port of unum@limits.
     get_with_token = "unum get --secrets-dir /root/limits/unum@limits :8082"
     as_other_instance = "setpriv --reuid unum-rollout --regid unum-rollout --init-groups"
     assert machine.succeeds(get_with_token)

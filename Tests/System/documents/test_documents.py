@@ -189,10 +189,10 @@ def test_the_readme_of_the_tests_links_to_every_folder():
 def test_the_functions_of_the_tour_are_in_their_files():
     # A row starts like this: | 1 | [title](file) | `function`, `function` |
     row = r"^\| \d+ \| \[.+?\]\((?P<file>.+?)\) \| (?P<functions>.+?) \|"
-    stops = re.findall(row, (ROOT / "Sources/README.md").read_text(), re.MULTILINE)
+    tour_rows = re.findall(row, (ROOT / "Sources/README.md").read_text(), re.MULTILINE)
 
-    assert len(stops) == 10
-    for file, functions in stops:
+    assert len(tour_rows) == 10
+    for file, functions in tour_rows:
         source = (ROOT / "Sources" / file).read_text()
         for name in re.findall(r"`(\w+)`", functions):
             assert f"func {name}(" in source, file
@@ -268,6 +268,7 @@ def openapi_route(request):
 
 def test_the_guide_has_every_route_and_status(node):
     routes = node.ask("GET /openapi.json").json["paths"]
+    # Each key of three digits is a status.
     statuses = set(re.findall(r'"(\d{3})":', json.dumps(routes)))
 
     documented_routes = {openapi_route(request) for request in table_keys("HTTP.md", "request")}
@@ -284,6 +285,7 @@ def test_the_guide_has_every_reason_for_a_dropped_message(start):
 
 def test_the_guide_lists_exactly_the_metrics_that_alerts_panels_and_procedures_use():
     text = read_all([*DOCUMENTS, ALERTS, DASHBOARD])
+    # Leave out the table itself, or every metric in it would count as used.
     row_of_metrics_table = r"(?m)^\| `unum_.*"
     text = re.sub(row_of_metrics_table, "", text)
     names = re.findall(r"\bunum_[a-z]\w+", text)
@@ -319,6 +321,7 @@ def test_troubleshooting_has_every_consensus_problem():
     (declaration,) = re.findall(r"enum ConsensusProblem.*?\n}", swift_code("Sources/UnumCore"), re.DOTALL)
     cases = re.findall(r"^  case (\w+)", declaration, re.MULTILINE)
 
+    # The table of the reasons for a 503 has that status as its title.
     assert table_keys("Troubleshooting.md", first_column="503") == {snake_case(case) for case in cases}
 
 

@@ -38,6 +38,7 @@ def test_each_embedded_node_with_seeds_has_a_size():
 
 def test_the_recipes_for_embedding_come_from_the_swift_tests():
     article = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text()
+    # The recipes start at this heading.
     _, _, recipes = article.partition("## Guard requests")
     shown = swift_lines(recipes)
     tests = (ROOT / "Tests/UnumHTTPTests/EmbeddingArticleTests.swift").read_text()

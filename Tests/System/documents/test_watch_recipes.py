@@ -81,6 +81,7 @@ def stop_container(container):
 
 
 def emulate_kubectl_exec(node, line):
+    """Runs the command of `kubectl exec POD -- COMMAND` on the node's host."""
     _kubectl, _, command = line.partition(" -- ")
     node.host.run(f"PATH=/run/bin:$PATH UNUM_ADDR=127.0.0.1:{node.port} {command}")
 
@@ -94,6 +95,7 @@ def test_the_recipes_manifests_are_valid(version):
 def test_the_sidecar_has_the_current_image_and_keeps_running():
     version = run([PROGRAM, "--version"])
     assert SIDECAR["image"] == f"unum:{version}"
+    # This policy is what makes an init container a sidecar.
     assert SIDECAR["restartPolicy"] == "Always"
 
 

@@ -1,4 +1,8 @@
-"""`/check`: directly, and behind real nginx and Caddy with the configuration from the guide."""
+"""`/check`: directly, and behind real nginx and Caddy with the configuration from the guide.
+
+`/check/<condition>` responds with 200 if the value meets the condition. Otherwise it responds with 503, or with the 4xx
+status that `?else=` names.
+"""
 
 import re
 import shlex
@@ -27,6 +31,7 @@ BROWSER_HEADERS = [
 @pytest.mark.parametrize(
     "condition, status",
     [
+        # The value is -3, which has every bit set except bit 1.
         ("-3", 200),
         ("0xfffffffffffffffd", 200),
         ("3", 503),
@@ -47,6 +52,7 @@ def test_the_status_says_whether_the_value_meets_the_condition(node, condition, 
     node.write(-3)
 
     for method in "GET", "HEAD", "OPTIONS":
+        # A conditional header must not turn the status into 304.
         response = node.ask(f"{method} /check/{condition}", "If-None-Match: *")
         assert response.status == status, method
     assert node.value() == "-3"
@@ -72,6 +78,7 @@ def test_a_post_is_refused_and_writes_nothing(node):
 
 
 def test_readyz_of_an_unready_node_fails_with_every_method(start):
+    # Nothing listens at the seed's address, so the node stays unready.
     node = start("--size", "3", "--join", "127.0.0.1:9")
 
     statuses = {method: node.ask(f"{method} /readyz").status for method in ("GET", "HEAD", "OPTIONS", "POST")}

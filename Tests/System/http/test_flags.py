@@ -1,5 +1,8 @@
 """The value as feature flags: through OpenFeature's SDK, through the requests of its browser provider, and in the
 example of a rollout.
+
+The flag `on` is true unless the value is 0. The flag `rollout` reads the value as a percentage of users. A stamp is
+written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
 """
 
 import hashlib
@@ -199,6 +202,7 @@ def test_a_rollout_ignores_all_attributes_but_the_targeting_key(node, sdk):
         "deep": [[{lone_surrogate: 1e308}]],
     }
 
+    # Alice's bucket is below 50.
     assert is_on(sdk(node), "rollout", EvaluationContext("alice", attributes)) is True
 
 
@@ -250,6 +254,7 @@ def begin_drain(node):
 
 
 def test_a_node_without_a_value_serves_no_flags_before_or_during_a_drain(start, sdk):
+    # Nothing listens at the seed's address, so the node stays unready.
     node = start("--size", "2", "--join", "127.0.0.1:9", "--drain", "60")
     client = sdk(node)
 
@@ -280,6 +285,7 @@ def test_flags_need_the_read_token(start, sdk):
     authorized = sdk(node, headers_factory=lambda: {"Authorization": f"Bearer {READ_TOKEN}"})
     assert authorized.get_integer_value("value", default_value=7) == 42
     bulk = node.ask(f"POST {FLAGS}", f"Authorization: Bearer {READ_TOKEN}")
+    # No stream is advertised, because a browser's EventSource cannot send a token.
     assert "eventStreams" not in bulk.json
 
 
@@ -297,6 +303,7 @@ def test_a_bulk_evaluation_equals_the_single_evaluations(node, body):
 
 def test_the_etag_of_a_bulk_evaluation_depends_on_the_user_and_the_value(node):
     included_user, excluded_user = sorted(["alice", "bob"], key=bucket)
+    # A rollout includes only the buckets below the value.
     node.write(bucket(excluded_user))
     etag = node.ask(f"POST {FLAGS}", body=context(included_user)).headers["etag"]
 
@@ -328,6 +335,7 @@ def test_the_advertised_stream_asks_for_a_refetch_after_each_write(node, header)
 
 
 def test_cors_permits_only_the_allowed_origins_and_only_reads_of_the_value(start):
+    # Neither upper case nor the default port makes a different origin.
     node = await_ready(start("--allowed-origin", f"{SITE.upper()}:443,http://localhost:3000"))
     other_origins = ["http://shop.example", f"{SITE}:8443", f"{SITE}.evil.example", "http://localhost", "null"]
 
@@ -344,7 +352,7 @@ def test_cors_permits_only_the_allowed_origins_and_only_reads_of_the_value(start
     for line in "GET /members", "GET /history", "GET /metrics", "GET /", "OPTIONS /set/5", "POST /set/5":
         assert cors_header(line, SITE) is None, line
 
-    # The site may change nothing.
+    # The site may change nothing, and may not report a failing watch.
     for line in "POST /set/5", "POST /notify/5/9", "GET /watch?failing=x":
         assert node.ask(line, f"Origin: {SITE}").status == 403, line
     assert node.etag() == "0.42"

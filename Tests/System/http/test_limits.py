@@ -1,6 +1,10 @@
 """The limits on what clients may cost a node: time, connections and memory.
 
 Each `source` address of a connection counts as a different client.
+
+A client is greedy if it holds more than its share of the connections. Beyond its limit, a node has a few spare
+connections, which let health probes in. A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after
+`await_writable`.
 """
 
 import contextlib
@@ -18,10 +22,12 @@ from unum_harness.waiting import until
 
 # A low limit of open files lowers the limits of connections and watchers, so that a test can easily reach them.
 FEW_FILES = 300
+# A source is the last byte of an address 127.0.0.x.
 MANY_SOURCES = range(2, 200)
 ONE_SOURCE = [2]
 # A node with these options never becomes ready, so each write waits for four seconds.
 NEVER_READY = ["--size", "3", "--join", "127.0.0.1:9"]
+# Waits for a stamp above generation 99.
 LONG_POLL = "GET /get?after=99.9&wait=300s"
 UNFINISHED_HEAD = b"GET /get HTTP/1.1\r\n"
 LARGEST_REQUEST = request(EVALUATE_FLAG, body=" " * 65_536)
@@ -88,6 +94,7 @@ def test_a_request_times_out_after_ten_seconds_even_if_bytes_keep_arriving(start
         assert busy.ask("GET /get").etag == "0.42"
         time.sleep(0.25)
 
+    # Give the node the value 5 in generation 100, which ends the poll.
     node.ask("POST /notify/5/100")
     assert busy.ask("GET /get").text == "5"
     assert idle.ask("GET /get").text == "5"
@@ -104,7 +111,7 @@ def test_an_idle_connection_is_closed_silently_after_75_seconds(start):
     idle_since = time.monotonic()
 
     assert used.read_to_end() == b""
-    assert time.monotonic() - idle_since > 73
+    assert time.monotonic() - idle_since > 73  # Two seconds of tolerance.
     assert unused.read_to_end() == b""
     assert not is_readable(poll)
 
@@ -138,6 +145,7 @@ def test_an_applied_write_is_acknowledged_even_if_its_connection_is_evicted_at_t
 
     status_lines = [writer.input.readline() for writer in writers]
     acknowledged = [line for line in status_lines if line.startswith(b"HTTP/1.1 200")]
+    # Each applied write has added a generation, so this shows that none was applied without a response.
     assert newcomers[-1].ask("GET /get").stamp == Stamp(generation=1 + len(acknowledged), value=5)
 
 
@@ -181,7 +189,7 @@ def test_probes_get_responses_while_every_connection_has_a_waiting_write(start, 
     for probe in reversed(probes):
         assert probe.ask("GET /livez").status == 200
     assert "not ready" in node.ask("GET /readyz").text
-    # An evicted writer would get 504 instead.
+    # Each write fails with 503, because the node is not ready. An evicted writer would get 504 instead.
     for writer in writers:
         assert writer.response().status == 503
 
@@ -235,6 +243,7 @@ def test_watchers_have_their_own_limit_at_which_a_greedy_client_is_evicted(start
 )
 def test_a_client_that_pipelines_without_reading_gets_backpressure(start, line, responses_to_read):
     node = start()
+    # The node may grow by 16 MiB.
     allowed_mib = node.process.memory_mib("RssAnon") + 16
     connection = node.connect(receive_buffer=4096, timeout=2)
 
@@ -259,6 +268,7 @@ def test_only_the_client_with_too_many_unfinished_bodies_loses_them(start):
 
     greedy = [node.connect(source=3).write(almost_complete) for _ in range(count)]
 
+    # The node refuses the bodies that it has no room for.
     until(lambda: len(readable(greedy)) > count - MAXIMUM_BUFFERED_BODIES)
     for connection in readable(greedy):
         assert connection.response().status == 503
@@ -277,6 +287,7 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
 
     peak_mib = peak_with_all_connections_in_use(node, kind, node.connect)
 
+    # A quarter of the limit must remain as headroom.
     assert peak_mib < 0.75 * memory_limit_mib()
 
 
@@ -284,6 +295,7 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
 @pytest.mark.parametrize("count", [100, 1500])
 def test_a_client_that_half_closes_after_many_requests_gets_every_response(start, count):
     node = start().await_writable()
+    # A single node never gets two copies, so this write holds up the others for a second.
     waiting_write = request("POST /set/0?wait=2&timeout=1s")
     queued_writes = request("POST /set/1") * count
 

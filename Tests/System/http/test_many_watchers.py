@@ -1,4 +1,7 @@
-"""Many streams and long polls on one node: each gets the last value, and they do not starve other clients."""
+"""Many streams and long polls on one node: each gets the last value, and they do not starve other clients.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+"""
 
 import contextlib
 import selectors
@@ -31,7 +34,7 @@ def test_a_node_responds_while_writes_from_another_node_keep_its_streams_busy(st
         assert stream.head().status == 200
         streams.append(stream)
 
-    # The writes continue until the loop ends, so a request that they starve times out.
+    # Probe during 500 writes. The writes stop only after the loop, so a probe that they starve times out.
     with draining(streams), repeating(lambda: writer.ask("POST /set/1"), interval=0.002):
         while node.stamp().generation < 500:
             assert node.ask("GET /livez").status == 200

@@ -1,4 +1,7 @@
-"""Compares the OpenAPI document with a node's responses, and runs third-party clients against a node."""
+"""Compares the OpenAPI document with a node's responses, and runs third-party clients against a node.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+"""
 
 import dataclasses
 import importlib
@@ -122,6 +125,7 @@ def assert_response_is_documented(document, operation, node, query="", header=No
     status = str(response.status)
     documented = operation.responses.get(status, operation.responses["default"])
     if status not in operation.responses:
+        # The default response lists its statuses in its description.
         assert status in documented["description"], (line, response)
 
     # The document describes Unum-State once, not for each response.
@@ -133,6 +137,7 @@ def assert_response_is_documented(document, operation, node, query="", header=No
     media_type, _, _charset = response.headers.get("content-type", "").partition(";")
     if "json" in media_type and response.text:
         schema = documented["content"][media_type]["schema"]
+        # The references in the schema need the components beside it.
         validator = jsonschema.Draft202012Validator(schema | {"components": document["components"]})
         validator.validate(response.json)
 
@@ -210,6 +215,7 @@ def test_no_read_changes_the_stamp_whatever_its_parameters(start, operations):
     query_names = set()
     for operation in operations:
         query_names |= {parameter["name"] for parameter in operation.parameters if parameter["in"] == "query"}
+    # A sample, to show that the parameters were found.
     assert {"seen", "after", "force", "failing"} <= query_names
     reads = [operation for operation in operations if not operation.path.startswith(("/set", "/add", "/notify"))]
     newer_stamp = "9.666"
@@ -252,6 +258,7 @@ def test_a_generated_python_client_reads_writes_and_polls(start, tmp_path, monke
     assert call("set_", 5, wait="1").parsed.copies == 1
     etag = call("get").headers["etag"]
     assert call("get", after=etag, wait="10ms").status_code == 204
+    # The node has neither a peer nor a --size.
     assert call("set_", 6, wait="2", timeout="10ms").parsed.reason == "too_few_copies"
     assert call("set_", 7, wait="majority").parsed.reason == "no_size"
     assert [member.name for member in call("members").parsed.members] == ["n1"]

@@ -1,6 +1,9 @@
 """A node's web page in a real browser, and what pages of other sites can do to a node.
 
 The tests save screenshots of the page's states in their temporary directories, for people to look at.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. In a script for
+`evaluate_all`, `it` is each element that the selector finds.
 """
 
 import contextlib
@@ -177,7 +180,7 @@ def test_the_page_can_force_a_write(start, browse):
     page = browse(node.url)
     checkbox = page["force"]
     until(checkbox.is_displayed)
-    assert checkbox.size["width"] < 30, "the checkbox is far from its label"
+    assert checkbox.size["width"] < 30, "a stretched checkbox would be far from its label"
 
     checkbox.click()
     page.write(7)
@@ -238,6 +241,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     until(lambda: page.value.text == "-7" and page.countdown.text == "")
 
     page.execute_script("show = realShow")
+    # Each timed write takes two generations: the first has taken 2 and 3, and the second 4 and 5.
     until(lambda: page.value_origin.text == "Generation 5, the end of a timed write")
     page.open_history()
     until(lambda: "1 (for 2h, then -7)" in page.history.text)
@@ -278,8 +282,9 @@ def test_a_timed_write_can_be_made_and_cancelled_on_a_phone(start, browse, tmp_p
     # A plain write cancels the timer only if the user confirms.
     page.value_input.send_keys("5")
     submit_and_get_timer_warning(page).dismiss()
-    assert node.stamp() == Stamp(generation=2, value=1, timer=Timer(milliseconds=5_400_000, then=-2))
+    assert node.stamp() == Stamp(generation=2, value=1, timer=Timer(milliseconds=90 * 60_000, then=-2))
     submit_and_get_timer_warning(page).accept()
+    # Generation 3 was reserved for the end of the timer.
     until(lambda: node.stamp() == Stamp(generation=4, value=5))
 
     # The history fits the screen.
@@ -297,6 +302,7 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
     until(page["add"].is_displayed)
     until(lambda: "a proposes" in page.voters.text)
 
+    # Add 3 to the initial 42.
     page.value_input.send_keys("3")
     page["add"].click()
     until(lambda: "Written: 45 " in page.receipt.text)
@@ -321,6 +327,7 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
 @pytest.mark.parametrize(
     "options, advice, crashes_until_cut_off",
     [
+        # With a size, a node is cut off once it lacks a majority. Without one, it is cut off once it is alone.
         pytest.param(["--size", "4"], "Start it, or", ["web"], id="with a size"),
         pytest.param([], "Start it. If gone", ["web", "node2"], id="without a size"),
     ],
@@ -362,6 +369,7 @@ def test_a_phone_shows_another_members_alarm_at_the_top_until_it_ends(start, bro
     new_key = run([PROGRAM, "keygen"])
     old_key = run([PROGRAM, "keygen"])
     node = start(name="a", keys=new_key)
+    # This member still has two keys, which raises the alarm. Its name is long, and contains markup.
     long_name = "web<i>.frankfurt.example.com"
     other = start("--join", node.address, name=long_name, keys=f"{new_key}\n{old_key}\n", wrapper=["setsid"])
     page = browse(node.await_writable().url, setDeviceMetricsOverride=SMALL_PHONE)
@@ -460,6 +468,7 @@ def test_the_page_asks_for_one_status_at_a_time_and_shows_only_confirmed_copies(
     page = browse(node.await_writable().url)
     page.await_colours("green", "green")
 
+    # Values still arrive on the event stream. Without a status, the members' copies are unknown, and so grey.
     page.execute_script(HOLD_STATUS_REQUESTS)
     for value in 1, 2, 3:
         node.write(value)
@@ -549,6 +558,7 @@ def test_the_page_resets_when_another_node_takes_over_its_address(network, brows
     until(lambda: page.evaluate_all("h1", "it.innerText") == [f"{new_cluster} new"])
     until(lambda: page.value_origin.text == "Generation 1, written here")
     until(lambda: "NewVal: 7" not in page.node_log.text)
+    # What the user has typed is kept only if the cluster is the same.
     assert page.typed_value() == remaining_input
 
     page.value_input.clear()
@@ -575,6 +585,7 @@ def test_a_write_is_refused_if_the_page_has_not_noticed_that_its_node_was_replac
     network, browse, new_cluster, status
 ):
     host = network.join("10.0.0.1/24")
+    # The page must encode this name in its query.
     old = host.start("--cluster", "a b+c").await_writable()
     old.write(7)
     page = browse(old.url)
@@ -586,6 +597,7 @@ def test_a_write_is_refused_if_the_page_has_not_noticed_that_its_node_was_replac
     page.write(1)
 
     until(lambda: shows_error(page.receipt))
+    # The write names the page's stamp and cluster. The new node is behind (503), or in another cluster (409).
     assert page.execute_script("return writeResponse.status") == status
     assert new.etag() == "1.42"
 

@@ -1,4 +1,8 @@
-"""The HTTP protocol: the raw requests in requests.txt, size limits, keep-alive, pipelining and HEAD."""
+"""The HTTP protocol: the raw requests in requests.txt, size limits, keep-alive, pipelining and HEAD.
+
+A node serves simple requests, such as `/get`, directly on its event loop, and others in a Swift task. Several tests
+cover both paths.
+"""
 
 import contextlib
 import email.utils
@@ -23,6 +27,7 @@ def table_rows():
             continue
         row = ROW.fullmatch(line)
         assert row, f"line {number} of {TABLE.name} is malformed"
+        # Resolve the escapes. Latin-1 then turns each character into the byte of the same number.
         unescaped = row["request"].encode().decode("unicode_escape")
         status_patterns = row["statuses"].replace("x", r"\d").split(",")
         rows.append(pytest.param(unescaped.encode("latin-1"), status_patterns, id=f"line {number}, {row['reason']}"))
@@ -78,6 +83,7 @@ def request_with_headers(count):
 
 
 def request_with_target(size):
+    # A node ignores parameters that start with an underscore.
     target = "/get?_=".ljust(size, "x")
     return request(f"GET {target}")
 
@@ -135,7 +141,7 @@ def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, d
 
     response = connection.response()
     assert response.status in (400, 505)
-    assert response.text.endswith(".\n")
+    assert response.text.endswith(".\n"), "the error must be a sentence"
     assert connection.read_to_end() == b""
 
 
@@ -299,6 +305,7 @@ def test_a_refused_head_has_the_same_content_length_as_get_and_no_body(node, hea
     get = node.connect().write(get_request).response()
     assert get.status >= 400
 
+    # A GET goes first, so that the node must not go by the method of the previous request.
     connection = node.connect().write(request("GET /livez") + head_request)
 
     livez = connection.response()

@@ -1,4 +1,9 @@
-"""The responses of each route: statuses, reasons, headers, JSON and metrics."""
+"""The responses of each route: statuses, reasons, headers, JSON and metrics.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+(`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own. "G(T /" is a
+malformed request.
+"""
 
 import json
 import re
@@ -29,7 +34,9 @@ INT64_MAX = 2**63 - 1
     ],
 )
 def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
-    generation = node.stamp().generation + 1
+    # This write cancels any timer of an earlier test, whose end has reserved the next generation.
+    previous = node.write(0)
+    generation = previous.generation + 1
 
     write = node.ask(f"{method} /set/{text}")
     read = node.ask("GET /get")
@@ -82,13 +89,14 @@ def test_a_duration_may_have_a_fraction(start):
 
     response = node.ask("POST /set/1?for=1.5h&then=0")
 
-    assert response.stamp == Stamp(generation=2, value=1, timer=Timer(milliseconds=5_400_000, then=0))
+    assert response.stamp == Stamp(generation=2, value=1, timer=Timer(milliseconds=90 * 60_000, then=0))
 
 
 def test_a_stream_omits_the_events_that_are_switched_off(start):
     node = start().await_writable()
     stream = node.watch("?members=false&log=no&state=0&flags=off")
 
+    # A join would cause member and log events.
     start("--join", node.address)
     until(lambda: len(node.members()) == 2)
     node.stop()
@@ -158,6 +166,7 @@ REQUESTS_BY_PROBLEM = {
         "GET /openapi.json?x=1",
     ],
     Problem(400, "no_size"): ["POST /set/5?wait=majority"],
+    # The ceiling is the highest generation that a node accepts.
     Problem(400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
     Problem(503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
     Problem(404, "not_found"): [
@@ -201,6 +210,7 @@ def test_an_error_is_one_line_of_text_and_changes_nothing(node, line, problem):
     assert head.status == problem.status
     assert head.headers["content-type"].startswith("text/plain")
     body = connection.input.read(int(head.headers["content-length"]))
+    # One line, long enough to be an explanation.
     assert re.fullmatch(rb".{20,}\n", body)
     assert node.stamp() == before
 
@@ -434,6 +444,7 @@ def test_the_root_as_json_is_the_openapi_document(node):
 def test_untrusted_text_never_becomes_markup_in_the_page(start):
     node = start(name="<script>'&\"")
 
+    # The notifier's name is "<img src=x>".
     node.ask("POST /notify/5/5?notifier=%3Cimg%20src=x%3E")
     until(lambda: "img src" in get_page(node).text)
 

@@ -1,4 +1,7 @@
-"""A graceful shutdown loses no response: on a single node, and in a rolling restart behind HAProxy or a client pool."""
+"""A graceful shutdown loses no response: on a single node, and in a rolling restart behind HAProxy or a client pool.
+
+With `--drain`, a node keeps serving for that many seconds after SIGTERM, but reports that it is not ready.
+"""
 
 import contextlib
 import functools
@@ -82,6 +85,7 @@ def test_a_write_gets_its_copies_during_the_shutdown(start):
     node = start()
     other = start("--join", node.address).await_writable()
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
+    # While the other node is paused, the write waits for its second copy.
     other.process.pause()
     writer = node.connect().send("POST /set/2?wait=2&timeout=60s")
     stream = node.connect().send("GET /watch")
@@ -100,6 +104,7 @@ def test_a_write_gets_its_copies_during_the_shutdown(start):
 def test_requests_that_outlast_the_shutdown_are_told_whether_they_may_have_written(loopback):
     node, *others = loopback.voters("abc")
     node.await_writable()
+    # Without the other two voters, the write cannot be decided.
     for other in others:
         other.process.pause()
     writer = node.connect().send("POST /add/1?timeout=60s", ACCEPT_JSON)
@@ -109,6 +114,7 @@ def test_requests_that_outlast_the_shutdown_are_told_whether_they_may_have_writt
 
     node.process.terminate()
 
+    # 504 means that the write may have happened, and 503 that nothing has.
     assert writer.response().problem == Problem(504, "unknown")
     assert reader.response().status == 503
     assert node.process.wait(timeout=10) == 0
@@ -129,6 +135,7 @@ def test_a_new_connection_during_the_shutdown_is_either_served_or_refused(start,
 
     writers = [write] * 16
     with repeating(*writers):
+        # Each write adds a generation, so this waits until the node is under load.
         until(lambda: node.stamp().generation > 200)
         exit_status = node.stop()
         until(was_refused.is_set)

@@ -1,4 +1,7 @@
-"""`/trace` shows what a node has done recently. By default, only clients on the node's machine may see it."""
+"""`/trace` shows what a node has done recently. By default, only clients on the node's machine may see it.
+
+A node makes a trace by replaying its recorded events. The trace is "exact" if the replay ends in the node's own state.
+"""
 
 import pytest
 
@@ -19,6 +22,7 @@ def test_a_trace_shows_a_write_as_text_and_as_json(start):
     assert trace["exact"]
     assert trace["events"] > 0
     assert all(line.keys() == {"time", "direction", "text"} for line in trace["lines"])
+    # `await_writable` has written 42.
     assert any("42" in line["text"] for line in trace["lines"])
     assert filtered_trace["lines"] == []
 

@@ -1,6 +1,10 @@
 """Requests that wait: for a stamp that the client has seen, for a change, or for copies of a write.
 
 Also what those requests get when their node stalls or shuts down.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+(`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own. `?seen=`
+waits briefly for a stamp, and `?after=` for a greater one. On a write, `?wait=2` waits until two nodes have it.
 """
 
 import pathlib
@@ -174,6 +178,7 @@ def test_a_stream_begins_with_the_current_value_and_has_each_change(node):
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
 def test_a_resumed_stream_has_only_newer_stamps_even_if_the_node_is_behind(node, spelling):
+    # Within one generation, stamps are ordered by their values.
     older = future_stamp(node, value=4)
     last_seen = Stamp(older.generation, value=5)
     newer = Stamp(older.generation, value=6)
@@ -263,13 +268,14 @@ def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):
     last_generation = 1 + write_count
 
     node.write_many(write_count)
+    # The node must also release a stream that is closed while its buffers are full.
     abandoned_stream.close()
     node.await_watchers(1)
 
     generations = []
     while last_generation not in generations:
         generations.append(next(stream)["data"]["generation"])
-        assert len(generations) < 1000
+        assert len(generations) < 1000, "the stream must skip most values"
     assert generations == sorted(set(generations)), "the generations must strictly increase"
 
 
@@ -403,7 +409,11 @@ def test_a_write_with_too_few_copies_gets_504_and_stays_written(node):
 
 
 @pytest.mark.parametrize(
-    "generations_later, problem", [(0, Problem(409, "overwritten")), (50, Problem(504, "unknown"))]
+    "generations_later, problem",
+    [
+        pytest.param(0, Problem(409, "overwritten"), id="a greater value wins in the same generation"),
+        pytest.param(50, Problem(504, "unknown"), id="a later stamp may or may not build on the write"),
+    ],
 )
 def test_a_write_fails_if_it_is_replaced_while_it_waits(node, generations_later, problem):
     # This write cancels any timer of an earlier test, whose expiry would use up a generation.
@@ -478,7 +488,7 @@ def test_a_half_closed_writer_keeps_waiting_until_another_write_needs_its_slot(s
     send_waiting_write()
     assert writers[0].response().problem == Problem(504, "too_few_copies")
 
-    # A later write still gets its second copy.
+    # The other writes keep waiting, and succeed when a second node joins.
     start("--join", small_node.address)
     assert writers[-1].response().status == 200
 
@@ -523,6 +533,7 @@ def test_a_shutdown_ends_streams_and_responds_to_waiting_requests(start):
     node.process.terminate()
 
     assert stream.response().status == 200
+    # 204 means that nothing newer has arrived.
     assert poll.response().status == 204
     assert writer.response().problem == Problem(504, "too_few_copies")
     assert node.process.wait(timeout=10) == 0
@@ -566,6 +577,7 @@ def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still
     time.sleep(3.5)
     node.process.resume()
 
+    # After a stall, a client that has half-closed counts as gone.
     assert half_closed.response().status == 503
     assert waiting.response().status == 200
     node.disconnect()
@@ -576,6 +588,7 @@ def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still
 def delay_timers(node):
     """Delays the timers outside the node's event loops by three seconds. The event loops keep running."""
     threads = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
+    # The threads of the event loops have "NIO" in their names.
     delayed_threads = [thread for thread in threads if "NIO" not in (thread / "comm").read_text()]
     command = strace(calls="/^epoll_p?wait", fault="delay_enter=3s")
     # With -f, strace would attach to all threads.

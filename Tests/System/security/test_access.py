@@ -1,4 +1,8 @@
-"""Access control: tokens and their scopes, revoked tokens, and the checks of requests from browsers."""
+"""Access control: tokens and their scopes, revoked tokens, and the checks of requests from browsers.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+(`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own.
+"""
 
 import re
 
@@ -173,6 +177,7 @@ def test_an_open_notify_reveals_the_voters_value_only_to_a_reader(start):
     node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=tokens_for("read", "write"))
     node.await_writable(WRITER)
 
+    # The value is 42. Without a token, a guess below it and a guess above it must get the same response.
     with_token = node.ask("POST /notify/43/1", ACCEPT_JSON, READER)
     guess_too_low = node.ask("POST /notify/41/1", ACCEPT_JSON)
     guess_too_high = node.ask("POST /notify/43/1", ACCEPT_JSON)
@@ -204,6 +209,7 @@ def test_a_revoked_token_stops_working_on_open_connections_and_in_unfinished_req
     poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
     unfinished_head = node.connect().write(request("POST /set/6", WRITER).removesuffix(b"\r\n"))
     unfinished_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
+    # "100 Continue" shows that the node has read the head while the token was valid.
     assert unfinished_body.response().status == 100
     node.await_watchers(2, READER)
 
@@ -258,6 +264,7 @@ def test_a_lagging_stream_gets_nothing_that_is_written_after_its_token_was_revok
 @pytest.mark.parametrize(
     "query, peer_joins, status, shortfalls",
     [
+        # The shortfalls are the ways in which an applied write fell short of the request.
         ("timeout=300s", True, 200, None),
         ("timeout=3s", False, 504, ["too_few_copies"]),
         ("timeout=300s&force", True, 200, ["not_forced"]),
@@ -271,6 +278,7 @@ def test_a_waiting_write_whose_token_is_revoked_gets_its_outcome_but_not_the_val
     # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
     notify = node.ask(f"POST /notify/42/{10**13}", WRITER)
     assert notify.status == 200
+    # Setting the bit turns 42 into 43, so the result would reveal the old value.
     writer = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, ACCEPT_JSON)
     until(lambda: node.value(READER) == "43")
 
@@ -311,6 +319,7 @@ def test_a_reload_of_keys_warns_if_it_allows_unencrypted_datagrams(start):
     assert node.ask("POST /notify/5/1").status == 401
     assert not has_warned_of_open_access(node)
 
+    # With the line "accept", the node also takes unencrypted datagrams.
     node.reload("keys", f"{key}\naccept\n")
 
     until(lambda: has_warned_of_open_access(node), timeout=5)

@@ -181,6 +181,7 @@ class RecordedCluster(Cluster):
         self.key_file = write_secret(network.directory / "keys", self.key.text)
 
     def start_node(self, address, *options):
+        # The nodes share a host, so each takes the next port.
         http_port = 8080 + len(self)
         addresses = ["--advertise", address, "--bind", f"{address}:{GOSSIP_PORT}", "--http", f"0.0.0.0:{http_port}"]
         return self.host.start(*addresses, "--key-file", self.key_file, *options, name=address, port=http_port)
@@ -281,6 +282,7 @@ def golden_datagram():
 
 def test_the_golden_datagram_of_the_swift_tests_can_be_decrypted():
     datagram = golden_datagram()
+    # The Swift tests use this key and the stamp below.
     key = Key(secret=bytes(range(1, 33)))
 
     plaintext = key.decrypt(datagram)
@@ -408,6 +410,7 @@ class Attacker:
         The target can decrypt them, so it may respond as it does to any unverified peer: encrypted, and with no
         more bytes than it has received. Returns those responses.
         """
+        # Half come from the attacker's address, and half from a member's.
         from_own_address = datagrams[::2]
         from_spoofed_address = datagrams[1::2]
 
@@ -451,13 +454,15 @@ def test_replayed_truncated_and_random_datagrams_change_nothing(cluster):
     time.sleep(1)
     attacker.assert_dropped(already_received, reasons={"replayed"})
 
-    # These come from the target's own host, so the target believes that it has sent them to itself.
+    # Send the target its own datagrams. The attacker is on the same host, so the target believes that it has sent
+    # them to itself.
     reflected = cluster.recent_datagrams(source=TARGET)
     attacker.assert_harmless(reflected)
 
     for_another_node = cluster.recent_datagrams(source=FIRST, target=THIRD)
     attacker.assert_harmless(for_another_node)
 
+    # The reason depends on where a datagram is cut, or on what its first bytes happen to be.
     attacker.assert_dropped(truncations(already_received[-1]), reasons={"unencrypted", "malformed", "forged"})
     attacker.assert_dropped(random_datagrams(seed=1), reasons={"unencrypted", "malformed", "encrypted"})
 

@@ -32,6 +32,7 @@ def hanging(directory, process):
     """
     nsenter = ["nsenter", "--mount", f"--target={process.pid}"]
     with open("/dev/fuse", "r+b", buffering=0) as device:
+        # 40000 is the octal mode of a directory.
         options = f"fd={device.fileno()},rootmode=40000,user_id=0,group_id=0"
         mount = ["mount", "--internal-only", "--no-canonicalize", "--types", "fuse", "--options", options]
         run([*nsenter, *mount, "none", directory], pass_fds=[device.fileno()])
@@ -63,6 +64,7 @@ def test_a_watch_reconnects_and_exits_while_its_token_file_hangs(network, spawn,
     until(value_file.exists)
 
     with hanging(share, watch):
+        # The watch must reconnect with the token that it has read before.
         node.stop()
         until(lambda: "a read hangs" in watch.output(), timeout=2 * DEFAULT_TIMEOUT)
         assert "Keeping the old tokens" in watch.output()

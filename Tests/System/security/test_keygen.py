@@ -46,7 +46,7 @@ def test_each_run_makes_a_new_key_and_three_new_tokens_and_prints_none_of_them(t
     result = unum("keygen a/b", directory=tmp_path)
 
     new_secrets = keys_and_tokens(tmp_path / "a/b")
-    assert len(new_secrets) == len(earlier_secrets) == 4
+    assert len(new_secrets) == len(earlier_secrets) == 4  # One key and three tokens.
     assert new_secrets.isdisjoint(earlier_secrets)
     tokens = re.findall(r" unum_[A-Za-z0-9]{32} ", (tmp_path / "a/b/tokens").read_text())
     assert len(tokens) == 3
@@ -153,10 +153,12 @@ def test_a_voters_health_check_sends_the_token_only_to_the_given_addresses(start
         return unum(["health", "--voter", "a", node.url, "--token-file", secrets_dir / "tokens"]).stdout
 
     until(lambda: check_voter_through(voter) == "voting: a holds its seat\n")
+    # The other node knows the voter's address, but the command must not send the token there.
     until(lambda: "a itself must be asked; add its address" in check_voter_through(other))
 
 
 def test_an_error_hides_a_word_that_looks_like_a_token_unless_it_names_this_host_or_a_file(tmp_path):
+    # This word is as long as a token, and has mixed case.
     word = "RotateAllTLSCertificates"
     command = ["get", "--ca-file", word]
 

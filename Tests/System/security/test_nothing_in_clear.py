@@ -1,4 +1,8 @@
-"""With a key, members encrypt the notifies that they send over HTTP. Commands send tokens only to their cluster."""
+"""With a key, members encrypt the notifies that they send over HTTP. Commands send tokens only to their cluster.
+
+A notify is the request with which one node offers another its generation and value. Encryption is turned on in three
+steps: the key file has the line "accept", then "prefer", and then only keys.
+"""
 
 import base64
 import contextlib
@@ -83,6 +87,7 @@ def send_values_by_gossip_and_notify(writer, receiver):
 
     block_gossip(receiver)
     until(lambda: writer.write(f"{timed_value}?for=1h&then={value_after_timer}", ADMIN))
+    # Let a few notifies into the capture.
     count_before = received_notify_count(receiver)
     until(lambda: received_notify_count(receiver) >= count_before + 3, interval=0.3)
 
@@ -192,6 +197,7 @@ def encrypted_notify(
     lineage = bytes(16)
     value_after_timer = 0
     notifier = b"far"
+    # "65p" is a length byte, followed by the name padded to 64 bytes.
     plaintext = struct.pack(">Q q 16s Q q 65p", generation, value, lineage, timer_ms, value_after_timer, notifier)
 
     salt = secrets.token_bytes(16)

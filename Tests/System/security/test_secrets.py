@@ -118,6 +118,7 @@ def nodes(start):
 
 
 def test_the_pattern_finds_a_token_and_a_fragment_of_a_key_in_each_encoding():
+    # Any fragment from the middle will do.
     key_fragments = [key[5 : 5 + FRAGMENT_SIZE] for key in encoded_keys()]
 
     for secret in [WRITE_TOKEN.encode(), *key_fragments]:

@@ -1,4 +1,7 @@
-"""Nodes that serve TLS: to Python, curl, openssl and our own commands, and while their certificates change."""
+"""Nodes that serve TLS: to Python, curl, openssl and our own commands, and while their certificates change.
+
+A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+"""
 
 import dataclasses
 import functools
@@ -45,6 +48,7 @@ class BadFiles:
     key: str = GOOD.key_text()
 
 
+# In these patterns, the final "20" is the start of a year.
 WRONG_DATES = [
     BadFiles("--tls-cert-file .*: the certificate expired at 20", EXPIRED.chain, EXPIRED.key_text()),
     BadFiles(
@@ -152,6 +156,7 @@ def test_tls_connections_and_unfinished_handshakes_count_towards_the_connection_
     limit = int(node.metrics()["unum_http_connections_limit"])
     start_of_handshake = b"\x16\x03\x01"
 
+    # Open twice as many connections as the limit allows.
     for _ in range(limit):
         connect_tls(node)
         node.connect(node.https_port).write(start_of_handshake)
@@ -171,6 +176,7 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_memory_limit_f
 
     peak_mib = peak_with_all_connections_in_use(node, kind, connect=functools.partial(connect_tls, node))
 
+    # A quarter of the limit must remain as headroom.
     assert peak_mib < 0.75 * memory_limit_mib("kubernetes/tls/kustomization.yaml")
 
 
@@ -279,6 +285,7 @@ def test_refused_files_raise_one_alarm_until_all_are_fixed(start_tls, start, tmp
     other = start("--join", node.address)
 
     replace_certificate(tmp_path, EXPIRED)
+    # An empty token file is refused too.
     node.reload("tokens", "")
     until(lambda: "cannot use the new tokens and certificate," in node.ask("GET /status").text)
 
@@ -342,6 +349,7 @@ def test_a_node_and_a_watch_reload_their_mounted_secrets_without_a_signal(networ
 
     # This update is correct.
     mount_secret(node_files, chain=renewed.chain, tls_key=renewed.key_text(), tokens=new_tokens, keys=new_keys)
+    # The node logs "Keys: " at its start, and at each reload.
     until(lambda: "Reloaded the certificate" in node.log() and node.log().count("Keys: ") == 2)
     expiry = node.metrics(BEARER)["unum_certificate_expiry_timestamp_seconds"]
     assert expiry == pytest.approx(time.time() + 30 * SECONDS_PER_DAY, abs=600)
@@ -365,6 +373,7 @@ def test_a_watch_loads_a_new_ca_file_and_keeps_it_when_the_file_is_deleted(start
     secrets_dir = tmp_path / "client"
     secrets_dir.mkdir()
     write_secret(secrets_dir / "tokens", f"read {TOKEN}")
+    # A node's certificate in the directory must not keep the watch from noticing ca.crt.
     if has_certificate:
         unrelated_certificate = Certificate()
         (secrets_dir / "tls.crt").write_text(unrelated_certificate.chain)
@@ -549,8 +558,9 @@ def test_every_command_that_takes_addresses_supports_tls(start_tls, ca_file):
     assert outcome(read) == Outcome(status=0, stdout="-5")
 
     commands = commands_that_take_addresses()
-    assert len(commands) > 5
+    assert len(commands) > 5, "the help was not parsed"
     for command in commands - {"watch", "health", "lock"}:
+        # The option must win over the variable, whose file does not exist.
         result = unum([command, *tls_arguments], UNUM_CA_FILE="/overridden")
         assert result.returncode == 0, command
 
@@ -605,6 +615,7 @@ def test_commands_verify_the_certificate_authority(start_tls, tmp_path):
 @pytest.mark.parametrize(
     "arguments, message",
     [
+        # The second address would be asked over plain HTTP.
         ("--ca-file root.pem https://localhost:8443 192.0.2.1", "without TLS"),
         ("--ca-file /missing https://localhost:8443", "(No such file"),
         ("--ca-file key.pem https://localhost:8443", "no certificate"),
@@ -649,6 +660,7 @@ def test_a_watch_waits_longer_for_a_handshake_than_for_a_response(start_tls, spa
     node.process.pause()
 
     https_watch = spawn(["watch", "--ca-file", ca_file, https_url(node)])
+    # The HTTP watch starts later, so when it gives up, the HTTPS watch has waited even longer.
     http_watch = unum(["watch", node.url])
     assert "timed out after 9 s" in assert_fails(http_watch, ExitStatus.NO_RESPONSE)
 
