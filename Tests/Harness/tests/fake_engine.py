@@ -99,6 +99,7 @@ class FakeEngine(Engine):
         return self.watches[name].exit_status
 
     def watch_output(self, name):
+        """A real watch prints warnings among its values, and the run must skip them."""
         return f"{self.watches[name].stamp().value}\nunum: a warning\n"
 
     def key_file(self, node):
@@ -110,6 +111,7 @@ class FakeEngine(Engine):
             self.nodes[node].load_keys(keys)
 
     def logs(self, node):
+        """Only the line that a real node logs when it has loaded its keys."""
         if not self.is_encrypted:
             return ""
         primary, *others = self.nodes[node].keys
@@ -121,6 +123,7 @@ class FakeEngine(Engine):
     def unsupported_faults(self):
         return {Fault.SHAPE: "fakes have no packets", Fault.SKEW: "fakes have no clock"}
 
+    # `Engine` requires the following methods, but no test calls them.
     def _not_needed(self, *_):
         raise NotImplementedError
 
@@ -154,6 +157,7 @@ class FakeSocket(queries._BoundedSocket):
     def sendall(self, request):
         super().sendall(request)
         self.engine.clock.sleep(LATENCY)
+        # Creating the handler serves the request.
         self.handler = Handler(self.node_end, self.node)
         is_stream = self.handler.last_event is not None
         if not is_stream:
@@ -223,6 +227,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(503, "not now")
 
     def is_behind(self):
+        """Whether the request has a `?seen=` with a stamp that the node has not reached."""
         _, _, seen = self.path.partition("seen=")
         if not seen:
             return False

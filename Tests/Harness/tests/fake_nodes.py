@@ -12,7 +12,10 @@ from unum_harness.chaos.nodes import INITIAL_STAMP, UDP_PORT
 from unum_harness.chaos.truth import MAIN_SIDE
 from unum_harness.stamp import Stamp, Timer
 
+# Clients write random 64-bit numbers, so in practice never this one.
 UNWRITTEN_VALUE = 7
+# Addresses in the gossip network at which no node runs.
+PHANTOM_IPS = [f"10.77.0.{number}" for number in range(200, 250)]
 
 
 class CorrectNode:
@@ -130,6 +133,8 @@ class InventsTimers(CorrectNode):
 
 
 class RespondsLate(CorrectNode):
+    """A read takes longer than the tests' tight bounds for a response and for agreement, which are 0.5 s."""
+
     def read(self):
         self.engine.clock.sleep(0.7)
         return self.stamp
@@ -187,6 +192,8 @@ class DropsWrites(RefusesWrites):
 
 
 class SkipsHandover(CorrectNode):
+    """Does not pass on the writes that it takes while it stops."""
+
     def spread_write(self):
         if not self.is_stopping:
             self.gossip()
@@ -217,7 +224,7 @@ class FlapsMembers(CorrectNode):
 
 class InventsMembers(CorrectNode):
     def member_statuses(self):
-        phantoms = {f"10.77.0.{number}:{UDP_PORT}": "alive" for number in range(200, 250)}
+        phantoms = {f"{ip}:{UDP_PORT}": "alive" for ip in PHANTOM_IPS}
         return super().member_statuses() | phantoms
 
 

@@ -1,4 +1,9 @@
-"""Tests the judge of `Tests/Soak/watches` with made-up samples."""
+"""Tests the judge of `Tests/Soak/watches` with made-up samples.
+
+A sample has the nodes' stamps, whether the cluster's status is healthy, and each application's value. The rule: if an
+application stays wrong for over a minute, the status must be unhealthy, unless the watch's command is still running and
+within its timeout. The rule is *exercised* once an unhealthy status has prevented a violation.
+"""
 
 import pytest
 
@@ -17,7 +22,7 @@ FIRST_VIOLATION = 76
 
 
 def sample(time=0, value=WRONG, run=None, stamps=(CURRENT, CURRENT, CURRENT), is_healthy=True):
-    """The application on h1 is always right. `value` and `run` describe the one on h2."""
+    """The application on h1 is always right. The one on h2 has `value`, and `run` numbers its running command."""
     return Sample(time, list(stamps), is_healthy, {"h1": Application(RIGHT), "h2": Application(value, run)})
 
 
@@ -45,7 +50,8 @@ def test_another_wrong_value_does_not_restart_the_minute():
 
 def test_the_right_value_restarts_the_minute():
     samples = [sample(second, WRONG) for second in SECONDS]
-    for second in range(0, 300, 70):
+    # Right every 70 s, which is just before a violation.
+    for second in SECONDS[::70]:
         samples[second] = sample(second, RIGHT)
 
     assert time_of_first_violation(samples) is None
@@ -60,12 +66,13 @@ def test_a_status_that_turns_unhealthy_after_a_minute_is_right():
 def test_a_status_that_is_healthy_in_every_other_sample_is_a_violation():
     samples = [sample(second, is_healthy=second % 2 == 0) for second in SECONDS]
 
-    # The 16th healthy sample after the minute.
+    # The judge tolerates the 15 healthy samples at 62, 64, …, 90.
     assert time_of_first_violation(samples) == 92
 
 
 def test_the_status_may_turn_healthy_shortly_before_the_application_is_right():
     samples = [sample(second, WRONG, is_healthy=False) for second in range(101)]
+    # Ten healthy samples are fewer than the judge tolerates.
     samples += [sample(second, WRONG) for second in range(101, 111)]
     samples += [sample(second, RIGHT) for second in range(111, 300)]
 
@@ -75,7 +82,7 @@ def test_the_status_may_turn_healthy_shortly_before_the_application_is_right():
 def test_a_running_command_excuses_a_wrong_value_only_until_its_timeout():
     samples = [sample(second, run=1) for second in SECONDS]
 
-    # The 16th sample after the timeout.
+    # The judge tolerates the 15 samples after the timeout, at 101 to 115.
     assert time_of_first_violation(samples) == 116
 
 

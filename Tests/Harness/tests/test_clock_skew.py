@@ -12,6 +12,7 @@ from unum_harness.chaos.plan import Fault
 from unum_harness.tools import clock
 
 HOUR = 3600
+# What a container may print. The engine passes an invalid setting, so that a program that runs exits with this error.
 PROGRAM_RAN = "unum: HTTP_ADDR=none: this is not an address"
 WRONG_LIBC = "unum: /lib/x86_64-linux-gnu/libc.so.6: version `GLIBC_2.38' not found (required by /clock/libfaketime.so)"
 LIBRARY_IGNORED = "ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded: ignored."

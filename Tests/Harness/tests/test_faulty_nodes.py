@@ -1,6 +1,9 @@
 """Runs the code of `deploy/chaos` against fake nodes with bugs, and expects the matching violations.
 
 The script's threads and its HTTP are real, but the nodes and the clock are not. So a run is the same every time.
+
+`Bounds` are the deadlines and rates that a run demands. The *causal client* passes the last stamp that it has seen with
+each request. A run's verdict can *expect* a kind of violation, and then passes only if that kind was found.
 """
 
 import re
@@ -36,6 +39,8 @@ TIGHT = Bounds(
     watch=USUAL.watch / PACE,
 )
 LONGER_THAN_THE_RUN = 1000
+# No node has this stamp, so to a client that has seen it, the cluster seems to have lost it.
+LOST_STAMP = causal.UNWRITTEN_STAMP
 
 KILL_AND_START_N2 = [Step(0.3, (N2,), Action.KILL), Step(0.6, (N2,), Action.START)]
 MIXED_FAULTS = [
@@ -82,6 +87,7 @@ def assert_logged(run, pattern):
 
 
 def assert_found(run, kind):
+    """The run fails, unless it is told to expect this kind of violation."""
     assert run.verdict().status == RunStatus.FAILED
     assert run.verdict(expected=kind).status == RunStatus.PASSED
 
@@ -102,8 +108,10 @@ def test_a_correct_cluster_passes_with_faults_and_two_key_rotations(make_run):
 
     assert run.verdict().status == RunStatus.PASSED
     assert run.verdict().line.startswith("OK:")
+    removed_key_count = event_log(run).count(" is removed: after ")
+    assert removed_key_count == 2
+    # Expecting a violation that never came makes the same run fail.
     assert run.verdict(expected=Kind.LOST).status == RunStatus.FAILED
-    assert event_log(run).count(" is removed: after ") == 2
 
 
 def test_a_correct_cluster_with_disks_passes_a_blackout(make_run):
@@ -125,7 +133,7 @@ def test_a_node_without_a_disk_may_lose_its_value_when_it_is_killed(make_run):
 
 def test_the_causal_client_forgets_a_lost_stamp_and_goes_on_checking(make_run):
     run = make_run()
-    run.causal_client.seen = causal.UNWRITTEN_STAMP
+    run.causal_client.seen = LOST_STAMP
 
     run.execute()
 
@@ -135,6 +143,7 @@ def test_the_causal_client_forgets_a_lost_stamp_and_goes_on_checking(make_run):
 def test_the_first_agreement_counts_even_if_later_reads_would_fail(make_run):
     run = make_run()
     agreed = Stamp(generation=3, value=7)
+    # The nodes agree only at the second of three polls.
     run._common_stamp = mock.Mock(side_effect=[None, agreed, None])
 
     run._await_agreement()
@@ -158,6 +167,7 @@ def test_a_run_without_faults_passes_but_names_the_deadline_that_it_could_not_ch
 
 
 def bug(node_class, kind, logged="", bounds=TIGHT, **run_options):
+    """The run must find a violation of `kind`. Its log must match `logged`, which may be a second violation."""
     return pytest.param(node_class, kind, logged, bounds, run_options, id=node_class.__name__)
 
 
@@ -192,7 +202,7 @@ BUGS = [
     bug(fake_nodes.DropsReads, Kind.SILENT, seconds=2, bounds=USUAL),
     bug(fake_nodes.RarelyReady, Kind.UNREADY, seconds=3, bounds=USUAL),
     bug(fake_nodes.NeverReady, Kind.UNREADY),
-    bug(fake_nodes.InventsMembers, Kind.PHANTOM, logged="10.77.0.249"),
+    bug(fake_nodes.InventsMembers, Kind.PHANTOM, logged=fake_nodes.PHANTOM_IPS[-1]),
     bug(fake_nodes.KeepsMembersDead, Kind.UNAWARE, steps=KILL_AND_START_N2),
     bug(fake_nodes.RespondsLate, Kind.LATE),
     bug(
@@ -250,7 +260,7 @@ def test_a_contradictory_response_counts_as_invented_and_not_as_missing(make_run
 def test_a_skipped_handover_is_found_before_healing(make_run, monkeypatch):
     # The usual writers stay idle, because a later write would hide the loss.
     monkeypatch.setattr(observer, "MEAN_WRITE_INTERVAL", LONGER_THAN_THE_RUN)
-    bounds = replace(TIGHT, write_rate=0, causal_rate=0)
+    bounds = replace(TIGHT, minimum_write_rate=0, minimum_causal_rate=0)
     steps = [Step(0.8, (N1,), Action.STOP), Step(1.5, (N1,), Action.START)]
     run = make_run(fake_nodes.SkipsHandover, steps, seconds=2, bounds=bounds)
 
@@ -261,9 +271,9 @@ def test_a_skipped_handover_is_found_before_healing(make_run, monkeypatch):
 
 
 def test_a_node_that_stops_sending_events_is_found(make_run, monkeypatch):
-    # Without hops, some watchers are sure to be with n1 when the last value comes.
+    # Watchers never switch nodes, so some are sure to be connected to n1 when the last value comes.
     monkeypatch.setattr(observer, "MEAN_WATCH_SECONDS", LONGER_THAN_THE_RUN)
-    run = make_run(fake_nodes.StopsSendingEvents, bounds=replace(TIGHT, watcher_rate=0))
+    run = make_run(fake_nodes.StopsSendingEvents, bounds=replace(TIGHT, minimum_watcher_rate=0))
 
     run.execute()
 
@@ -275,6 +285,7 @@ def test_a_node_that_stops_sending_events_is_found(make_run, monkeypatch):
     "watch_class, logged",
     [
         (fake_nodes.FrozenWatch, "healed.*VIOLATION stale"),
+        # A run ends by killing all nodes, which "start over" with the initial value. A watch must go back to it too.
         (fake_nodes.MonotonicWatch, "start over.*VIOLATION stale"),
         (fake_nodes.ExitedWatch, "VIOLATION ended: watch-all ended by itself with status 0"),
     ],
@@ -317,6 +328,7 @@ def test_a_run_does_not_pass_if_its_watchers_are_always_refused(make_run, monkey
         ("READ_INTERVAL", 100, "fewer than"),
         # The writes of the rolling restart must not count, because they prove nothing about the faults.
         ("MEAN_WRITE_INTERVAL", 100, "only 0 acknowledged writes"),
+        # A hop is a watcher's switch to another node.
         ("MEAN_WATCH_SECONDS", 1000, "only 0 hops"),
     ],
 )
@@ -330,9 +342,10 @@ def test_a_run_is_inconclusive_if_its_clients_are_too_slow(make_run, monkeypatch
 
 
 def test_a_run_is_inconclusive_if_the_causal_client_keeps_a_lost_stamp(make_run, monkeypatch):
+    # The client never forgets its stamp, however many nodes respond that they are behind.
     monkeypatch.setattr(causal, "MAXIMUM_BEHIND", 10**6)
     run = make_run()
-    run.causal_client.seen = causal.UNWRITTEN_STAMP
+    run.causal_client.seen = LOST_STAMP
 
     run.execute()
 
@@ -349,6 +362,7 @@ def test_a_run_is_inconclusive_if_a_thread_dies(make_run, monkeypatch):
 
 
 def test_a_run_is_inconclusive_if_a_delay_process_dies(make_run):
+    """A delay process holds back a node's packets. Without it, the node meets fewer faults than planned."""
     dead_process = subprocess.Popen(["false"])
     dead_process.wait()
     run = make_run()

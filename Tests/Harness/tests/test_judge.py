@@ -1,6 +1,9 @@
 """Tests the judge of `deploy/chaos` with made-up responses.
 
 The times follow from the default `Bounds`: a node has 6 s to list a peer or to become ready, and 5 s to respond.
+
+`truth` records what has really happened to the nodes, and `required` is the least stamp that a node must hold. A
+violation is UNAWARE if a member list is wrong for too long, and SILENT if reads fail for too long.
 """
 
 import io
@@ -77,6 +80,7 @@ def scenario():
 
 
 def test_a_stamp_with_a_timer_is_impossible():
+    """No client of such a run sets a timer."""
     written = WrittenValues()
     written.record_attempt(7)
 
@@ -86,6 +90,7 @@ def test_a_stamp_with_a_timer_is_impossible():
 
 @pytest.mark.parametrize("members_error", [None, queries.NoResponse])
 def test_a_contradiction_is_a_violation_even_without_a_majority(scenario, monkeypatch, members_error):
+    """In a contradiction, the body and the ETag of one response have different values."""
     monkeypatch.setattr(queries, "stamp", mock.Mock(side_effect=queries.Contradiction))
     monkeypatch.setattr(queries, "members", mock.Mock(return_value=[], side_effect=members_error))
     monkeypatch.setattr(queries, "ask", mock.Mock(return_value=Response(200, headers={})))
@@ -127,6 +132,7 @@ def test_the_median_time_to_notice_an_exit_must_be_within_a_second():
     crash_n2(now=60.0, noticed_after=0.75)
     assert scenario.violations == []
 
+    # This raises the median from 0.75 s to 1.375 s.
     crash_n2(now=80.0, noticed_after=2.0)
     assert scenario.violations == [Kind.UNNOTICED]
 
@@ -171,6 +177,7 @@ def test_a_node_gets_the_bound_for_isolation_if_all_its_peers_are_cut_off(scenar
 
 
 def test_a_mute_node_may_list_its_peer_or_not(scenario):
+    """It hears that its peer is alive, but its own pings are dropped."""
     scenario.start(N2, now=0.0)
     scenario.truth.change(N1, Status.UP, now=0.0, side=OTHER_SIDE, is_mute=True)
 
@@ -200,6 +207,7 @@ def test_a_node_that_was_ready_may_be_unready_for_the_whole_bound(scenario):
 def test_a_change_of_state_does_not_extend_the_time_to_become_ready(scenario):
     scenario.start(N2, now=0.0)
     scenario.respond(now=1.0, readyz=503, members=[N2_ALIVE])
+    # This counts as a change, although the node stays up.
     scenario.truth.change(N1, Status.UP, now=5.0)
 
     scenario.respond(now=5.9, readyz=503, members=[N2_ALIVE])
@@ -309,6 +317,7 @@ def test_a_node_without_a_value_may_refuse_reads_while_it_waits_for_a_majority(s
     scenario.refuse_read(now=25.9, members=[N2_ALIVE])
     assert scenario.violations == []
 
+    # After 6 s with a majority, refusals count. After 5 s more, they are a violation.
     scenario.refuse_read(now=26.1, members=[N2_ALIVE])
     scenario.refuse_read(now=31.2, members=[N2_ALIVE])
     assert scenario.violations == [Kind.SILENT]
@@ -339,7 +348,7 @@ def test_a_node_without_a_value_must_still_serve_its_health_routes(scenario):
     assert scenario.violations == [Kind.UNREADY, Kind.SILENT]
 
 
-# Streaks.
+# A streak is a series of wrong responses, and `record` returns its seconds so far. The epoch counts a node's changes.
 
 
 def test_a_right_response_ends_a_streak():

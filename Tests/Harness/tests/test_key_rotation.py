@@ -1,4 +1,8 @@
-"""Tests how `deploy/chaos --encrypted` rotates the key of three fake nodes."""
+"""Tests how `deploy/chaos --encrypted` rotates the key of three fake nodes.
+
+A rotation has three steps: add the new key, encrypt with it, and remove the old key. Each step writes all key files,
+and signals the running nodes to reload them.
+"""
 
 import collections
 import io
@@ -111,7 +115,8 @@ def test_a_paused_node_is_signalled_once_it_resumes(engine, truth, keys):
         is_first_step = max(reloads.values()) == 1
         nodes_that_missed_a_step = set() if is_first_step else {N2}
         assert truth.nodes_with_old_keys == nodes_that_missed_a_step
-        if reloads == {N1: 3, N3: 3}:
+        have_others_finished = reloads == {N1: 3, N3: 3}
+        if have_others_finished:
             truth.change(N2, Status.UP, now=2.0)
 
     truth.change(N2, Status.PAUSED, now=1.0)

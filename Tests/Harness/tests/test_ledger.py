@@ -1,4 +1,8 @@
-"""Tests the judge of `deploy/chaos --voters` with made-up histories, both valid and invalid."""
+"""Tests the judge of `deploy/chaos --voters` with made-up histories, both valid and invalid.
+
+The counter is the generation, which each write raises by one; so does the end of a timer. A swap is a compare-and-set.
+A read is linearizable, whereas a plain read may be stale. Times are in seconds.
+"""
 
 from dataclasses import replace
 

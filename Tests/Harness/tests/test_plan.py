@@ -1,4 +1,8 @@
-"""Tests the plans of `deploy/chaos`, each property with many seeds."""
+"""Tests the plans of `deploy/chaos`, each property with many seeds.
+
+A plan is a list of steps, each of which applies an action to some nodes at a time. A blackout kills and starts all
+nodes at once. The *bound* of an isolated node is its deadline for noticing that its peers are gone.
+"""
 
 import itertools
 from random import Random

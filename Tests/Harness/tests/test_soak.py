@@ -1,4 +1,8 @@
-"""Tests that the soak tells a leak from normal behaviour, in made-up samples and in processes with a planted leak."""
+"""Tests that the soak tells a leak from normal behaviour, in made-up samples and in processes with a planted leak.
+
+The samples, at least 12, are cut into quarters. A resource grows if its median rises from the second quarter to the
+third, and again to the fourth, each time by at least 2 descriptors, 10 wake-ups or 256 KiB.
+"""
 
 import itertools
 import re

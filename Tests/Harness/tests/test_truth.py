@@ -1,4 +1,9 @@
-"""Tests the ground truth of `deploy/chaos`: which stamp each node must hold, and from when."""
+"""Tests the ground truth of `deploy/chaos`: which stamp each node must hold, and from when.
+
+A stamp is *required* of a node if the node must hold it or a greater one. A *bound* is the time that a stamp may take
+to reach the peers. Two nodes are *introduced* once they have reached a seed together. A node's *epoch* counts its
+changes of state, and its status is CHANGING while a fault begins or ends.
+"""
 
 import pytest
 
@@ -59,7 +64,8 @@ def restart_isolated(truth, node, now):
     """Takes 0.1 s."""
     truth.change(node, Status.CHANGING, now)
     truth.record_exit(node)
-    truth.change(node, Status.UP, now + 0.1, side=OTHER_SIDE + node, new_process=True)
+    own_side = OTHER_SIDE + node
+    truth.change(node, Status.UP, now + 0.1, side=own_side, new_process=True)
 
 
 def required_of_all(truth, now):
@@ -138,7 +144,7 @@ def test_a_late_acknowledgement_of_the_previous_process_does_not_bind_the_new_on
     assert truth.acknowledged == [STAMP]
 
 
-# Handovers.
+# Handovers. Their bound counts from the end of the stop, which is at 10.1 for a stop at 10.0.
 
 
 def test_a_stopped_node_must_hand_over_its_last_write(truth):
@@ -215,6 +221,7 @@ def test_nodes_need_a_seed_to_find_each_other():
 )
 def test_introduced_nodes_need_no_seed_until_they_are_separated(first_side_of_n5, required):
     truth = make_truth(node_count=5, running=[N1, N4, N5])
+    # Both lose the seed at time 8. From time 9 at the latest, they are on the same side.
     truth.change(N4, Status.CHANGING, now=8.0)
     truth.change(N5, Status.CHANGING, now=8.0)
     truth.change(N4, Status.UP, now=8.0, side=OTHER_SIDE)
@@ -265,6 +272,7 @@ def test_a_disk_must_keep_only_the_writes_that_its_own_node_acknowledged():
     read(truth, N2, STAMP, now=10.0)
 
     for node in truth.nodes:
+        # Twice, because the write must survive every restart.
         restart_isolated(truth, node, now=10.1)
         restart_isolated(truth, node, now=10.3)
 

@@ -90,6 +90,7 @@ class Thread:
 
     def start(self):
         self.is_running = True
+        # The new thread is due at once, but runs only when it gets the turn.
         waiter = self.clock.enqueue(condition=lambda: True)
         threading.Thread(target=self._run, args=[waiter], **self.options).start()
 

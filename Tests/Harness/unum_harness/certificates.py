@@ -69,6 +69,7 @@ def _general_name(host: str) -> x509.GeneralName:
 AUTHORITY = Certificate()
 # Clients trust only the root, so a node has to send its chain.
 INTERMEDIATE = Certificate(issuer=AUTHORITY)
+# A valid certificate for the hosts that tests use.
 GOOD = Certificate("localhost", "127.0.0.1", "10.0.0.1", issuer=INTERMEDIATE)
 
 
@@ -84,5 +85,6 @@ def tls_options(directory: Path, chain: str = GOOD.chain, key: str | None = None
 def client_context() -> ssl.SSLContext:
     """A TLS context for clients that trusts `AUTHORITY`."""
     context = ssl.create_default_context(cadata=AUTHORITY.chain)
+    # Python 3.13 turns on strict checks, which demand extensions that these certificates lack.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

@@ -40,6 +40,7 @@ class Cluster:
         return list(self)[key]
 
     def __iter__(self) -> Iterator[Node]:
+        # A copy, so that the caller's loop can start nodes.
         return iter(list(self.nodes.values()))
 
     def __len__(self) -> int:

@@ -102,6 +102,7 @@ def unum(
 
 def bash_wrapper(script: str) -> list[str]:
     """A `wrapper` that runs this script, in which "$@" is the wrapped command."""
+    # The word after the script becomes its $0.
     return ["bash", "-c", script, "bash"]
 
 

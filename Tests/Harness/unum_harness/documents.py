@@ -107,6 +107,7 @@ def _sections(path: Path) -> Iterator[Section]:
     tokens = parse(path)
     starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
     for start, end in itertools.pairwise([*starts, len(tokens)]):
+        # A heading's text is in the token after `heading_open`.
         yield Section(heading=tokens[start + 1].content, tokens=tokens[start:end])
 
 
@@ -190,13 +191,16 @@ def recipe_for_instance(name: str = "rollout", port_offset: int = 0, variables: 
         return str(int(port.group()) + port_offset)
 
     def adapt(command: Command) -> Command:
-        line = re.sub("7947|8081|8444", shift_port, command.line)
+        ports_in_guide = "7947|8081|8444"
+        line = re.sub(ports_in_guide, shift_port, command.line)
         line = line.replace("rollout", name)
+        # The new settings go in front of one that the guide has.
         line = line.replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
         return Command(line, command.expected_output)
 
     recipe = []
     for commands in blocks(ROOT / "deploy/README.md"):
+        # Each of the three blocks names the cluster in its first command, as in `unum@rollout`.
         if re.search("(unum.|cluster )rollout", commands[0].line):
             recipe.append([adapt(command) for command in commands])
     return recipe
@@ -239,6 +243,7 @@ class Reader:
         stderr = None if command.expected_output else subprocess.STDOUT
         process = self.network.spawn(self.shell(f"exec {command.script}"), log=log, stderr=stderr)
         self.nodes.append(process)
+        # `unum serve` logs its HTTP address, and `unum local` says that Ctrl-C stops it.
         until(lambda: process.has_exited() or re.search("HTTP|Ctrl-C", process.output()))
         assert not process.has_exited(), process.output()
         assert command.matches(process.output()), process.output()

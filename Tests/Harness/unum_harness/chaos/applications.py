@@ -3,6 +3,9 @@
 1. Once faults and writes stop, each application has the cluster's value.
 2. An expected watch that stays wrong for over a minute makes the status unhealthy, unless its command is still within
    its `--timeout`.
+
+An *expected* watch is one that the nodes' `--expect-watch` names. A wrong application is *reported* in a sample if the
+status is unhealthy.
 """
 
 from dataclasses import dataclass
@@ -96,6 +99,7 @@ class StatusJudge:
         return period is not None and period.reported_samples > MAXIMUM_UNREPORTED_SAMPLES
 
     def _count(self, host: str, sample: Sample) -> None:
+        # This comes first, because it also notes when a run begins, even while the application is right.
         is_excused = self._is_within_timeout(host, sample)
         if not sample.is_wrong(host):
             self._wrong_periods.pop(host, None)

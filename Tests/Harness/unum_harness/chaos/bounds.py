@@ -47,13 +47,14 @@ class Bounds:
 
     # A run proves nothing unless it reaches the following rates, all per second.
     # Observations of each node: a sixth of the usual three.
-    observation_rate: float = 0.5
+    minimum_observation_rate: float = 0.5
     # Acknowledged writes: about a sixth of the usual ten.
-    write_rate: float = 1.5
-    # Events and hops of each watcher. More than one is usual, but with some planted bugs the stamp hardly rises.
-    watcher_rate: float = 0.05
+    minimum_write_rate: float = 1.5
+    # Each watcher's events, and its switches to another node. More than one of each is usual, but with some planted
+    # bugs the stamp hardly rises.
+    minimum_watcher_rate: float = 0.05
     # Responses to the client that passes its ETag. Two or three are usual, but a planted bug may keep nodes behind.
-    causal_rate: float = 0.05
+    minimum_causal_rate: float = 0.05
 
     def copies(self, node_count: int) -> float:
         """The time until all member lists show what all members hold."""

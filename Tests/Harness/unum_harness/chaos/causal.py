@@ -1,4 +1,7 @@
-"""A client that passes its last ETag as `?seen=`. It must never read an older stamp, and must write a newer one."""
+"""A client that passes its last ETag as `?seen=`. It must never read an older stamp, and must write a newer one.
+
+A node that has not reached that stamp must refuse the request, with the reason `behind`.
+"""
 
 import time
 from random import Random
@@ -74,7 +77,8 @@ class CausalClient:
         self._expect_behind(node, result)
 
     def _expect_behind(self, node: int, result: Stamp | None) -> None:
-        if self._behind_count > 0:
+        was_refused_as_behind = self._behind_count > 0
+        if was_refused_as_behind:
             return
         has_adopted_stamp = result is not None and result >= UNWRITTEN_STAMP
         kind = Kind.INVENTED if has_adopted_stamp else Kind.REFUSED
@@ -116,6 +120,7 @@ class CausalClient:
         return stamp
 
     def _handle_behind(self, request: Request) -> None:
+        """The refusal is wrong if the node must hold our stamp, unless a fault has hit it since the request."""
         self._behind_count += 1
         if self.judge.truth.has_changed(request.node, request.state):
             return

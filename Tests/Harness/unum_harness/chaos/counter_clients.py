@@ -27,16 +27,16 @@ BASIC_OPERATIONS = [Operation.ADD, Operation.ADD, Operation.COMPARE_AND_SET, Ope
 PHASE_SECONDS = 2.0
 # A read phase still has a few writes a second, because no read can be stale while nothing changes.
 READ_PHASE_WRITE_SHARE = 0.01
-# A timer phase spares one in this many timers, and overwrites the others at once. A higher number would leave less
-# time for timers to end.
+# In a timer phase, clients let one in this many timers run (they spare it), and overwrite the others at once. A higher
+# number would leave less time for timers to end.
 SPARED_ONE_IN = 5
 # The share of requests that overwrite even a spared timer: about one in two seconds. So a few writes race with a
 # timer's end, but most spared timers do end.
 CANCELLATION_SHARE = 0.002
 # The shortest timer that a node accepts, so that as many as possible end during a run.
 TIMER_MILLISECONDS = 1000
-# Adds never reach these bits. Writes of two bits can overwrite each other, and more bits would prolong the search for a
-# linearization.
+# The bits that clients set and clear, so high that adds never reach them. Two are enough to show whether a write of one
+# overwrites another. More would prolong the search for a linearization.
 BITS = (40, 41)
 
 
@@ -137,7 +137,8 @@ class CounterClients:
         while not self._stopped.wait(pause):
             operation = self._choose_operation(rng, last_stamp)
             entry = self._execute(node, _make_command(rng, operation, last_stamp))
-            # Unless a timer runs, the counter moves so fast that only an immediate retry has a chance.
+            # Retry a failed condition at once, with the stamp of the response. Unless a timer blocks the adds, that
+            # stamp would be out of date after a pause.
             if entry.outcome == Outcome.MISMATCH and entry.result.timer is None:
                 entry = self._execute(node, _make_command(rng, operation, entry.result))
             if entry.stamp:

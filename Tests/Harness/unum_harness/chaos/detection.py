@@ -1,4 +1,7 @@
-"""Judges failure detection: whether each node lists each peer with its true status, and how soon after a change."""
+"""Judges failure detection: whether each node lists each peer with its true status, and how soon after a change.
+
+A *bound* is the deadline for noticing a change. A node's *epoch* counts the changes of its state.
+"""
 
 import collections
 import enum
@@ -68,7 +71,7 @@ class DetectionJudge:
         self.bounds = bounds
         self.report = report
         self.slowest: dict[Change, Detection] = {}
-        # The changes that have outlasted their bound at least once, so that a node could have missed it.
+        # The kinds of change whose deadline was really tested, because one such change lasted that long.
         self.checked_changes: set[Change] = set()
         self._tolerance = Tolerance(bounds, report)
         self._last_isolated_at = [LONG_AGO for _ in truth.nodes]
@@ -90,6 +93,7 @@ class DetectionJudge:
         if len(self._exit_delays) < self.bounds.minimum_exits:
             return
         all_delays = []
+        # Iterate over a copy, because the threads that read the nodes still add entries.
         for delays in list(self._exit_delays.values()):
             all_delays += delays
         median = statistics.median(all_delays)
@@ -121,8 +125,10 @@ class DetectionJudge:
             self.checked_changes.add(change)
 
         check = Check(key=(listing.node, listing.peer), is_right=listing.is_right, time=now, text=str(listing))
-        pair_epoch = (listing.node_state.epoch, listing.peer_state.epoch, since)
-        streak = self._tolerance.streak(check.key, pair_epoch, since)
+        # The streak of wrong listings starts anew whenever one of these three changes.
+        situation = (listing.node_state.epoch, listing.peer_state.epoch, since)
+        streak = self._tolerance.streak(check.key, situation, since)
+        # Read this first, because `limit_duration` adds the check to the streak.
         had_noticed = streak.has_been_right
         self._tolerance.limit_duration(Kind.UNAWARE, check, streak, bound)
         if had_noticed:
@@ -133,13 +139,14 @@ class DetectionJudge:
     def _noticeable_since(self, listing: Listing) -> float:
         last_change = max(listing.node_state.since, listing.peer_state.since)
         if listing.is_reachable:
+            # A node cannot list a peer before a seed has introduced the two.
             return max(last_change, self.truth.introduced_at(listing.node, listing.peer))
         return last_change
 
     def _classify(self, listing: Listing, now: float) -> Change:
         if listing.is_reachable:
             return Change.RETURN
-        # A node is also isolated if all its peers are cut off, and its local health takes a while to recover.
+        # A node that has lately reached no peer still probes slowly, until its local health has recovered.
         was_just_isolated = now - self._last_isolated_at[listing.node] < self.bounds.members
         if listing.node_state.is_cut_off or was_just_isolated:
             return Change.ISOLATION

@@ -110,6 +110,7 @@ class Faults:
         self.start(node)
 
     def replace(self, node: int) -> None:
+        """Ends a disconnection with a new process, so the old one cannot pass on the writes that it took meanwhile."""
         self.kill(node)
         self.engine.connect(node)
         self.start(node)
@@ -154,10 +155,11 @@ class Faults:
             self.engine.heal(*nodes)
 
     def shape(self, node: int, loss_percent: int, delay_ms: int) -> None:
-        """The node stays reachable, so the ground truth does not change."""
+        """Drops and delays some packets. The node stays reachable, so the ground truth does not change."""
         self.engine.shape(node, loss_percent, delay_ms, self.seed)
 
     def clear(self, node: int) -> None:
+        """Ends the loss and delay of `shape`."""
         self.engine.clear(node)
 
     # Clocks, disks and keys.
@@ -167,6 +169,7 @@ class Faults:
         self.restart(node)
 
     def sync(self, node: int) -> None:
+        """Ends a skew: checks in the log that the clock was really wrong, and restarts with the right one."""
         seconds = self.engine.clock_skews.pop(node)
         self.stop(node)
         if not clock.shows(self.engine.logs(node), seconds):
@@ -216,5 +219,5 @@ class GossipFaults(Faults):
 
 
 def own_side(*nodes: int) -> int:
-    """A side of the network on which only these nodes are."""
+    """A side of the network on which only these nodes are. It is numbered after the lowest of them."""
     return MAIN_SIDE + 1 + min(nodes)

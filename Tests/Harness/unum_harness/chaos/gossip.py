@@ -1,4 +1,8 @@
-"""A run without voters: it injects faults while clients read and write, heals, checks, and restarts all nodes."""
+"""A run without voters: it injects faults while clients read and write, heals, checks, and restarts all nodes.
+
+A *watch* is a process of `unum watch`. A *watcher* is a thread of this script that follows a node's event stream, and
+now and then *hops* to another node.
+"""
 
 import time
 from collections.abc import Iterable
@@ -67,12 +71,12 @@ class GossipRun(Run):
         fewest_hops = min(watcher.hop_count for watcher in self.observer.watchers)
         causal_responses = self.causal_client.served_count
 
-        require("observations of nodes", sum(observations), bounds.observation_rate * len(self.nodes) * seconds)
-        require("acknowledged writes", writes, bounds.write_rate * seconds)
+        require("observations of nodes", sum(observations), bounds.minimum_observation_rate * len(self.nodes) * seconds)
+        require("acknowledged writes", writes, bounds.minimum_write_rate * seconds)
         require("observations of the node that was seen least", min(observations), minimum=1)
-        require("events of the watcher that got fewest", fewest_events, bounds.watcher_rate * seconds)
-        require("hops of the watcher that hopped least", fewest_hops, bounds.watcher_rate * seconds)
-        require("answers to the client that passes its ETag", causal_responses, bounds.causal_rate * seconds)
+        require("events of the watcher that got fewest", fewest_events, bounds.minimum_watcher_rate * seconds)
+        require("hops of the watcher that hopped least", fewest_hops, bounds.minimum_watcher_rate * seconds)
+        require("answers to the client that passes its ETag", causal_responses, bounds.minimum_causal_rate * seconds)
 
     def summary(self) -> str:
         losses = "none lost"
@@ -151,6 +155,7 @@ class GossipRun(Run):
         if required and final < required:
             text = f"all hold {final.parts}, but {required.parts} was acknowledged and must be there"
             self.report.violation(Kind.LOST, text)
+        # Other writes may be lost, if their node was killed before they could spread. They are only counted.
         lost = [stamp for stamp in self.truth.acknowledged if stamp > final]
         self._lost_write_count = len(lost)
         if lost:

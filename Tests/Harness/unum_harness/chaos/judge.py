@@ -4,6 +4,9 @@ The judge sends no requests and knows no engine, so a test can give it whatever 
 
 Some wrong responses are tolerated for a while (see `tolerance.py`). A wrong value is a violation at once, because no
 delay can explain a value that nobody wrote, or a stamp that goes down.
+
+If a fault has begun or ended at a node during a request (`truth.has_changed`), most checks are skipped, because it is
+unknown which state the response belongs to. A node's *epoch* counts those changes.
 """
 
 import threading
@@ -27,7 +30,7 @@ class Request:
     node: int
     sent_at: float
     states: list[State]
-    # The node's lower bound.
+    # The least stamp that the node must hold.
     required: Stamp | None
 
     @property
@@ -147,7 +150,7 @@ class Judge:
     def _may_await_quorum(self, node: int, time: float) -> bool:
         """Whether a new process may still refuse requests at this time, because it has lacked a majority.
 
-        With a value on its disk, a process waits for a minute at most, but no fault lasts that long.
+        A process with a value on its disk stops waiting after a minute. That is ignored here: no fault lasts so long.
         """
         state = self.truth.state(node)
         was_ready = state.started_at <= self._became_ready_at[node] <= time
@@ -201,6 +204,7 @@ class Judge:
         text = f"{request.node_name} does not answer: {error}"
         check = Check(key=(request.node, "response"), is_right=error is None, time=now, text=text)
         streak = self._tolerance.streak(check.key, request.state.epoch, request.state.since)
+        # Read this first, because `limit_duration` adds the check to the streak.
         had_responded = streak.has_been_right
         self._tolerance.limit_duration(Kind.SILENT, check, streak, self.bounds.response)
         if had_responded:
@@ -236,7 +240,7 @@ class Judge:
         elif health.is_ready:
             self._became_ready_at[node] = now
         else:
-            # The current state, because a peer's fault may have ended the quorum since the request.
+            # Use the current state, because a peer's fault may have ended the quorum since the request.
             seconds_with_quorum = now - self.truth.state(node).quorum_since
             if seconds_with_quorum >= self.bounds.ready:
                 key = (node, "start", state.started_at)

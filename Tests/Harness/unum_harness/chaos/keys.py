@@ -46,7 +46,8 @@ class Keys:
         self.pace = pace
         self.key = new_key()
         self._rotation_lock = threading.Lock()
-        # The epoch in which each node was told to reload its keys, during the current step.
+        # The epoch in which each node was told to reload its keys, during the current step. A fault, such as a
+        # restart, begins a new epoch, and then the node is told again.
         self._signalled_epochs: dict[int, int] = {}
 
     def install_first_key(self) -> None:
@@ -73,6 +74,7 @@ class Keys:
         while True:
             states = self.truth.states()
             pending = {node for node in pending if states[node].status != Status.DOWN and not self._uses(node, keys)}
+            # Nodes that missed an earlier step have caught up once they are no longer pending.
             self.truth.set_nodes_with_old_keys(self.truth.nodes_with_old_keys & pending, time.monotonic())
             paused = {node for node in pending if states[node].status == Status.PAUSED}
             awaited = pending if wait_for_paused else pending - paused
@@ -86,6 +88,7 @@ class Keys:
                 elif states[node].is_up:
                     self._signal_once(node, states[node].epoch)
             time.sleep(POLL_INTERVAL / self.pace)
+        # Only paused nodes can still be pending. They have missed this step.
         self.truth.set_nodes_with_old_keys(pending, time.monotonic())
         self.report.log(f"the key {description}: after {time.monotonic() - started_at:.2f} s")
 

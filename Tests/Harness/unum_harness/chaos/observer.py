@@ -128,6 +128,7 @@ class Observer:
             self.judge.check_event(node, watcher.number, watcher.last_stamp, stamp)
             watcher.last_stamp = stamp
             watcher.event_count += 1
+        # Only hops during the writes count towards a run's coverage.
         if not self._writing_stopped.is_set():
             watcher.hop_count += 1
 

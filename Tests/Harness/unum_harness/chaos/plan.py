@@ -125,11 +125,11 @@ REST = Uniform(1.0, 12.0)
 # Roughly this share of the nodes has a fault at any time.
 FAULTY_SHARE = 0.5
 
-# An isolated node has a longer bound, especially in a large cluster. To check that bound, a run begins with one of
-# these faults, which outlasts the bound by the overtime.
+# An isolated node has a later deadline for noticing that its peers are gone, especially in a large cluster. To test it,
+# a run begins with one of these faults, which lasts ISOLATION_OVERTIME longer than that deadline.
 ISOLATING_FAULTS = [Fault.DISCONNECT, Fault.FORGET, Fault.SPLIT, Fault.DEAFEN]
 ISOLATION_OVERTIME = Uniform(1.0, 3.0)
-# The isolation leaves less room for other faults, so it is skipped if its bound exceeds this share of the run.
+# The isolation leaves less room for other faults, so it is skipped if the deadline exceeds this share of the run.
 MAXIMUM_ISOLATION_SHARE = 0.6
 
 BLACKOUT_INTERVAL = 15
@@ -147,7 +147,9 @@ def make(rng: Random, node_count: int, seconds: float) -> list[Step]:
     planner.add_long_isolation(now)
 
     typical_duration = (LONG_FAULT.mean + SHORT_FAULT.mean) / 2
-    mean_gap = typical_duration / (node_count * FAULTY_SHARE)
+    concurrent_faults = node_count * FAULTY_SHARE
+    # For that many faults to overlap, that many must begin within the duration of one.
+    mean_gap = typical_duration / concurrent_faults
     while now < seconds - MARGIN:
         planner.add_random_fault(now)
         now += rng.expovariate(1 / mean_gap)
@@ -213,9 +215,11 @@ def make_with_blackouts(rng: Random, node_count: int, seconds: float) -> list[St
 
 
 def with_rotations(rng: Random, steps: list[Step], seconds: float) -> list[Step]:
-    """Adds key rotations at random times, regardless of the faults at those times."""
+    """Cuts the run into equal parts, and adds a key rotation at a random time in each, regardless of the faults."""
     part_count = max(1, round(seconds / ROTATION_INTERVAL))
-    times = [(part + rng.random()) * seconds / part_count for part in range(part_count)]
+    # A position of 1.5 is the middle of the second part.
+    positions = [part + rng.random() for part in range(part_count)]
+    times = [position * seconds / part_count for position in positions]
     rotations = [Step(time, nodes=(), action=Action.ROTATE) for time in times]
     # Simultaneous steps must keep their order, because a fault may end right before a blackout.
     return list(heapq.merge(steps, rotations, key=lambda step: step.time))

@@ -17,7 +17,7 @@ from unum_harness.stamp import Stamp
 TIMEOUT = 2.0
 # Just after its start, a node delays a write until it knows the cluster's value, for about 3 s.
 WRITE_TIMEOUT = 5.0
-# A node replays about ten thousand events a second.
+# To serve its trace, a node replays its recorded events, about ten thousand a second.
 TRACE_TIMEOUT = 30.0
 # How often a watcher that receives nothing checks whether it should keep watching.
 POLL_INTERVAL = 0.05
@@ -118,7 +118,8 @@ def watch(address: Address, seen: Stamp, should_continue: Callable[[], bool]) ->
     client = _client(address, should_continue=should_continue)
     try:
         with _as_query_error("GET /watch"):
-            events = client.watch("", f"Last-Event-ID: {seen}", timeout=TIMEOUT)
+            no_query = ""
+            events = client.watch(no_query, f"Last-Event-ID: {seen}", timeout=TIMEOUT)
             with contextlib.suppress(ConnectionError):
                 for event in events:
                     if EVENT_ID.fullmatch(event.get("id", "")):
@@ -245,6 +246,7 @@ class _BoundedSocket(socket.socket):
 
 class _BoundedTLSSocket(_BoundedSocket, ssl.SSLSocket):
     def is_readable(self) -> bool:
+        # `select` does not see bytes that TLS has already decrypted.
         return self.pending() > 0 or super().is_readable()
 
 

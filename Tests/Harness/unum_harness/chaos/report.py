@@ -82,6 +82,7 @@ class Report:
     def log(self, text: str) -> None:
         with self._lock:
             line = f"{self.elapsed():7.2f} s  {text}"
+            # The newline is part of the one write, so that lines of parallel runs do not mix.
             print(f"{self.prefix}{line}\n", end="", flush=True)
             print(line, file=self.file, flush=True)
 

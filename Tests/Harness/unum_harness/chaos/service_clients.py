@@ -2,6 +2,8 @@
 
 A client of a service cannot tell which pod responds. So the judges see the service as a single node that is always up.
 It must take every write, and show it once the value has had time to spread. At the end, each pod is asked directly.
+
+A *procedure* is what a test does to the cluster while the clients run, such as an upgrade.
 """
 
 import abc
@@ -105,6 +107,7 @@ class ServiceClients(abc.ABC):
         try:
             self.await_writes()
         except BaseException:
+            # Python does not call `__exit__` if `__enter__` fails.
             self._stop()
             raise
         return self
@@ -190,6 +193,7 @@ class ValueClients(ServiceClients):
         self.judge.outage_ends_at = time.monotonic()
 
     def _start(self) -> None:
+        # `has_disks` demands that no acknowledged write is ever lost.
         self.truth = ServiceTruth(self.service.node_count, BOUNDS.spread, BOUNDS.handover, has_disks=True)
         self.truth.change(SERVICE_NODE, Status.UP, time.monotonic(), new_process=True)
         self.judge: ServiceJudge = ServiceJudge(self.truth, BOUNDS, self.report)

@@ -2,6 +2,9 @@
 
 A single wrong member list proves nothing, because nodes suspect each other under loss, and machines stall. The same
 goes for a read without a response, and for /readyz.
+
+A *question* is one thing that is checked again and again, such as whether n1 is ready. An *epoch* is a period in which
+the right response to it stays the same.
 """
 
 import collections

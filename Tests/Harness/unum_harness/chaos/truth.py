@@ -115,7 +115,10 @@ class Handover:
 
 
 class Truth:
-    """The nodes' states and lower bounds. It is thread-safe, and never blocks while it holds its lock."""
+    """The nodes' states and lower bounds. It is thread-safe, and never blocks while it holds its lock.
+
+    `spread_bound` and `handover_bound` are the seconds within which a stamp must spread, or be handed over.
+    """
 
     def __init__(self, node_count: int, spread_bound: float, handover_bound: float, has_disks: bool = False) -> None:
         self.nodes = range(node_count)
@@ -190,6 +193,7 @@ class Truth:
             has_seed = any(peer < SEED_COUNT for peer in reachable)
             has_majority = len(reachable) > len(self.nodes) / 2
             has_quorum = has_seed and has_majority and node not in self.nodes_with_old_keys
+            # NEVER is infinite, so this keeps the start of an existing quorum, and begins a new one now.
             quorum_since = min(state.quorum_since, now) if has_quorum else NEVER
             self._states[node] = replace(state, quorum_since=quorum_since)
 
@@ -206,6 +210,7 @@ class Truth:
             return False
         state = self._states[node]
         peer_state = self._states[peer]
+        # During a change it is still open whether the two end up on the same side.
         is_changing = Status.CHANGING in (state.status, peer_state.status)
         return is_changing or state.reaches(peer_state)
 
@@ -278,6 +283,7 @@ class Truth:
 
     def _propagate(self, now: float) -> None:
         """Raises each node's lower bound to the stamps that must have spread to it by now."""
+        # What a node had to hold at this time has since reached all peers that stayed connected to it.
         spread_start = now - self.spread_bound
         stable_nodes = [node for node, state in enumerate(self._states) if state.is_up and state.since <= spread_start]
 

@@ -29,6 +29,7 @@ CONCURRENT_FAULT_CHANCE = 0.5
 FAULT_SECONDS = Uniform(0.2, 3.5)
 REST_SECONDS = Uniform(0.2, 0.8)
 
+# A run proves nothing unless it sees each of these responses.
 REQUIRED_RESPONSES = [
     (Operation.ADD, Outcome.DONE),
     (Operation.COMPARE_AND_SET, Outcome.DONE),

@@ -79,6 +79,7 @@ class Namespace:
         self.run(f"kubectl --kubeconfig '{Path(KUBECONFIG).absolute()}' config view --flatten --minify > kubeconfig")
         self.run(f"kubectl config set-context --current --namespace {self.name}")
         self.run(f"kubectl create namespace {self.name}")
+        # No pod can be created before its namespace has a service account.
         until(lambda: self.run("kubectl get serviceaccount default --ignore-not-found"), KUBERNETES_TIMEOUT)
         self._start_client_pod()
 

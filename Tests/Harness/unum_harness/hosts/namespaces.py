@@ -30,6 +30,7 @@ NameRecords: TypeAlias = Mapping[str, Iterable[str]]
 ISOLATED_MARKER = "UNUM_IN_OWN_NAMESPACES"
 LIBC = ctypes.CDLL(None, use_errno=True)
 CLONE_NEWNET = 0x40000000
+# The nodes of `Network.cluster` join through this many of its first hosts.
 SEED_COUNT = 3
 
 

@@ -50,6 +50,7 @@ class Machine(Client):
 
     def boot(self) -> None:
         """Waits until systemd has booted or exited. The caller finds out which when it runs a command."""
+        # The shell moves itself into the cgroup, and then becomes the command that follows. "-" is its $0.
         join_cgroup = ["sh", "-c", f'echo $$ > {self.cgroup}/cgroup.procs && exec "$@"', "-"]
         unshare = ["unshare", *OWN_NAMESPACES, "--kill-child"]
         wrappers = join_cgroup + self.host.nsenter + unshare
@@ -100,7 +101,7 @@ class Machine(Client):
         return succeeds(self.shell(script), env=ENVIRONMENT)
 
     def put(self, source: str | Path, destination: str) -> None:
-        """Copies a file onto the machine."""
+        """Copies a file onto the machine. It keeps its permissions, but only root may write it."""
         mode = os.stat(source).st_mode & 0o755
         with open(source, "rb") as file:
             run(self.shell(f"install -D -m {mode:o} /dev/stdin {destination}"), env=ENVIRONMENT, stdin=file)

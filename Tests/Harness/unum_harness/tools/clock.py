@@ -13,7 +13,7 @@ from pathlib import Path
 
 # Where Debian, Ubuntu and Fedora put the library.
 LIBRARY_PATTERNS = ["/usr/lib*/faketime/libfaketimeMT.so.1", "/usr/lib/*/faketime/libfaketimeMT.so.1"]
-# How old a log line may be, in seconds, and still show the current skew. A skewed clock is off by a whole hour.
+# How old a log line may be, in seconds, and still show the current skew. The skew itself is far more: an hour.
 TOLERANCE = 600
 TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 

@@ -43,7 +43,7 @@ def peak_with_all_connections_in_use(node: Node, kind: str, connect: Callable[..
     _send_worst_requests(connect, kind, count=capacity - 1)
     _await_requests_read(node)
 
-    # Every watcher must still get a new value.
+    # Every watcher must still get a new stamp, here generation 5 with the value 5.
     response = node.ask("POST /notify/5/5")
     assert response.status == 200, response
     for watcher in watchers:
@@ -60,7 +60,8 @@ def _source(index: int) -> int:
 
 def _open_watchers(connect: Callable[..., Connection], count: int) -> list[Connection]:
     # While a node streams a response, it may hold the request's head, and one read of pipelined data.
-    largest_watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING)
+    query_padding = "_&" * 2000
+    largest_watch = request(f"GET /watch?members&log&{query_padding}", *PADDING)
     pipelined = request("GET /get", *PADDING)
     watchers = [connect(source=_source(index)).write(largest_watch + pipelined) for index in range(count)]
     for watcher in watchers:
@@ -70,6 +71,7 @@ def _open_watchers(connect: Callable[..., Connection], count: int) -> list[Conne
 
 
 def _send_worst_requests(connect: Callable[..., Connection], kind: str, count: int) -> None:
+    # With small receive buffers, unread responses pile up at the node.
     connections = [connect(source=_source(index), receive_buffer=2048) for index in range(count)]
     for connection in connections:
         with contextlib.suppress(OSError):

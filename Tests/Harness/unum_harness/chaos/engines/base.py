@@ -20,7 +20,7 @@ from unum_harness.commands import run, write_secret
 from unum_harness.tools import clock
 
 KEY_FILE_NAME = "keys"
-# The last byte of the first node's IP addresses. The 1 belongs to the gateway or to this script.
+# The last byte of the first node's IP addresses. Host number 1 belongs to the gateway or to this script.
 FIRST_HOST_NUMBER = 2
 DELAY_SCRIPT = Path(__file__).with_name("delay.py")
 # The netfilter queue that `delay.py` reads.
@@ -260,6 +260,7 @@ class Engine(abc.ABC):
 
     def failures(self) -> list[str]:
         """A message for each delay process that has died. Then the nodes have met fewer faults than the log says."""
+        # Iterate over a copy, because the thread of a fault may remove an entry.
         for node, process in list(self.delay_processes.items()):
             self._check_delay_process(node, process)
         return list(self._failures)

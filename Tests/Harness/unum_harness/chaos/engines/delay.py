@@ -110,6 +110,7 @@ def packet_ids_in_messages(data: bytes) -> Iterator[int]:
             [negative_errno] = ERROR.unpack_from(body)
             if negative_errno:
                 sys.exit(f"the kernel gives us no queue: {os.strerror(-negative_errno)}")
+        # Advance by at least a header, so that a length of 0 cannot cause an endless loop.
         consumed = max(aligned(length), MESSAGE_HEADER.size)
         data = data[consumed:]
 

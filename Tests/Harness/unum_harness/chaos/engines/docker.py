@@ -114,6 +114,7 @@ class DockerEngine(Engine):
         docker("unpause", self.nodes[node].name)
 
     def reload_keys(self, node: int) -> None:
+        # Unlike `docker`, `output_of` does not fail if the container has stopped.
         output_of("kill", "--signal", "HUP", self.nodes[node].name)
 
     def disconnect(self, node: int) -> None:
