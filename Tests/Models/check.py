@@ -42,6 +42,7 @@ def is_linearizable_by_search(history: list[Op]) -> bool:
             return False
         visited.add((linearized, stamp))
 
+        # An operation can come next only if it began before every remaining one ended.
         earliest_end = min(remaining_ends)
         candidates = [op for op in ops if op not in linearized and op.start < earliest_end]
         writes = []
@@ -97,6 +98,7 @@ def is_linearizable_by_sweep(history: list[Op]) -> bool:
     """Goes through the history once. It is exact if every write is `add 1`, with or without a condition."""
     writes = [op for op in history if op.is_successful_write]
     written_generations = {op.stamp.generation for op in writes}
+    # No two writes may have the same generation.
     if len(written_generations) < len(writes):
         return False
 
@@ -120,7 +122,8 @@ def is_linearizable_by_sweep(history: list[Op]) -> bool:
                 for generation in range(highest_generation + 1, op.stamp.generation + 1):
                     if generation in written_generations:
                         continue
-                    if counter_stamp(generation - 1) not in unknown_conditions:
+                    is_explained_by_conditional_write = counter_stamp(generation - 1) in unknown_conditions
+                    if not is_explained_by_conditional_write:
                         unused_unconditional_writes -= 1
                 if unused_unconditional_writes < 0:
                     return False
@@ -138,6 +141,7 @@ def random_history(rng: random.Random) -> list[Op]:
         op = Op(rng.choice(["add", "add", "read"]), argument=1)
         if op.kind == "add" and rng.random() < 0.5:
             op.condition = nearby_stamp
+        # Each operation extends up to two instants each way, so that neighbours overlap.
         op.start = instant - 2 * rng.random()
         op.end = instant + 2 * rng.random()
         op.status, op.stamp = apply(op, stamp)

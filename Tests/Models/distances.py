@@ -3,6 +3,8 @@
 A voter's quorum distance is its round trip to the farthest member of its nearest quorum. That is the time that a round
 would spend on the network with this voter as the proposer. Each takeover by `is_much_nearer` more than halves the
 proposer's quorum distance, so the role soon stops moving.
+
+A comparison with `self.bug` switches on one of the mistakes that README.md lists. In the correct protocol it is None.
 """
 
 from __future__ import annotations
@@ -59,7 +61,7 @@ class MeasuringVoter(PollingVoter):
         return nearest_quorum[-1]
 
     def proposer_quorum_distance(self) -> float:
-        """What the proposer has lately told us, or else 0."""
+        """What the proposer has lately told us. If that is unknown, it is 0, so that no voter seems nearer."""
         response = self.recent_responses().get(self.highest_ballot.proposer)
         if response is None or response.quorum_distance == math.inf:
             return 0
@@ -77,7 +79,7 @@ class MeasuringVoter(PollingVoter):
         return self.proposer_quorum_distance() > 2 * self.quorum_distance() + self.world.nearer_takeover_margin
 
     def network_timeout(self) -> float:
-        """Twice the time that a batch spends on the network, so that a far voter does not take the role back."""
+        """The least wait before a takeover: twice a batch's time on the network. With less, a far voter takes over."""
         distance = self.distance(self.highest_ballot.proposer)
         if distance == math.inf or self.bug == "timeout_below_distance":
             return 0

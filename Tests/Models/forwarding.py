@@ -3,6 +3,9 @@
 A datagram may come twice, or much later, so the voter remembers each follower's last batch. It cannot remember for
 ever, or across a restart, so each batch carries a forwarding token. A token is valid only for the process that issued
 it, and only for a limited time.
+
+A message of the kind "x" arrives at the method `on_x`. A comparison with `self.bug` switches on one of the mistakes
+that README.md lists. In the correct protocol it is None.
 """
 
 from __future__ import annotations
@@ -133,6 +136,7 @@ class Follower:
 
     def request(self, op: Op) -> None:
         self.waiting.append(op)
+        # If others were waiting already, a batch or a request for a token is under way.
         if len(self.waiting) == 1:
             self.next_batch()
 
@@ -172,7 +176,7 @@ class Follower:
     def use_token(self, issuer: int, token: ForwardingToken) -> None:
         self.token = token
         self.token_issuer = issuer
-        # This is a guess, because `token.expires` is on the voter's clock. A wrong guess only costs a 504.
+        # This is a guess, because `token.expires` is on the voter's clock. A wrong guess only causes an UNKNOWN.
         self.token_usable_until = self.world.now + self.world.token_lifetime / 2
         self.next_batch()
 
@@ -182,6 +186,7 @@ class Follower:
             return
         self.world.respond(self.batch.ops, verdict)
         self.batch = None
+        # A verdict brings the next token. Ignoring that token makes `next_batch` ask all voters again.
         if self.world.now < self.reselect_voter_at or self.bug == "follower_stays":
             self.use_token(sender, token)
         self.next_batch()

@@ -13,7 +13,7 @@ UNKNOWN = 504
 
 class Timer(NamedTuple):
     duration: int
-    then: int | None  # None in a write that ends with the value that there would be without timers
+    then: int | None  # the value after the timer; None returns to the old value, or to a running timer's `then`
 
 
 class Stamp(NamedTuple):
@@ -44,7 +44,7 @@ class Op:
 
     kind: Kind
     argument: int = 0
-    condition: Stamp | int | None = None  # Only a mistake has a bare value as its condition.
+    condition: Stamp | int | None = None  # The expected stamp. Only a planted bug expects a bare value.
     timer: Timer | None = None
     start: float = 0
     deadline: float = 0
@@ -67,7 +67,8 @@ class Op:
 
 def apply(op: Op, stamp: Stamp) -> tuple[int, Stamp]:
     """Returns the operation's status, and the stamp after the operation."""
-    if op.condition not in (None, stamp, stamp.value):
+    condition_holds = op.condition is None or op.condition in (stamp, stamp.value)
+    if not condition_holds:
         return CONDITION_FAILED, stamp
     if op.kind == "read":
         return OK, stamp

@@ -1,6 +1,10 @@
 """Polls. A voter keeps asking all voters what they have on disk, which costs no sync.
 
 The responses serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
+
+A *seat* is a voter's place in the quorum, and is held by one disk, which has a random *identity*. `self.disk` is what
+has been synced, and `self.record` what will be. A node's *shown* stamp is the one that its local reads return. A
+comparison with `self.bug` switches on one of the mistakes that README.md lists. In the correct protocol it is None.
 """
 
 from __future__ import annotations
@@ -174,6 +178,7 @@ class PollingVoter(Voter):
             return True
         if self.bug == "ready_before_commit":
             return holds_seat(self.disk.identity, self.disk.state)
+        # A blank disk may get a new identity at the next start, and would lose its seat with the old one.
         identity_survives_restart = self.disk.state.round > BLANK_ROUND or self.bug == "ready_on_blank_disk"
         return self.has_held_seat and identity_survives_restart
 
@@ -216,6 +221,7 @@ class PollingVoter(Voter):
         return not any(proposer in response.responsive_names for response in responses.values())
 
     def is_refusing(self) -> bool:
+        """Whether requests fail at once, because polls show that no quorum could agree on them."""
         if self.bug == "quorum_not_measured":
             return False
         has_polled_long_enough = self.world.now > self.started_at + self.world.response_lifetime

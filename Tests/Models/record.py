@@ -2,6 +2,8 @@
 
 A line has a process's number, an input, and after each `|` one decision. All are words and whole numbers. A line that
 begins with `#` names a run.
+
+The runs are the fixed schedules of scripts.py, and some random ones, called storms.
 """
 
 import contextlib
@@ -16,7 +18,7 @@ from scripts import SCRIPTS, ScriptedWorld
 from voter import BLANK_ROUND, Ballot, Batch, Record, Request, State
 from world import Storm, TimedStorm, World
 
-# Enough for every kind of decision to occur, and few enough for a few seconds.
+# Enough for every kind of decision to occur, and few enough to take only seconds.
 STORMS = 20
 TIMED_STORMS = 5
 
@@ -152,12 +154,13 @@ class RecordingVoter(ServingVoter):
     # Proposer. Its inputs are recorded only while the voter has that role.
 
     def prepare(self) -> None:
-        if self.paxos_line:  # The proposer itself gives up its ballot, so this is no takeover.
+        if self.paxos_line:  # We are within an input of the proposer, so it has itself given up its ballot.
             self.paxos_line.add_decision("overtaken")
         super().prepare()
         self.add_line("ballot", format_ballot(self.ballot), format_stamp(self.shown))
 
     def on_vote(self, sender: int, record: Record) -> None:
+        # A vote for a higher ballot ends the proposer's role, so it is no input of the proposer.
         if not self.ballot or record.promised > self.ballot:
             super().on_vote(sender, record)
             return
@@ -216,7 +219,8 @@ class RecordingVoter(ServingVoter):
         self.submitter_line = None
 
     def retry(self, batch: Batch) -> None:
-        self.submitter_line.add_decision("retry", len(batch.requests) - len(self.completed_requests))
+        open_request_count = len(batch.requests) - len(self.completed_requests)
+        self.submitter_line.add_decision("retry", open_request_count)
         self.submitter_line = None
         super().retry(batch)
 

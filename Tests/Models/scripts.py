@@ -2,6 +2,9 @@
 
 A script fails if its history is not linearizable, or if it returns False because an expectation was not met.
 Where the voters are called a, b and c, voter a is the proposer at the start. Times are in milliseconds.
+
+Each script must pass with the correct protocol, and fail with its mistake switched on. A *seat* is a voter's place in
+the quorum, and is held by one disk. A node's *shown* stamp is the one that its local reads return.
 """
 
 import itertools
@@ -19,6 +22,7 @@ TIMER_DURATION = 10_000
 TIMED_VALUE = 1
 COARSE_TICK_PERIOD = 50  # so that simulated minutes pass quickly
 FAR = 80  # the round trip to a far site
+SLACK = 100  # time for a few ticks and rounds after a deadline
 NEAR_LATENCY = 10  # A write that stays within one site takes less than this.
 
 
@@ -94,6 +98,7 @@ class ScriptedWorld(World):
         return twin
 
     def set_sync_time(self, sync_time: float) -> None:
+        """Applies to all disks. It also makes ticks rare, because scripts with slow disks run long."""
         self.sync_times = dict.fromkeys(self.names, sync_time)
         self.tick_period = COARSE_TICK_PERIOD
 
@@ -101,6 +106,7 @@ class ScriptedWorld(World):
         """Moves the voters, waits until they know their distances, and makes the last voter the proposer."""
         self.positions = dict(enumerate(positions))
         self.tick_period = COARSE_TICK_PERIOD
+        # A voter remembers an old round trip for up to two response lifetimes.
         self.run_for(2 * self.response_lifetime + 2 * self.poll_period)
         self.voters[-1].prepare()
         self.run_for(2000)
@@ -125,7 +131,7 @@ class ScriptedWorld(World):
     def add_on(self, *processes: Process, timeout: float = 10_000) -> bool:
         """Gives each process an `add` at the same time, waits, and returns whether all succeeded."""
         ops = [self.request(process, "add", timeout=timeout) for process in processes]
-        self.run_until(lambda: all(op.status for op in ops), timeout + 100)
+        self.run_until(lambda: all(op.status for op in ops), timeout + SLACK)
         return all(op.status == OK for op in ops)
 
     def keep_adding_on(self, *processes: Process, duration: float, pause: float = 200) -> LoadResult:
@@ -147,7 +153,8 @@ class ScriptedWorld(World):
 
     def timer_ends_by(self, time: float) -> bool:
         self.run_to(time)
-        return all(voter.shown == Stamp(generation=2, value=0) for voter in self.voters)
+        after_timer = Stamp(generation=2, value=0)  # The timed write was generation 1.
+        return all(voter.shown == after_timer for voter in self.voters)
 
 
 # Reads.
@@ -233,6 +240,7 @@ def count_names(world: ScriptedWorld) -> None:
 
 
 def bootstrapped_by_majority(world: ScriptedWorld) -> None:
+    """Two blank disks must not bootstrap a second cluster, which would lack the first write."""
     a, b, c = world.proposer_first()
     world.add_on(a)
     world.stop(a)
@@ -264,6 +272,7 @@ def ballot_without_random(world: ScriptedWorld) -> None:
 
 
 def below_known(world: ScriptedWorld) -> bool:
+    """After a disk is restored from a backup, no voter may respond with a stamp below one that it has shown."""
     a, b, c = world.proposer_first()
     backup = b.disk
     # Voter c shows three writes, but has not stored them.
@@ -290,6 +299,7 @@ def below_known(world: ScriptedWorld) -> bool:
 
 
 def round_below_known(world: ScriptedWorld) -> bool:
+    """After a restore, new rounds must be numbered above those that c knows, or c would ignore their commits."""
     a, b, c = world.proposer_first()
     backup = b.disk
     # Voter c learns of three rounds, but does not store them. Their conditions fail, so the stamp stays the same.
@@ -306,6 +316,7 @@ def round_below_known(world: ScriptedWorld) -> bool:
 
 
 def vacate_at_once(world: ScriptedWorld) -> bool:
+    """While c is down, a brief start of b on a blank disk must not cost b's original disk its seat."""
     a, b, c = world.proposer_first()
     original_disk = b.disk
     world.stop(c)
@@ -340,6 +351,7 @@ def new_identity_after_promise(world: ScriptedWorld) -> bool:
 
 
 def ready_without_seat(world: ScriptedWorld) -> bool:
+    """Replacing each disk as soon as the previous voter is ready must not lose the quorum."""
     world.add_on(*world.voters)
     world.set_sync_time(100)
     for voter in list(world.voters):
@@ -387,6 +399,7 @@ def seat_blank_disk(world: ScriptedWorld, voter: ServingVoter) -> ServingVoter:
 
 
 def ready_on_blank_disk(world: ScriptedWorld) -> bool:
+    """Once b is ready, it must keep its seat across a restart, even while c's disk is replaced."""
     a, b, c = world.proposer_first()
     b = seat_blank_disk(world, b)
     world.run_until(b.is_ready)
@@ -397,6 +410,7 @@ def ready_on_blank_disk(world: ScriptedWorld) -> bool:
 
 
 def seated_without_round(world: ScriptedWorld) -> bool:
+    """A new disk must become ready even if it has missed the round that seated it."""
     _, b, _ = world.proposer_first()
     b = seat_blank_disk(world, b)
     return world.run_until(b.is_ready)
@@ -429,6 +443,7 @@ def role_moves_to_near_voters(bug: str | None, positions: list[float], sync_time
 
 
 def timeout_below_distance(world: ScriptedWorld) -> bool:
+    """A far voter must not take over while the response to its batch is still on its way."""
     world.place_voters(FAR, 0, 0)
     far = world.restart(world.voters[0])  # The new process does not know yet how long a batch takes.
     world.tick_period = World.tick_period
@@ -459,6 +474,7 @@ def nearer_without_pause(world: ScriptedWorld) -> bool:
     world.drop("accept", sender=near)  # Its polls arrive, but its large datagrams do not.
 
     load = world.keep_adding_on(near, far, duration=5000)
+    # The near voter may take the role once, and the far one take it back.
     return load.new_ballots <= 2 and load.last_latency < 1000
 
 
@@ -466,12 +482,14 @@ def nearer_without_pause(world: ScriptedWorld) -> bool:
 
 
 def fixed_cap(world: ScriptedWorld) -> bool:
+    """The takeover timeout must grow until a slow round can finish."""
     world.set_sync_time(FAST_SYNC_TIME)
     world.vote_delay = 3000  # Rounds are slow, but no voter can tell that from its own disk.
     return world.add_on(*world.voters, timeout=60_000)
 
 
 def ignores_own_disk(world: ScriptedWorld) -> bool:
+    """When all disks are slow, the voters must wait for the proposer instead of taking over from each other."""
     world.set_sync_time(1000)
     return world.add_on(*world.voters, timeout=4000)
 
@@ -491,6 +509,7 @@ def failed_for_good(world: ScriptedWorld) -> bool:
 
 
 def quorum_not_measured(world: ScriptedWorld) -> bool:
+    """Once polls have shown that there is no quorum, writes must be refused at once."""
     a, b, _ = world.proposer_first()
     for sender, receiver in itertools.permutations(world.voters, 2):
         world.drop(sender=sender, to=receiver)
@@ -525,7 +544,7 @@ def last_forwarding_token_only(world: ScriptedWorld) -> None:
         world.settle()
 
     # A copy of the first batch arrives when only the newer token is still valid.
-    world.run_to(older_token.expires + 100)
+    world.run_to(older_token.expires + SLACK)
     voter.on_forward(follower.name, batches[0])
     world.settle()
 
@@ -544,13 +563,14 @@ def newer_forwarding_token(world: ScriptedWorld) -> None:
     late_copy = follower.batch
 
     # A copy arrives after the voter has forgotten the batch.
-    world.run_to(first_token.expires + 100)
+    world.run_to(first_token.expires + SLACK)
     voter.on_forward(follower.name, late_copy)
     world.heal()
     world.settle()
 
 
 def forget_while_awaited(world: ScriptedWorld) -> bool:
+    """A write that takes longer than its forwarding token lasts must still get its result."""
     world.set_sync_time(world.token_lifetime + 1000)
     return world.add_on(world.followers[0], timeout=60_000)
 
@@ -568,6 +588,7 @@ def follower_stays(world: ScriptedWorld) -> bool:
 
 
 def late_forwarding_token(world: ScriptedWorld) -> bool:
+    """The far voter's token arrives last, and must not draw the follower away from a near voter."""
     world.place_voters(FAR, 0, 0)
     load = world.keep_adding_on(*world.followers, duration=1000)
     return load.last_latency < NEAR_LATENCY
@@ -582,14 +603,15 @@ def takeover_restarts_count(world: ScriptedWorld) -> bool:
     world.stop(world.proposer())
     add = world.request(world.voters[0], "add")  # The request makes this voter take over.
 
-    ends_in_time = world.timer_ends_by(due + 100)
+    ends_in_time = world.timer_ends_by(due + SLACK)
+    # An `add` conflicts with a running timer.
     return ends_in_time and add.status == CONFLICT
 
 
 def only_proposer_ends(world: ScriptedWorld) -> bool:
     due = world.start_timer()
     world.stop(world.proposer())
-    return world.timer_ends_by(due + 100)
+    return world.timer_ends_by(due + SLACK)
 
 
 def end_not_retried(world: ScriptedWorld) -> bool:
@@ -610,7 +632,7 @@ def time_left_not_sent(world: ScriptedWorld) -> bool:
     for voter in list(world.voters):
         world.run_for(2000)
         world.restart(voter)
-    return world.timer_ends_by(due + 200)
+    return world.timer_ends_by(due + 2 * SLACK)
 
 
 def time_left_not_stored(world: ScriptedWorld) -> bool:
@@ -619,7 +641,7 @@ def time_left_not_stored(world: ScriptedWorld) -> bool:
     world.run_for(6000)
     for voter in list(world.voters):
         world.restart(voter)
-    return world.timer_ends_by(due + world.save_period + 200)
+    return world.timer_ends_by(due + world.save_period + 2 * SLACK)
 
 
 Script = Callable[[ScriptedWorld], bool | None]

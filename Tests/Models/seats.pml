@@ -101,6 +101,7 @@ inline checkCommit() {
     votes = (age -> votes : with(votes, d)); \
     checkCommit() }
 
+/* `promise` and `store` each expand to one `::` option of the proposer's loop. */
 #define acceptorSteps(d) promise(d) store(d, 0) store(d, 1) store(d, 2)
 
 /* Reconfiguration. One round either vacates a held seat or fills a vacant one. */
@@ -116,6 +117,7 @@ inline checkCommit() {
     propose(parent, name, disk); \
     base = 0 }
 
+/* Vacate any seat, or fill it with any disk of its name. */
 #define reconfigurationSteps(when, parent) \
   reconfigure(when, parent, 0, VACANT) \
   reconfigure(when, parent, 1, VACANT) \
@@ -156,7 +158,7 @@ active [BALLOTS] proctype proposer() {
   byte newest;  /* the newest proposal in the promises */
   byte base;  /* a temporary of `propose`; each step clears it, so that it adds no states */
 #ifdef BOOTSTRAPPED
-  /* Proposal 0 is committed, on every disk. */
+  /* Proposal 0 is committed, on every disk. Disk d holds seat d, and the history is the set {0}. */
   d_step {
     holder(0, 1) = 1;
     holder(0, 2) = 2;

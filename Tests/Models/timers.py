@@ -1,6 +1,8 @@
 """How a node counts down a timed write. `Voter.end_timer` submits the write that ends it.
 
 Clocks do not agree, so datagrams and disks hold the time that is left, and never a time of day.
+
+A comparison with `self.bug` switches on one of the mistakes that README.md lists. In the correct protocol it is None.
 """
 
 from __future__ import annotations

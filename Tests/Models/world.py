@@ -1,4 +1,8 @@
-"""Networks, disks and clients in virtual time, which is in milliseconds. The same seed gives the same run."""
+"""Networks, disks and clients in virtual time, which is in milliseconds. The same seed gives the same run.
+
+A node's *shown* stamp is the one that its local reads return. A follower is a node that does not vote. A comparison
+with `self.bug` switches on one of the mistakes that README.md lists. In the correct protocol it is None.
+"""
 
 import enum
 import heapq
@@ -236,7 +240,7 @@ class World:
         self.history.append(Op("set", stamp.then, condition=stamp, start=earliest_end))
 
     def stays_above_shown(self) -> bool:
-        """Whether each write is above, and each read at least at, what its node showed. It holds despite restores."""
+        """Whether no result is older than its node's shown stamp, and each write's is newer, even after a restore."""
         for op, shown in self.shown_at_start.items():
             if op.status != OK:
                 continue
@@ -279,6 +283,7 @@ class Storm(World):
     ]
 
     def __init__(self, seed: int, bug: str | None = None) -> None:
+        # The settings have their own generator, because `self.random` does not exist before `super().__init__`.
         pick = random.Random(-seed).choice
         self.loss_rate = pick([0, 0.05, 0.3])
         self.long_delay_rate = pick([0, 0.05, 0.3])
@@ -305,7 +310,8 @@ class Storm(World):
         super().__init__(seed, bug, voters=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
 
         self.call_later(0, self.next_request)
-        self.call_later(pick([0, 60]), self.next_fault)
+        first_fault_time = pick([0, 60])
+        self.call_later(first_fault_time, self.next_fault)
         self.run_to(self.duration)
 
     def chance(self, probability: float) -> bool:
@@ -401,9 +407,9 @@ class Storm(World):
         """Ends the faults, and checks that every node serves writes again."""
         self.end_faults()
         self.run_for(300)  # The last late copy has arrived by then.
-        # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
+        # An unfinished bootstrap waits for a takeover, and clients get NOT_APPLIED meanwhile.
         self.run_until(self.all_measure_quorum, timeout=2 * self.takeover_cap_if_down, step=self.recovery_step)
-        # The first attempt may get a 504, from a voter that does not know yet that it has lost its seat.
+        # The first attempt may get UNKNOWN, from a voter that does not know yet that it has lost its seat.
         self.add_on_every_node()
         ops = self.add_on_every_node()
         if all(op.status in (OK, CONFLICT) for op in ops):
@@ -413,6 +419,7 @@ class Storm(World):
     def end_faults(self) -> None:
         self.queue = [event for event in self.queue if event.action not in (self.next_request, self.next_fault)]
         heapq.heapify(self.queue)
+        # Of the processes that share a name, only the newest keeps running.
         newest_by_name = {voter.name: voter for voter in self.voters}
         self.voters = list(newest_by_name.values())
         self.loss_rate = 0

@@ -1,4 +1,7 @@
-"""Runs the tests and the simulator's trials on mutants. Each CPU core works on one mutant at a time."""
+"""Runs the tests and the simulator's trials on mutants. Each CPU core works on one mutant at a time.
+
+A *trial* is one simulated cluster with random faults. A mutant that neither tests nor trials catch is a *survivor*.
+"""
 
 import concurrent.futures
 import dataclasses

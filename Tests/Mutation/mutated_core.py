@@ -127,6 +127,7 @@ def write_compilable(required: list[Mutant], optional: list[Mutant], log: Logger
     while True:
         mutated = MutatedSources(sources(), required + optional)
         suspects = {mutant.number for mutant in optional}
+        # Mutants whose edits overlap cannot be written, so they are dropped before the compiler is asked.
         invalid = mutated.overlapping & suspects
         if not invalid:
             write_core(mutated)

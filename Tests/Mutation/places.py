@@ -3,6 +3,9 @@
 The grammar does not follow Swift's precedence: it reads `a + f(b)` as a call of `a + f`, and `a < b && c` as
 `a < (b && c)`. So the rules here see an expression as a flat list of terms, which are its operators and operands.
 The rules do not know types either: a mutant that does not compile is left out later.
+
+All mutants are compiled into one program: schemata.py turns each place into a call that chooses, at run time, between
+the original code and the mutant.
 """
 
 import collections
@@ -169,6 +172,7 @@ def result_type(node: Node) -> str:
             case "computed_setter" | "willset_didset_block":
                 return "Void"
             case "computed_property":
+                # A property has its type before its body. A subscript does not, and is the next ancestor.
                 previous = present(ancestor.prev_sibling)
                 if previous.type == "type_annotation":
                     return text(previous.children[-1])
@@ -181,11 +185,16 @@ def is_implicit_result(statement: Node) -> bool:
     """Whether the statement may be the value of its block, as in `var next: Int { after(self) }`."""
     for ancestor in ancestors(statement):
         if ancestor.type == "statements":
+            # Only a block with a single statement has a value.
             if len(children(ancestor)) > 1:
                 return False
+        elif ancestor.type in BRANCHES:
+            # An `if` or a `switch` passes the value of its branch outwards.
+            continue
         elif ancestor.type in BODIES or ancestor.type == "lambda_literal":
-            return result_type(statement) not in ("Void", "init")
-        elif ancestor.type not in BRANCHES:
+            returns_value = result_type(statement) not in ("Void", "init")
+            return returns_value
+        else:
             return ancestor.type in VALUE_CONSUMERS
     return False
 
@@ -208,6 +217,7 @@ def conditions(node: Node) -> Iterator[list[Node]]:
         case "if_statement" | "guard_statement" | "while_statement":
             for clause in boolean_clauses(node):
                 yield terms(clause)
+        # The `where` of a loop or a `case` has a condition, but that of a generic declaration does not.
         case "where_keyword" if parent(node).type != "type_constraints":
             yield terms(present(node.next_sibling))
         case "?" if is_binary_operator(node):
@@ -269,9 +279,11 @@ def redundant_operators(nodes: list[Node]) -> Iterator[Node]:
 
 
 def early_returns(body: Node) -> Iterator[Mutant]:
+    # A second statement would break the implicit return.
     if is_one_expression(body):
         return
     result = result_type(body)
+    # If the body is a single statement, such as an `if`, the mutants within it already skip its work.
     if result == "Void" and len(children(body)) > 1:
         values = [""]
     elif result == "Bool":
@@ -293,8 +305,11 @@ def is_removable(statement: Node) -> bool:
     if words & WITHOUT_EFFECT:
         return False
     if words & ASSIGNMENTS:
-        return result_type(statement) != "init"
-    return "init" not in words and not is_implicit_result(statement)
+        # An initializer must assign all properties.
+        is_in_initializer = result_type(statement) == "init"
+        return not is_in_initializer
+    calls_initializer = "init" in words
+    return not calls_initializer and not is_implicit_result(statement)
 
 
 def removals(block: Node) -> Iterator[Mutant]:
@@ -354,7 +369,7 @@ def argument_mutants(arguments: Node) -> Iterator[Mutant]:
         span = Span(callee.start_byte, arguments.start_byte + len("("))
         for choice in "the first", "the second":
             yield Mutant(Kind.MIN_MAX, span, choice, shown=f"{choice} of (")
-    elif text(callee) not in (".min", ".max"):
+    elif text(callee) not in (".min", ".max"):  # In `Swift.min(a, b)`, a swap would change nothing.
         yield from swaps(arguments)
 
 
@@ -393,6 +408,8 @@ def mutants_at(node: Node) -> Iterator[Mutant]:
             for number in other_numbers(node):
                 yield Mutant(Kind.NUMBER, span_of(node), number)
         case "..<" if parent(node).type == "range_expression":
+            # `a..<b` becomes `a..<(b + 1)` or `(a + 1)..<b`. Messages abbreviate these, because they show only the
+            # operator.
             yield Mutant(Kind.RANGE, span_of(node), "one more", shown="..<(1 +)")
             yield Mutant(Kind.RANGE, span_of(node), "one less", shown="(1 +)..<")
         case "bang" if parent(node).type == "prefix_expression":
@@ -435,7 +452,9 @@ def parse(path: str, source: str) -> Node:
     # With one byte for each character, the tree's offsets fit the source. Only comments and strings go beyond ASCII.
     root = PARSER.parse(source.encode("ascii", "replace")).root_node
     if root.has_error:
-        line = max(node.start_point.row for node in walk(root) if node.has_error) + 1
+        # The ancestors of an error have `has_error` too, so the node that starts last is the most precise.
+        error_rows = [node.start_point.row for node in walk(root) if node.has_error]
+        line = max(error_rows) + 1
         raise SystemExit(
             f"{path}:{line}: tree-sitter-swift cannot read this. Write it another way, or update the grammar."
         )

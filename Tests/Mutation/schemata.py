@@ -29,6 +29,7 @@ PRECEDENCE_GROUPS = {
 }
 NEVER_ACTIVE = -1  # in place of a mutant's number
 
+# In these functions, each `Int32` is the number of a mutant, and `value` is the original expression.
 SUPPORT_HEADER = """// Which mutant is active, and what the changed places call. Generated.
 
 import MutantNumber

@@ -1,5 +1,5 @@
-// A planted leak, which the soak must find. A program that preloads this library gains a thread each second, and each thread
-// holds memory and a descriptor, and wakes up for nothing. The amounts are several times what the shortest soak can see.
+// A planted leak that the soak must find. A program that preloads this library gains a thread each second. Each thread
+// holds memory and a descriptor, and wakes up needlessly. The amounts are several times what the shortest soak can see.
 
 #include <fcntl.h>
 #include <pthread.h>
@@ -11,6 +11,7 @@
 enum { LEAKED_BYTES = 512 * 1024, WAKEUPS_PER_SECOND = 5 };
 
 static void *leak(void *unused) {
+  // `volatile` keeps the compiler from removing the allocation, and the write makes its pages resident.
   void *volatile memory = malloc(LEAKED_BYTES);
   memset(memory, 1, LEAKED_BYTES);
   open("/dev/null", O_RDONLY | O_CLOEXEC);
