@@ -2,7 +2,9 @@
 // change of a member cost a node, with the datagrams that it relays.
 //
 // The node's own tickers are set to an hour, so that the counts do not include probes that happen to fall between two
-// operations. Each operation must have its effects, or the cheapest node would be one that does nothing.
+// operations. Each operation's effects are checked, because a node that did nothing would look cheapest.
+//
+// A stamp is a value with its generation. Its lineage names the last few writes before it.
 
 import UnumCore
 
@@ -14,6 +16,7 @@ struct CoreOperations {
   /// Datagrams that the node has sent so far.
   private var sent = 0
 
+  /// The wall clock at the start, in microseconds since 1970.
   private static let wall: UInt64 = 1_800_000_000_000_000
   /// The incarnation with which all members begin.
   private static let firstIncarnation = wall - 1_000_000
@@ -28,7 +31,7 @@ struct CoreOperations {
   private init(members count: Int) {
     var settings = Settings()
     settings.firstStampTimeout = .zero
-    // Otherwise the node would wait for its turn to meet members, and to push.
+    // Otherwise the node would delay meeting members and pushing, as it does in a large cluster.
     settings.smallCluster = .max
     settings.newsRate = settings.pushRate
     settings.reportInterval = .zero

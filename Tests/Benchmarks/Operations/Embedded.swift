@@ -28,6 +28,7 @@ enum Embedded {
       }
       // Wait until the first node lists all five.
       for await _ in nodes[0].memberEvents where nodes[0].members.count == 5 { break }
+      // The timed reads expect a generation above zero.
       try await nodes[0].set(0)
       print("node.current: \(nanosecondsForARead(of: nodes[0])) ns")
       let times = try await spreadTimes(from: nodes[0], to: Array(nodes[1...]), writes: writes).sorted()
@@ -58,6 +59,7 @@ enum Embedded {
       let memoryPerNode = (try residentMegabytes() - memoryBefore) / Double(count)
       print("\(count) nodes meet in \(joinTime), with \(memoryPerNode) MB each")
 
+      // Let the gossip about the joins end.
       try await Task.sleep(for: .seconds(10))
       var times: [Duration] = []
       for value in 1...Int64(21) { times.append(try await timeToAll(value, among: nodes)) }
@@ -74,6 +76,7 @@ enum Embedded {
 
   /// Writes a value, and returns the time until all nodes hold it.
   private static func timeToAll(_ value: Int64, among nodes: [UnumNode]) async throws -> Duration {
+    // Let the previous write's rounds of pushes finish.
     try await Task.sleep(for: .milliseconds(500))
     let start = ContinuousClock.now
     let writer = nodes[Int(value) % nodes.count]

@@ -1,6 +1,6 @@
 // Repeats one frequent operation, then exits: `operations NAME COUNT`. `Tests/Benchmarks/counters` counts the
 // instructions and allocations of COUNT and of twice COUNT. The difference gives the cost of one operation,
-// without start and end.
+// without the cost of starting and exiting.
 //
 // We count instead of timing, because counts are the same on a busy machine as on a quiet one, to a fraction of a
 // percent. So a change that costs two percent shows. A benchmark framework would measure times, and take minutes for

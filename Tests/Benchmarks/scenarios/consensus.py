@@ -21,7 +21,7 @@ from unum_harness.waiting import until
 NodeT = TypeVar("NodeT")
 
 VOTER_COUNT = 3
-ROUND_SECONDS = 1.5  # More than a thousand writes of the slowest kind that h2load measures.
+ROUND_SECONDS = 1.5  # Long enough for over a thousand writes, even in h2load's slowest workload.
 
 
 class Operation(enum.StrEnum):

@@ -40,6 +40,7 @@ class Subscribers:
 
     @property
     def next_value(self) -> int:
+        """The value that the subscribers wait for: the prefix, followed by the round in six digits."""
         return int(f"{VALUE_PREFIX}{self.round:06}")
 
     def await_round(self) -> float:

@@ -44,6 +44,7 @@ class LanNode(Node):
     def __init__(self, host: Host, **settings: Any) -> None:
         super().__init__(host, name=host.name, port=HTTP_PORT, ADVERTISE_ADDR=str(host.address), **settings)
         self.endpoint = (self.address, HTTP_PORT)
+        # Open sockets in the caller's network namespace, and not in the host's.
         self.make_socket = socket.socket
 
     def time_of_death(self, name: str) -> float:

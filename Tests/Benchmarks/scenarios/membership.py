@@ -11,7 +11,7 @@ from scenarios.measuring import sent
 from unum_harness.hosts.namespaces import Host
 from unum_harness.waiting import until
 
-KILL_COUNT = 8  # The simulation shows the tail; this checks that real processes agree with it.
+KILL_COUNT = 8  # Few, because the simulation measures the rare slow cases. Real kills only confirm its results.
 SETTLE_SECONDS = 10  # Gossip about the joins goes on for a few seconds.
 IDLE_SECONDS = 30  # In this time Unum uses each monitored connection, and Serf exchanges its whole state, once.
 

@@ -45,6 +45,7 @@ def time_write(connections: list[Connection]) -> float:
     """Writes to a random node, and returns the milliseconds until the last node's /get shows the value."""
     value = random.randrange(MIN_VALUE, MAX_VALUE)
     writer = random.choice(connections)
+    # Like the Go tutorial, Unum accepts a write by GET.
     set_request = request(f"GET /set/{value}")
     expected = RawResponse(status=200, body=b"%d" % value)
 
