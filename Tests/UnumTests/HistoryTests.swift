@@ -24,8 +24,10 @@ extension History {
     add(stamp, from: .client((address, token)), isForced: isForced, at: stamp.generation * 1_000_000)
   }
 
-  /// Records a stamp that the member "b" has gossiped.
-  fileprivate mutating func receive(_ text: String) { add(Stamp(text: text)!, from: .notifier("b", via: nil), at: 0) }
+  /// Records a stamp that a member has gossiped.
+  fileprivate mutating func receive(_ text: String, from member: String = "b") {
+    add(Stamp(text: text)!, from: .notifier(member, via: nil), at: 0)
+  }
 
   /// Records a stamp that an HTTP client has sent to `/notify`.
   fileprivate mutating func notify(
@@ -36,6 +38,9 @@ extension History {
   }
 
   fileprivate mutating func record(_ report: Report) { _ = add(report, via: nil, at: 0) }
+
+  /// Reports that the outcome of our latest write below this stamp is unknown.
+  fileprivate mutating func markLatestWriteUnknown(below stamp: Stamp) { record(.writesUnknown(1, since: stamp)) }
 
   /// The entries, as the node "a" lists them.
   fileprivate var list: [HistoryEntry] { entries(of: "a") }
@@ -110,7 +115,11 @@ struct HistoryTests {
   }
 
   /// Each case skips a generation, in which another node may have written another value.
-  @Test(arguments: [["1.5", "3.5"], ["1.5", "3.5", "2.6", "4.6"], ["1.5", "2.5.1000.0", "4.5"]])
+  @Test(arguments: [
+    ["1.5", "3.5"],  // Skips generation 2.
+    ["1.5", "3.5", "2.6", "4.6"],  // Each value skips a generation, which holds the other value.
+    ["1.5", "2.5.1000.0", "4.5"],  // Skips generation 3, in which the timer may have ended.
+  ])
   func `a write that may have changed the value is not folded`(writes: [String]) {
     var history = History()
     for write in writes { history.write(write) }
@@ -149,7 +158,14 @@ struct HistoryTests {
 
     // Generations 3 to 9 are the seven repetitions.
     #expect(merged.summaries == ["1.5 alice +0", "2.5 job +7"])
-    #expect(HistoryEntry.merged(other.list).summaries == ["1.5 alice +0", "9.5 notifier +0"])
+  }
+
+  @Test func `merging shows only the last of the repetitions whose writer is unknown`() {
+    var history = History()
+    history.write("1.5", as: "alice")
+    for generation in 2...9 { history.receive("\(generation).5") }
+
+    #expect(HistoryEntry.merged(history.list).summaries == ["1.5 alice +0", "9.5 notifier +0"])
   }
 
   @Test func `merging does not fold an overwritten write into one that was kept`() {
@@ -175,16 +191,17 @@ struct HistoryTests {
     #expect(merged.summaries == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
   }
 
-  /// Alice writes on `node`. The other side always receives her repetitions from the node "b".
-  @Test(arguments: [("a", "300.1 notifier +1"), ("b", "300.1 alice +1")])
-  func `a received repetition names its writer only if it came from the writer's node`(node: String, expected: String) {
+  @Test(arguments: [(writerNode: "a", expected: "300.1 notifier +1"), (writerNode: "b", expected: "300.1 alice +1")])
+  func `a received repetition names its writer only if it came from the writer's node`(
+    writerNode: String, expected: String
+  ) {
     var ours = History()
     var theirs = History()
     for write in ["100.1", "300.1", "400.1"] { ours.write(write, as: "alice", isForced: true) }
     theirs.write("200.0", as: "bob", isForced: true)
-    for stamp in ["300.1", "400.1"] { theirs.receive(stamp) }
+    for stamp in ["300.1", "400.1"] { theirs.receive(stamp, from: "b") }
 
-    let merged = HistoryEntry.merged(ours.entries(of: node) + theirs.entries(of: "c"))
+    let merged = HistoryEntry.merged(ours.entries(of: writerNode) + theirs.entries(of: "c"))
 
     #expect(merged.summaries[2] == expected)
   }
@@ -235,7 +252,7 @@ struct HistoryTests {
     // Each of these loops reports more losses than the 500 that a history keeps.
     for generation: UInt64 in 3..<600 {
       history.write("\(generation).5")
-      history.record(.writesUnknown(1, since: Stamp(generation: generation + 1, value: 5)))
+      history.markLatestWriteUnknown(below: Stamp(generation: generation + 1, value: 5))
     }
     for generation: UInt64 in 600...1200 {
       history.write("\(generation).5")
@@ -249,10 +266,10 @@ struct HistoryTests {
   @Test func `an unknown outcome marks only the writes that it was reported for`() {
     var history = History()
     history.write("2.0")
-    // Each report refers to our one latest write below its stamp: here 2.0, and next 53.0.
-    history.record(.writesUnknown(1, since: Stamp(generation: 50, value: 1)))
+    // The first report marks 2.0, and the second marks 53.0.
+    history.markLatestWriteUnknown(below: Stamp(generation: 50, value: 1))
     for write in ["51.0", "52.1", "53.0"] { history.write(write) }
-    history.record(.writesUnknown(1, since: Stamp(generation: 90, value: 1)))
+    history.markLatestWriteUnknown(below: Stamp(generation: 90, value: 1))
 
     #expect(history.list.map(\.outcome) == [.unknown, nil, nil, .unknown])
   }
@@ -282,7 +299,7 @@ struct HistoryTests {
     #expect(History(restoring: history.list + history.list).list.count == 500)
   }
 
-  @Test func `a changed bit is found against the previous write, even if that write's repetition was overwritten`() {
+  @Test func `an overwritten repetition does not hide the next write's changed bit`() {
     var history = History()
     for write in ["1.0", "2.4", "3.4"] { history.write(write) }
     history.receive("3.5")
@@ -342,11 +359,14 @@ struct HistoryTests {
     try await withDisk { disk in
       let name = String(repeating: "n", count: Wire.maximumNameLength)
       var history = History()
-      // Each of the 500 values is written twice, so that every entry has a repetition.
-      for turn in 0..<1000 {
-        let generation = 1_000_000_000 + 2 * turn
-        let value = Int.min + turn / 2
-        history.write("\(generation).\(value).3600000.\(Int.min)", as: name, isForced: true)
+      let longestValue = Int.min
+      var generation = 1_000_000_000
+      for value in longestValue..<longestValue + 500 {
+        // Each value is written twice, so that every entry has a repetition.
+        for _ in 0..<2 {
+          history.write("\(generation).\(value).3600000.\(longestValue)", as: name, isForced: true)
+          generation += 2  // A timed write reserves the next generation for the end of its timer.
+        }
       }
       let file = HistoryFile(on: disk, node: name)
       file.save(history, at: .sinceBoot)
@@ -387,8 +407,10 @@ struct HistoryTests {
   @Test func `a file with any one wrong byte is refused, or is safe to show`() async throws {
     try await withDisk { disk in
       let bytes = try Data(contentsOf: path)
-      // Control characters, JSON syntax, and invalid UTF-8.
-      let wrongBytes = Array("\0\u{1B}\"\\9-e".utf8) + [0xFF]
+      let controlCharacters: [UInt8] = [0x00, 0x1B]
+      let jsonSyntax: [Unicode.Scalar] = ["\"", "\\", "9", "-", "e"]
+      let invalidUTF8: [UInt8] = [0xFF]
+      let wrongBytes = controlCharacters + jsonSyntax.map(UInt8.init(ascii:)) + invalidUTF8
 
       for index in bytes.indices {
         for byte in wrongBytes {

@@ -328,14 +328,15 @@ import UnumCore
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
     let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
+    let plainDatagramsWarning = "warning The new keys open this node to plain datagrams"
 
     try two.node.replaceKeys(with: ClusterKeys(text: key + "\n" + ClusterKeys.generate()))
     #expect(log.contains("1 more key is accepted"))
-    #expect(!log.contains("warning The new keys open"))
+    #expect(!log.contains(plainDatagramsWarning))
 
     // The mode `prefer` also accepts plain datagrams.
     try two.node.replaceKeys(with: ClusterKeys(text: key, mode: .prefer))
-    #expect(log.contains("warning The new keys open"))
+    #expect(log.contains(plainDatagramsWarning))
     try await two.stop()
     try await one.stop()
   }
@@ -370,7 +371,7 @@ import UnumCore
     }
 
     // Each summary counts the drops since the previous one, by reason.
-    let prefix = "notice Dropped in the last 0.2 s: "
+    let prefix = "notice Dropped in the last 0.2 s"
     func loggedCount() -> Int {
       let summaries = log.all.filter { $0.hasPrefix(prefix) }
       // Each match is a count and a reason, such as "2 oversized".
@@ -381,7 +382,10 @@ import UnumCore
     try await Loopback.send(Array("hello".utf8), to: one.address)
     try await eventually("the log counts the fifth") { loggedCount() >= 5 }
     #expect(loggedCount() == 5, "no datagram is counted twice")
-    #expect(!log.all.contains(prefix), "no summary is empty")
+    for summary in log.all where summary.hasPrefix(prefix) {
+      let hasCount = summary.dropFirst(prefix.count).contains(where: \.isNumber)
+      #expect(hasCount, "an empty summary: \(summary)")
+    }
     #expect(one.node.current == .initial)
     try await one.stop()
   }
@@ -408,18 +412,20 @@ import UnumCore
     let agent = try #require(one.node.agent)
     // The system refuses a datagram of this size at once, so the count of refusals shows when each was sent.
     let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
-    let counts = Collected<UInt64?>()
-    let sampleCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
-    let client = AgentState.Client(request: .read) { _ in sampleCount() }
+    let sentCounts = Collected<UInt64?>()
+    let recordSentCount: @Sendable () -> Void = {
+      sentCounts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong])
+    }
+    let client = AgentState.Client(request: .read) { _ in recordSentCount() }
     // The core gets an unrelated event instead of this request, so only the effect below completes the request.
     let request = agent.request(for: client) { _ in .timePassed }
 
     try await agent.loop.submit {
       agent.perform(AgentState.PendingWork(effects: [send, .complete(request, .done(.initial)), send]))
-      sampleCount()
+      recordSentCount()
     }.get()
 
-    #expect(counts.all == [1, 2], "one datagram is sent before the result, and one after it")
+    #expect(sentCounts.all == [1, 2], "one datagram is sent before the result, and one after it")
     try await one.stop()
   }
 
@@ -433,6 +439,7 @@ import UnumCore
     // The loop calls a cancelled timer all the same if it has already taken the timer from its queue.
     let since = try await agent.loop.submit {
       for _ in 0..<staleCallbacks { agent.handleScheduledCallback(eventLoop: agent.loop) }
+      // Begin just after these calls, so that none of them counts as a firing below.
       return Instant.sinceBoot + .microseconds(1)
     }.get()
 

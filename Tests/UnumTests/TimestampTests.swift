@@ -9,8 +9,9 @@ import UnumText
 
 @Suite(.ownThreads) struct TimestampTests {
   @Test func `a timestamp survives a JSON round trip in each millisecond of a second`() {
-    // The last microsecond of a second's first millisecond.
-    let start: UInt64 = 1_795_235_872_000_999
+    let wholeSecond: UInt64 = 1_795_235_872_000_000
+    // JSON has only milliseconds, so these extra microseconds must make no difference.
+    let start = wholeSecond + 999
     for millisecond: UInt64 in 0..<1000 {
       let timestamp = Timestamp(microseconds: start + millisecond * 1000)
       #expect(JSON.value(Timestamp.self, from: JSON.text(timestamp)) == timestamp)

@@ -18,7 +18,7 @@ struct NodeRules {
   /// The nonces of all requests that the node has sent.
   private var nonces: Set<UInt64> = []
   private var published: Stamp
-  private var pendingRequests: Set<RequestID> = []
+  private var pendingClientRequests: Set<RequestID> = []
   /// Status polls run in numbered rounds: the last round that a client waits for, and the last that has finished.
   private var wantedRound: UInt64 = 0
   private var finishedRound: UInt64 = 0
@@ -27,7 +27,7 @@ struct NodeRules {
 
   init(_ node: Node) { published = node.stamp }
 
-  var hasPendingRequests: Bool { !pendingRequests.isEmpty || finishedRound < wantedRound }
+  var hasPendingRequests: Bool { !pendingClientRequests.isEmpty || finishedRound < wantedRound }
 
   /// What a rule must know about the node from before the event.
   struct Before {
@@ -44,11 +44,11 @@ struct NodeRules {
   }
 
   mutating func check(_ event: Event, _ before: Before, effects: [Effect], _ node: Node) throws(BrokenRule) {
-    let pendingBefore = pendingRequests.count
+    let pendingBefore = pendingClientRequests.count
     trackRequest(in: event)
     if event == .statusRequested {
       wantedRound = node.wantedStatusRound
-      try expect(wantedRound > finishedRound, "a round that is over completes a new request")
+      try expect(wantedRound > finishedRound, "a new status request was given a finished round")
     }
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
@@ -56,7 +56,7 @@ struct NodeRules {
     let writes = node.replica.register.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
-      try expect(!pendingRequests.contains(request), "a notify did not complete at once")
+      try expect(!pendingClientRequests.contains(request), "a notify did not complete at once")
     }
     try checkResponsesToUnverifiedPeers(event, before, effects)
     // One event may cause only a bounded number of effects, as in the simulation's `BoundRules`.
@@ -73,7 +73,7 @@ struct NodeRules {
     switch event {
     case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
       .copiesWanted(_, _, _, let request, _):
-      pendingRequests.insert(request)
+      pendingClientRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded, .dialCompleted,
       .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved, .drainRequested:
@@ -93,8 +93,8 @@ struct NodeRules {
       try expect(stamp.generation <= ceiling, "a retraction to \(stamp), which is above the ceiling")
       published = stamp
     case .complete(let request, let result):
-      try expect(pendingRequests.contains(request), "a result for \(request) that nobody waits for")
-      pendingRequests.remove(request)
+      try expect(pendingClientRequests.contains(request), "a result for \(request) that nobody waits for")
+      pendingClientRequests.remove(request)
       // A notify of generation 0 succeeds without being published, like any outdated notify.
       guard case .done(let stamp, _) = result, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
@@ -152,7 +152,7 @@ struct NodeRules {
     guard let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { return }
     if nonces.contains(message.nonce) { return }
     var size = 0
-    for case .send(let response, to: source) in effects where isResponse(response) {
+    for case .send(let response, let destination) in effects where destination == source && isResponse(response) {
       size += response.count
       let alarms = (try? Wire.decode(response, cluster: FuzzInput.cluster))?.alarms ?? []
       try expect(alarms.isEmpty, "an unverified peer is told the alarms")
@@ -173,7 +173,8 @@ extension Address {
 }
 
 extension Message.Kind {
-  /// Whether the node sends this kind on its own initiative, so that it may coincide with any event.
+  /// Whether this kind asks for a response. A timer may send a request during any event, so requests do not count as
+  /// amplification. Gossip does count, because a node also sends it in reply.
   fileprivate var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true

@@ -91,7 +91,8 @@ enum OptionsTarget {
       }
     }
     if let size = agent.settings.size { try expect((1...10_000).contains(size), "a size of \(size)") }
-    if agent.given.forgetsMembers { try expect(agent.seeds.isEmpty, "--join none together with \(agent.seeds)") }
+    let hasJoinNone = agent.given.forgetsMembers
+    if hasJoinNone { try expect(agent.seeds.isEmpty, "--join none together with \(agent.seeds)") }
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
     try checkRoundTrip(of: agent)
   }

@@ -2,7 +2,8 @@
 // peers say, what clients ask, and when the disk responds.
 //
 // Voters that lie can break agreement, so we do not check agreement here; the simulation does. We check the rules that
-// one node keeps whatever it receives. The node knows its members from the start, because the target `node` covers joins.
+// one node keeps whatever it receives. The node knows its members from the start, because the target `node` covers
+// joins.
 //
 // Each voter has a seat, which is held by its disk. If the node under test votes, it is voter "a" in seat 0.
 

@@ -93,7 +93,8 @@ enum WireTarget {
     try encodeThenDecode(message)
   }
 
-  /// Encoding a decoded message keeps its meaning. The datagram may shrink, because we drop a later version's additions.
+  /// Encoding a decoded message keeps its meaning. The datagram may shrink, because we drop a later version's
+  /// additions.
   private static func decodeThenEncode(_ datagram: [UInt8]) throws(BrokenRule) {
     guard datagram.count <= Wire.maximumPlainSize else { return }
     guard let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) else { return }

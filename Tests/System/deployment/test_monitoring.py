@@ -142,12 +142,13 @@ def query_of(graph, cluster):
 
 def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     node = start("--cluster", "rollout", disk=True).await_writable()
-    series = {name: "0+1x60" for name in node.metrics()}
+    last_value = 60
+    series = {name: f"0+1x{last_value}" for name in node.metrics()}
     assert 'unum_cluster_info{unum_cluster="rollout"}' in series
 
     nothing_for_shop = {query_of(graph, cluster="shop"): [] for graph in GRAPHS}
     # For its own cluster, the first graph shows the last sample of the series.
-    data_for_rollout = {query_of(GRAPHS[0], cluster="rollout"): [sample(60)]}
+    data_for_rollout = {query_of(GRAPHS[0], cluster="rollout"): [sample(last_value)]}
     check_queries(tmp_path, series, nothing_for_shop | data_for_rollout)
 
 
@@ -222,8 +223,10 @@ class Prometheus:
         network.join("10.0.0.100/24")
         self.directory = network.directory
         self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
-        # The alerts that the faults so far explain. With the speedup, any fault may cause enough suspicions.
+        # The alerts that the faults so far explain. With the speedup, any fault may also fire UnumSuspicions.
         self.allowed_alerts = {"UnumSuspicions"}
+        # The alerts that a test has waited for, and that have fired.
+        self.confirmed_alerts = set()
 
         self.set_targets(target_count)
         self._copy_configuration()
@@ -295,6 +298,7 @@ class Prometheus:
             return set(names) - fired
 
         until(lambda: not missing_alerts(), timeout=90)
+        self.confirmed_alerts.update(names)
 
 
 def check_rolling_restart(prometheus, nodes, after_start=None):
@@ -335,7 +339,8 @@ def check_sequential_faults(prometheus, nodes, network):
     last_node.start(ADVERTISE_ADDR="10.0.0.99")
     prometheus.await_alerts("address_unreachable", "UnumNotReady")
 
-    # A clock is reported if it is more than two days ahead. This one stays that far ahead for only 15 s.
+    # A node reports a member whose start time is more than two days ahead of the node's own clock. The start time is
+    # fixed and that clock advances, so this alert ends after 15 s.
     seconds_ahead = 2 * SECONDS_PER_DAY + 15
     library = clock.copy_library(network.directory / "faketime.so")
     last_node.start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{seconds_ahead}s"))
@@ -422,8 +427,7 @@ def test_each_alert_fires_only_during_its_fault_and_every_graph_has_data(network
     nodes[3].start()
     until(lambda: not prometheus.firing(), timeout=90)
 
-    # `await_alerts` has added each alert that it saw to the allowed ones.
-    never_fired = ALERTS - prometheus.allowed_alerts
+    never_fired = ALERTS - prometheus.confirmed_alerts
     assert never_fired == ALERTS_TESTED_ONLY_BY_PROMTOOL | ALERTS_WITH_SEPARATE_TESTS
 
 

@@ -113,8 +113,9 @@ def test_a_node_warns_when_another_cluster_reuses_a_dead_members_address(network
     until(lambda: is_formed([seed, member]))
     member.kill()
     until(lambda: len(seed.alive_addresses()) == 1)
-    # A node that has just started does not warn of a merge. This wait takes three seconds, which is long enough.
     other_seed = network.host("10.0.0.3/24").start("--join", "10.0.0.3")
+    # `seed` does not warn of a merge just after its start. `other_seed` has only itself to join, so it takes three
+    # seconds to become ready, and by then `seed` is old enough.
     until(other_seed.is_ready)
 
     reused_host.start("--join", other_seed.address)

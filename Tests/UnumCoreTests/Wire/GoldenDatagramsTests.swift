@@ -15,7 +15,7 @@ struct GoldenDatagramsTests {
   static func message(_ body: Message.Body, _ rumours: [Record] = [], paddedSize: Int = 0) -> Message {
     var message = Message(
       sender: .init(
-        address: v4, incarnation: 0x0102_0304_0506_0708, isAuthoritative: true, wantsIntroduction: paddedSize > 0),
+        address: v4, incarnation: 0x0102_0304_0506_0708, isAuthoritative: true, wantsIntroduction: body == .join),
       stamp: Stamp(generation: 0x11, value: -2), digest: 0x2122_2324_2526_2728, nonce: 0x3132_3334_3536_3738,
       body: body,
       rumours: rumours)
@@ -61,7 +61,7 @@ struct GoldenDatagramsTests {
       $0.sender.durability = .storing
       $0.sender.stored = .init(generation: 0x71, hash: 0x7273)
     }
-    let starting = changed(.gossip) {
+    let heldBack = changed(.gossip) {
       $0.sender.address = v6
       $0.sender.isAuthoritative = false
       $0.sender.isBlockedBySeed = true
@@ -76,7 +76,7 @@ struct GoldenDatagramsTests {
       ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }),
       ("storing", storing),
       ("stored", changed(.gossip) { $0.sender.durability = .stored }),
-      ("held_back", starting),
+      ("held_back", heldBack),
       ("alarms", changed(.ack) { $0.alarms = AlarmSet(kinds: [.diskFailed, .cutOff, .keyChangeUnfinished]) }),
       ("alarms_withheld", changed(.ack) { $0.alarms = nil }),
       ("evidence", message(.gossip, [dead])),

@@ -1,7 +1,7 @@
 // The trade-off between quick detection, false alarms, and packets: one setting at a time around the defaults.
 //
-// `Tests/Benchmarks/detection` runs this and keeps its lines as CSV; without `UNUM_DETECTION` in the environment it does
-// nothing. It is not a test: it expects only that the rules of the protocol hold throughout.
+// `Tests/Benchmarks/detection` runs this and keeps its lines as CSV; without `UNUM_DETECTION` in the environment it
+// does nothing. It is not a test: it expects only that the rules of the protocol hold throughout.
 
 import Foundation
 import TestHelpers

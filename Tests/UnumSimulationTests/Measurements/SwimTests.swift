@@ -2,8 +2,8 @@
 // crash, what that costs, and how often somebody wrongly notices one.
 //
 // Each test prints the expectation next to the measurement, and allows only for chance: four standard errors, which one
-// correct run in 16,000 exceeds. The seeds are fixed, so a run that passed passes again. Where the protocol differs from
-// the paper's on purpose, the test has both expectations.
+// correct run in 16,000 exceeds. The seeds are fixed, so a run that passed passes again. Where the protocol differs
+// from the paper's on purpose, the test has both expectations.
 //
 // Every `swift test` has a few runs. `UNUM_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter SwimTests`
 // has many.

@@ -6,7 +6,8 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct EvidenceTests {
-  /// Every second, resets the connections to a random host. Every 30 seconds, opens or closes a random host's HTTP port.
+  /// Every second, resets the connections to a random host. Every 30 seconds, opens or closes a random host's HTTP
+  /// port.
   private static func falseAlarms(hosts: Int, loss: Double, minutes: Int, seed: UInt64) throws -> FalseAlarms {
     var cluster = Cluster(seed: seed, conditions: .lan(loss: loss))
     cluster.startHosts(hosts)

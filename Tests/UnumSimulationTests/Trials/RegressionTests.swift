@@ -24,9 +24,10 @@ extension Action {
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(5))
 
-    // The disk syncs the write while the voter is paused. The history checker needs a multiple of `valueSpacing`.
+    // The history checker needs each written value to be a multiple of `valueSpacing`.
     cluster.perform(.operate(0, .set(Schedule.valueSpacing), if: nil))
     cluster.run(for: .microseconds(20))
+    // The disk syncs the write while the voter is paused.
     cluster.perform(.pause(0))
     cluster.run(for: .milliseconds(20))
     try #require(cluster.invariants.voting?.ledger.stamp.generation == 1)
@@ -65,7 +66,7 @@ extension Action {
   }
 
   /// The rules must not mistake the write's result for the notify's.
-  @Test func `a write that is accepted in the step of a notify counts`() throws {
+  @Test func `the rules track a write that is accepted while a notify is handled`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))
     // The write waits for `firstStampTimeout`, which passes while the node is paused.
     cluster.run(for: Settings().firstStampTimeout - .milliseconds(1))
@@ -105,8 +106,7 @@ extension Action {
 
   // MARK: Receipts
 
-  /// A client of host 0 waits for copies of the value 1. Then both hosts write 3, which gives the same stamp. Host 0
-  /// made that stamp on top of the 1, so host 1 counts as a copy, even before host 0's slow disk has stored the 3.
+  /// A member counts as a copy of a write if it holds a stamp that the writer has made on top of that write.
   @Test(arguments: [false, true])
   func `a member's stamp is a copy if it equals a write that waits for our disk`(isForced: Bool) throws {
     var cluster = Cluster.settled(hosts: 2, disks: [0])
@@ -116,7 +116,9 @@ extension Action {
     cluster.run(for: .milliseconds(50))
 
     cluster.perform(.slowDisk(0, .seconds(1)))
+    // A client waits for copies of host 0's first write.
     cluster.perform(.awaitCopies(0, .all))
+    // Both hosts write the same value, and so make the same stamp. On host 0 that write waits for the slow disk.
     for host in [0, 1] { cluster.perform(.write(host, .set(3), isForced: isForced)) }
     cluster.heal()
     cluster.run(for: .milliseconds(500))
@@ -151,7 +153,8 @@ extension Action {
     // Wait until host 0 has begun a probe, and has sent all its pings in vain.
     cluster.run(until: cluster.time + slowProbes.period) { $0.nodes[0].probeEnd != nil }
     cluster.run(for: .seconds(1))
-    // The node checks its address with a join now and then, and the response would end the probe.
+    // Let pings through again, but keep dropping joins. The node checks its address with a join now and then, and the
+    // response would end the probe.
     cluster.drop([.join], from: 0)
     try #require(cluster.membershipLog.falseAlarms.suspicions == 0)
 
@@ -189,6 +192,7 @@ extension Action {
   /// The delayed refutation of a dead member brings it back, until the others find it dead again.
   @Test func `a trial settles again after a delayed datagram has ended the first agreement`() throws {
     var cluster = Cluster.settled(hosts: 3, settings: slowProbes)
+    // The accusation bypasses the network. The partition drops the refutation that host 2 sends at once.
     cluster.partition([0, 1], [2])
     cluster.accuse(2, by: 1)
     cluster.heal()
@@ -207,19 +211,21 @@ extension Action {
   /// Hosts 0 to 2 are each the only seed of another host, which could not rejoin without its seed.
   @Test func `a node's only seed returns after the faults, even if it was leaving then`() {
     var hostsLeftDown: Set<Int> = []
-    for seed: UInt64 in 1...100 {
-      let schedule = Trial(seed: seed, hosts: 7, kinds: []).schedule(from: Instant(microseconds: 0))
+    for randomSeed: UInt64 in 1...100 {
+      let schedule = Trial(seed: randomSeed, hosts: 7, kinds: []).schedule(from: Instant(microseconds: 0))
       let lastLeaveEnd = schedule.end + Settings().leaveTimeout
       let lateActions = schedule.planned.filter { $0.time > lastLeaveEnd }.map(\.action)
       for host in 0..<7 where !lateActions.contains(.start(host)) { hostsLeftDown.insert(host) }
     }
 
-    #expect(hostsLeftDown == [3, 4, 5, 6])
+    let hostsAlwaysRestarted = Set(0..<7).subtracting(hostsLeftDown)
+    #expect(hostsAlwaysRestarted == [0, 1, 2])
   }
 
   // MARK: Members
 
   /// The rules must allow this: a rumour is sent only a few times, and a node whose clock is a day behind ignores it.
+  /// The test imitates such a node by dropping the rumour.
   @Test func `a leave that one member of six misses breaks no rule`() throws {
     var cluster = Cluster.settled(hosts: 7)
     cluster.mutation = Mutation()
@@ -277,6 +283,7 @@ extension Action {
   /// Expects that host 0 shows host 1's present incarnation with the initial stamp, and that no rule blames it.
   private func expectLieIsExcused(_ cluster: inout Cluster) throws {
     cluster.run(for: .seconds(1))
+    // What host 0 knows about host 1's copy of the value.
     let shown = try #require(cluster.nodes[0].copy(of: cluster.hosts[1].address))
     #expect(shown.incarnation == cluster.ownRecord(of: 1).incarnation)
     #expect(shown.stamp == .initial)

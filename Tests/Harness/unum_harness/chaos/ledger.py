@@ -218,7 +218,7 @@ def load(file: TextIO) -> list[Entry]:
 def _encode(entry: Entry) -> Json:
     argument = None
     if entry.swap:
-        _generation, *argument = entry.swap.new_stamp.parts
+        argument = _encode_swap(entry.swap)
     elif entry.bit:
         argument = [entry.bit.index, entry.bit.is_on]
     return {
@@ -231,6 +231,11 @@ def _encode(entry: Entry) -> Json:
         "argument": argument,
         "node": entry.node,
     }
+
+
+def _encode_swap(swap: Swap) -> list[int]:
+    _generation, value, *timer_parts = swap.new_stamp.parts
+    return [value, *timer_parts]
 
 
 def _decode(record: Json) -> Entry:

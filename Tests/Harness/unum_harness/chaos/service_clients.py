@@ -101,6 +101,7 @@ class ServiceClients(abc.ABC):
 
     def __enter__(self) -> Self:
         watch_pods = f'kubectl get pods {NODE_SELECTOR} --watch -o jsonpath="{POD_STATUS}"'
+        # `start` runs the command in the background, and returns a function that reads the command's output.
         self._read_pod_statuses = self.namespace.start(watch_pods)
         until(lambda: self.stamp(self.service.address), KUBERNETES_TIMEOUT)
         self.namespace.as_client(self._start)

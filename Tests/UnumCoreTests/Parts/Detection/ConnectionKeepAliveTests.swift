@@ -55,6 +55,7 @@ struct ConnectionKeepAliveTests {
 
     deliverPost()
     fixture.advance(by: .seconds(lifetimeSeconds))
+    // A later post on the same connection does not reset the connection's age.
     deliverPost()
     endConnection()
     #expect(secondsUntilPost() == lastWait)

@@ -181,7 +181,10 @@ struct AntiEntropyTests {
     let next = try #require(effects.sent(.pull).first)
     #expect(next.to == Peer(2).address)
 
-    guard case .pull(let after, _) = next.message.body else { return }
+    guard case .pull(let after, _) = next.message.body else {
+      Issue.record("not a pull: \(next.message.body)")
+      return
+    }
     #expect(after == Peer(51).address)
   }
 
@@ -199,7 +202,10 @@ struct AntiEntropyTests {
     let effects = fixture.receive(
       .page(more: true), from: Peer(2), nonce: nonce, digest: NodeFixture.otherDigest, rumours: [accusation] + page)
     let next = try #require(effects.sent(.pull).first)
-    guard case .pull(let after, _) = next.message.body else { return }
+    guard case .pull(let after, _) = next.message.body else {
+      Issue.record("not a pull: \(next.message.body)")
+      return
+    }
 
     #expect(after == page[1].address)
   }

@@ -38,18 +38,35 @@ struct PathMTUTests {
     return fixture.introduce(newcomers, after: effects)
   }
 
+  /// Peer 1 reports this many newcomers, in batches that each fit into a datagram.
+  private static func meetNewcomers(_ fixture: inout NodeFixture, count: Int) -> [Effect] {
+    let firstNumber = 100
+    let batchSize = 20
+    var effects: [Effect] = []
+    for start in stride(from: firstNumber, to: firstNumber + count, by: batchSize) {
+      effects += fixture.meet(Peer.numbered(start..<start + batchSize), reportedBy: Peer(1))
+    }
+    return effects
+  }
+
+  /// A pull carries one digest for each bucket of the member list.
+  private static func bucketDigests(in pull: Sent) -> [UInt64]? {
+    guard case .pull(_, let digests) = pull.message.body else { return nil }
+    return digests
+  }
+
   @Test func `a pull without a response is repeated in 500 bytes, with a quarter of the digests`() throws {
     var (fixture, pull) = try Self.pulling()
     #expect(pull.size == largeSize)
 
-    guard case .pull(_, let digests) = pull.message.body else { return }
+    let digests = try #require(Self.bucketDigests(in: pull))
     #expect(digests.count == 128)
 
     for _ in 0..<2 {
       pull = try Self.nextPull(&fixture)
       #expect(pull.size == smallSize)
-      guard case .pull(_, let folded) = pull.message.body else { return }
-      #expect(folded == fixture.node.context.members.buckets(foldedTo: 32))
+      let foldedDigests = fixture.node.context.members.buckets(foldedTo: digests.count / 4)
+      #expect(Self.bucketDigests(in: pull) == foldedDigests)
     }
 
     // Another peer may be on another path.
@@ -88,7 +105,7 @@ struct PathMTUTests {
     #expect(Set(laterSizes) == [largeSize])
   }
 
-  @Test func `a peer that responds to no pull of either size says nothing about sizes`() throws {
+  @Test func `pulls stay large after a peer has ignored both sizes`() throws {
     var (fixture, pull) = try Self.pulling()
     let silentPeer = pull.to
 
@@ -103,10 +120,7 @@ struct PathMTUTests {
     var fixture = NodeFixture { $0.smallCluster = 300 }  // In a small cluster, each newcomer is news.
     fixture.join(Peer.numbered(1...4))
     fixture.advance(by: .seconds(2))
-    var effects: [Effect] = []
-    for first in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
-    }
+    var effects = Self.meetNewcomers(&fixture, count: 200)
     effects += fixture.receivePing(from: Peer(2), nonce: 9)
     effects += fixture.advance(by: .seconds(2))
     func sizes(_ kind: Message.Kind) -> [Int] { effects.sent(kind).map(\.size) }
@@ -124,10 +138,7 @@ struct PathMTUTests {
     var (fixture, _) = try Self.pulling()
     let smallPull = try Self.nextPull(&fixture)
     Self.receivePage(&fixture, for: smallPull, more: false)
-    var effects: [Effect] = []
-    for first in stride(from: 100, to: 300, by: 20) {
-      effects += fixture.meet(Peer.numbered(first..<first + 20), reportedBy: Peer(1))
-    }
+    var effects = Self.meetNewcomers(&fixture, count: 200)
 
     // Pushes are off. To draw gossip, give the node a newer stamp, so that it replies to peer 1's older one.
     _ = fixture.handle(.notified(Stamp(generation: 9, value: 9), by: "", RequestID(1)))
