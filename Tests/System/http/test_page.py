@@ -52,7 +52,7 @@ def element(element_id):
 class Page(Browser):
     """A browser that shows a node's page. `colours()` gives the members' colours in the order of their names."""
 
-    banner = element("link")  # "Live", or what is wrong.
+    banner = element("verdict")  # "Healthy", or what is wrong.
     alarms = element("alarms")
     token_form = element("access")
     token_input = element("token")
@@ -65,8 +65,6 @@ class Page(Browser):
     copies = element("copies")
     voters = element("voters")
     member_table = element("rows")
-    ping_loss = element("unanswered")
-    datagram_rate = element("datagrams")
     node_log = element("tape")
     history_section = element("past")
     history = element("entries")
@@ -101,14 +99,14 @@ class Page(Browser):
     def maximum_height(self, selector):
         return max(self.evaluate_all(selector, "it.offsetHeight"))
 
-    def is_live(self):
-        return self.banner.text == "Live"
+    def is_healthy(self):
+        return self.banner.text == "Healthy"
 
     def is_stale(self):
         return bool(self.select_all("body.stale"))
 
     def await_writable(self):
-        until(lambda: self.is_live() and self.value_input.is_displayed())
+        until(lambda: self.is_healthy() and self.value_input.is_displayed())
 
     def await_value(self, value):
         until(lambda: self.value.text == str(value))
@@ -116,14 +114,16 @@ class Page(Browser):
     def await_colours(self, *colours):
         until(lambda: self.colours() == list(colours))
 
-    def await_live(self, screenshot):
-        until(self.is_live)
-        assert self.banner.get_attribute("class") == "live"
+    def await_healthy(self, screenshot):
+        until(self.is_healthy)
+        assert self.banner.get_attribute("class") == "healthy"
+        assert "⚠" not in self.title
         self.save_screenshot(self.screenshot_directory / screenshot)
 
     def await_warning(self, prefix, screenshot):
         until(lambda: self.banner.text.startswith(prefix))
         assert self.banner.get_attribute("class") == "warning"
+        assert self.title.startswith("⚠ ")
         self.save_screenshot(self.screenshot_directory / screenshot)
 
 
@@ -210,10 +210,6 @@ def test_two_pages_follow_a_write_and_a_crash_without_console_errors(local_nodes
     until(lambda: observer.select_all("td.dead"))
     until(lambda: "its port refuses connections" in observer.node_log.text)
     until(lambda: "on 5 of 5 nodes; down or unreachable: victim" in observer.copies.text)
-
-    # Measurements replace their placeholders.
-    until(lambda: "–" not in observer.datagram_rate.text)
-    until(lambda: "–" not in observer.ping_loss.text)
 
     writer.write("99999999999999999999")
     until(lambda: "invalid value" in writer.receipt.text)
@@ -332,7 +328,9 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
         pytest.param([], "Start it. If gone", ["web", "node2"], id="without a size"),
     ],
 )
-def test_the_page_is_live_only_while_all_members_hold_the_value(start, browse, options, advice, crashes_until_cut_off):
+def test_the_page_is_healthy_only_while_all_members_hold_the_value(
+    start, browse, options, advice, crashes_until_cut_off
+):
     node = start(*options, name="node10")
     others = {name: start(*options, "--join", node.address, name=name) for name in ("Node9", "web", "node2")}
     page = browse(node.await_writable().url)
@@ -345,7 +343,7 @@ def test_the_page_is_live_only_while_all_members_hold_the_value(start, browse, o
         until(lambda: node.ask(f"POST /set/{value}?wait=4").status == 200)
         page.await_value(value)
         page.await_colours("green", "green", "green", "green")
-    page.await_live(screenshot="healthy.png")
+    page.await_healthy(screenshot="healthy.png")
 
     # A dead member keeps its place in the ring, but moves to the top of the table.
     others["Node9"].kill()
@@ -390,7 +388,7 @@ def test_a_phone_shows_another_members_alarm_at_the_top_until_it_ends(start, bro
 
     # Removing the old key ends the alarm.
     other.reload("keys", new_key)
-    page.await_live(screenshot="alarm-ended.png")
+    page.await_healthy(screenshot="alarm-ended.png")
     assert not page.alarms.is_displayed()
 
     # In the member's own log, the end of the alarm does not look like an error.
@@ -399,7 +397,7 @@ def test_a_phone_shows_another_members_alarm_at_the_top_until_it_ends(start, bro
     assert "red" not in colours
 
 
-def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):
+def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_healthy(start, browse, tmp_path):
     node = start(name="a")
     other = start("--join", node.address, name="b")
     page = browse(node.await_writable().url)
@@ -427,12 +425,12 @@ def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start
     page = browse(unready.url)
     page.await_warning("Not healthy", screenshot="unready.png")
     until(lambda: "Alarm cut_off" in page.alarms.text and page.banner.text == "Not healthy: see the alarms")
-    until(lambda: page.copies.text == "n1 does not know the value yet." and page.title == "unum: ? · Unum")
+    until(lambda: page.copies.text == "n1 does not know the value yet." and page.title == "⚠ unum: ? · Unum")
 
     # This cluster loses one voter, and then its quorum.
     voters = loopback.voters("abc")
     page.get(voters["a"].await_writable().url)
-    page.await_live(screenshot="voters.png")
+    page.await_healthy(screenshot="voters.png")
 
     voters["b"].kill()
     until(lambda: shows_error(page.voters))
@@ -501,14 +499,17 @@ def test_hidden_tabs_hold_no_connection_and_catch_up_when_they_are_shown(start, 
     until(lambda: node.value() == "7")
 
     page.switch_to.window(first_tab)
-    until(lambda: page.title == "unum: 7 · Unum" and page.is_live())
+    until(lambda: page.title == "unum: 7 · Unum" and page.is_healthy())
 
-    # A hidden page drops the value from its title, and asks for no status.
+    # A hidden page drops the value from its title.
     page.minimize_window()
     until(lambda: page.title == "unum · Unum")
-    page.execute_script(HOLD_STATUS_REQUESTS)
-    page.execute_script("refresh()")
-    assert held_request_count(page) == 0
+
+    # It still polls, though rarely, so its title warns of trouble.
+    assert page.execute_script("return idleInterval()") == 60_000
+    node.kill()
+    page.execute_script("pollStatus()")
+    until(lambda: page.title == "⚠ unum · Unum")
 
 
 def test_a_write_that_gets_no_connection_times_out_and_is_never_sent(start, browse):
@@ -527,13 +528,13 @@ def test_a_write_that_gets_no_connection_times_out_and_is_never_sent(start, brow
     assert node.etag() == "1.42"
 
 
-def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(network, browse):
+def test_the_page_says_when_its_node_is_gone_and_is_healthy_again_when_it_returns(network, browse):
     node = network.join("10.0.0.1/24").start()
     page = browse(node.url)
 
     for _ in range(2):
         page.await_value(42)
-        until(lambda: page.is_live() and not page.is_stale())
+        until(lambda: page.is_healthy() and not page.is_stale())
 
         node.stop()
         until(lambda: "this page is out of date" in page.banner.text and page.is_stale())
@@ -619,6 +620,9 @@ def test_the_page_fits_a_phone_and_follows_dark_mode(local_nodes, browse):
     until(lambda: "on 5 of 5 nodes" in page.copies.text)
 
     assert page.content_width() <= LARGE_PHONE["width"]
+    left_edges = page.evaluate_all("#write input, #buttons", "it.offsetLeft")
+    assert len(set(left_edges)) == 1
+    assert page.banner.size["width"] == page.value_section.size["width"]
     assert page.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
 
 
@@ -658,7 +662,7 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     page.write(7)
     until(lambda: "needs a token with the scope write" in page.receipt.text)
     controls = page.evaluate_all("input, #write button:not([hidden])", "it.id || it.textContent")
-    assert controls == ["token", "new", "force", "for", "then", "Write"]
+    assert controls == ["token", "new", "for", "then", "force", "Write"]
 
     page.enter_token(write_token)
     page.value_input.clear()

@@ -66,7 +66,6 @@ function showCluster(name) {
   if (cluster !== null && cluster !== name) {
     expireStatus();
     lastMembers = lastStatus = expectedStamp = null;
-    samples.length = 0;
     shownHistory = "";
     for (const id of ["alarms", "ring", "copies", "rows", "tape", "entries"]) byId(id).replaceChildren();
     showNoValue();
@@ -120,10 +119,11 @@ function showValue(stamp) {
   showWriter();
 }
 
-/** A hidden tab does not follow the value, so its title has none. */
+/** A hidden tab does not follow the value, so its title has only the warning sign. */
 function showTitle() {
   let title = byId("cluster").textContent;
   if (!document.hidden) title += `: ${byId("number").textContent}`;
+  if (byId("verdict").matches(".warning:not(:empty)")) title = `⚠ ${title}`;
   document.title = `${title} · Unum`;
 }
 
@@ -222,11 +222,6 @@ function copiesText(receipt) {
 // The members
 
 const isActive = member => member.status === "alive" || member.status === "suspect";
-
-function roundTrips() {
-  return lastMembers.members.filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
-    .sort((a, b) => a - b);
-}
 
 /** The class that gives a member its colour. */
 function appearance(member) {
@@ -350,11 +345,6 @@ function show(response) {
   lastMembers = response;
   showWriter();
   showMembers();
-  const trips = roundTrips();
-  const median = trips[Math.floor(trips.length / 2)];
-  const maximum = trips.at(-1);
-  byId("trips").textContent = trips.length ? `${milliseconds(median)}, ${milliseconds(maximum)}` : "–";
-  byId("health").textContent = response.node.local_health;
 }
 
 // The status
@@ -392,7 +382,17 @@ function showAlarms() {
   if (text !== byId("alarms").textContent) byId("alarms").replaceChildren(...items);
 }
 
-/** What the page says in place of "Live"; null if all is well. */
+/** Screen readers announce each change, so the same text is left alone. */
+function showVerdict(text, kind = "") {
+  if (byId("verdict").textContent !== text) byId("verdict").textContent = text;
+  byId("verdict").className = kind;
+  showTitle();
+}
+
+/** While a visible page has no stream, its banner says that instead of the status. A hidden tab needs no stream. */
+const isStreamMissing = () => !isConnected && !document.hidden;
+
+/** The verdict on a cluster that is not healthy; null if all is well. */
 function trouble({ healthy, problems, alarms }) {
   if (healthy) return null;
   if (problems.length) return `Not healthy. ${problems.join(". ")}.`;
@@ -410,9 +410,9 @@ function showStatus(response) {
   const count = `${value}${summary}.`;
   byId("copies").textContent = [count, ...response.notes.map(note => `Note: ${note}.`)].join(" ");
   byId("ring").setAttribute("aria-label", count);
-  if (isConnected) {
-    if (problem) showLink(problem, "warning");
-    else showLink("Live", "live");
+  if (!isStreamMissing()) {
+    if (problem) showVerdict(problem, "warning");
+    else showVerdict("Healthy", "healthy");
   }
   showAlarms();
   showMembers();
@@ -434,22 +434,29 @@ async function load(path) {
   }
 }
 
-/** Returns a function that runs `update` now and then periodically: never twice at a time, and not in a hidden tab. */
+/** A hidden tab polls only for the warning sign in its title. Browsers would soon slow a shorter timer down to this. */
+const hiddenTabInterval = 60000;
+
+function idleInterval() {
+  if (document.hidden) return hiddenTabInterval;
+  // Each status pings all members, so an idle page costs its node 100 pings a second at most.
+  return Math.max(2000, memberCount() * 10);
+}
+
+/** Returns a function that runs `update` now and then periodically, but never twice at a time. */
 function poller(update) {
   let timer = 0, isBusy = false, isWanted = false;
   return async function poll() {
     clearTimeout(timer);
     isWanted = true;
-    if (isBusy || document.hidden) return;
+    if (isBusy) return;
     isWanted = false;
     isBusy = true;
     await update().catch(reportError);
     // A burst of changes shares one request.
     await sleep(Math.max(60, memberCount()));
     isBusy = false;
-    // Each status pings all members, so an idle page costs its node 100 pings a second at most.
-    const idleInterval = Math.max(2000, memberCount() * 10);
-    timer = setTimeout(poll, isWanted ? 0 : idleInterval);
+    timer = setTimeout(poll, isWanted ? 0 : idleInterval());
   };
 }
 
@@ -462,10 +469,10 @@ const pollStatus = poller(async () => {
   const response = await load("/status");
   if (response) {
     showStatus(response);
-    return measure();
+    return;
   }
   expireStatus();
-  if (isConnected) showLink("No status from the node: the count and the alarms are out of date", "warning");
+  if (!isStreamMissing()) showVerdict("No status from the node: the count and the alarms are out of date", "warning");
 });
 
 function refresh() {
@@ -578,75 +585,28 @@ async function refreshHistory() {
   historyTimer = setTimeout(refreshHistory, 1000);
 }
 
-// This node's statistics
-
-const samples = [];
-const minimumSampleInterval = 5000, maximumSampleAge = 60000;
-
-/** Runs between two requests for the status, whose pings would count as lost while they are under way. */
-async function measure() {
-  if (document.hidden) return;
-  const lastSample = samples.at(-1);
-  if (lastSample && performance.now() - lastSample.time < minimumSampleInterval) return;
-  try {
-    const response = await ask("/metrics");
-    const text = response.ok ? await response.text() : "";
-    const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
-    if (text) samples.push({
-      time: performance.now(),
-      sent: sum(/^unum_datagrams_total\{.*"sent"\} (\d+)$/gm),
-      received: sum(/^unum_datagrams_total\{.*"received"\} (\d+)$/gm),
-      pings: sum(/^unum_datagrams_total\{kind="ping",direction="sent"\} (\d+)$/gm),
-      acks: sum(/^unum_datagrams_total\{kind="ack",direction="received"\} (\d+)$/gm),
-    });
-    if (samples.length) showRates();
-  } catch { /* watch() reports a lost connection. */ }
-}
-
-function showRates() {
-  while (samples.length > 2 && performance.now() - samples[0].time > maximumSampleAge) samples.shift();
-  const last = samples.at(-1), before = samples.at(-2);
-  // A node that was started again counts from zero.
-  if (!before || last.sent < before.sent) {
-    samples.splice(0, samples.length - 1);
-    return;
-  }
-  const rate = key => ((last[key] - before[key]) / (last.time - before.time) * 1000).toFixed(1);
-  byId("datagrams").textContent = `${rate("sent")}, ${rate("received")}`;
-  const pings = last.pings - samples[0].pings;
-  const acks = last.acks - samples[0].acks;
-  const missedPings = Math.max(pings - acks, 0);
-  const decimals = missedPings ? 1 : 0;
-  const percentage = (missedPings / pings * 100).toFixed(decimals);
-  byId("unanswered").textContent = pings ? `${percentage} %` : "–";
-}
-
 // The connection
 
 let isConnected = false;
+/** The time of day at which the stream was lost; null while it is open. */
+let disconnectedAt = null;
 
-/** Screen readers announce each change, so the same text is left alone. */
-function showLink(text, kind = "") {
-  if (byId("link").textContent !== text) byId("link").textContent = text;
-  byId("link").className = kind;
-}
-
-/** Only the next response of /status can tell whether the page is live. */
 function setConnected(isNowConnected) {
-  const page = document.body.classList;
-  if (isNowConnected) showLink("Connected");
-  else if (!page.contains("stale")) {
-    showLink(`No connection since ${new Date().toLocaleTimeString()}: this page is out of date`, "warning");
-  }
   isConnected = isNowConnected;
-  page.toggle("stale", !isNowConnected);
+  if (isConnected) disconnectedAt = null;
+  else disconnectedAt ??= new Date().toLocaleTimeString();
+  byId("link").textContent = isConnected ? "Live" : "";
+  document.body.classList.toggle("stale", !isConnected);
 }
+
+const showPendingVerdict = () => showVerdict("Asking the members …");
 
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
 async function watch() {
   // A browser has six connections to a host for all its tabs, so a hidden tab holds none.
   while (document.hidden) {
     await new Promise(resolve => document.addEventListener("visibilitychange", resolve, { once: true }));
+    showPendingVerdict();
   }
   const stream = new AbortController();
   document.addEventListener("visibilitychange", () => stream.abort(), { signal: stream.signal });
@@ -665,6 +625,7 @@ async function watch() {
       // Each stream begins with the log of its node, which may have restarted.
       byId("tape").replaceChildren();
       setConnected(true);
+      showPendingVerdict();
       refresh();
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
@@ -681,10 +642,10 @@ async function watch() {
   } catch { /* The page says that it is out of date. */ }
   stream.abort();
   clearTimeout(deadline);
-  isConnected = false;
+  setConnected(false);
   expireStatus();
-  if (isLocked) showLink("Waiting for a token");
-  else setConnected(false);
+  if (isLocked) showVerdict("Waiting for a token");
+  else if (!document.hidden) showVerdict(`No connection since ${disconnectedAt}: this page is out of date`, "warning");
   setTimeout(watch, document.hidden ? 0 : 1000);
 }
 
@@ -695,7 +656,7 @@ function eventReceived(event) {
   if (name === "log") showLine(JSON.parse(data));
 }
 
-for (const id of ["picture", "figures", "past"]) byId(id).hidden = false;
+for (const id of ["picture", "past"]) byId(id).hidden = false;
 byId("write").addEventListener("submit", write);
 byId("new").addEventListener("input", () => {
   if (byId("new").value) expectedStamp ??= shownStamp;
