@@ -16,11 +16,20 @@ package struct FileProblem: Sendable, CustomStringConvertible {
   /// How to fix it; nil if we have no advice.
   package var remedy: String?
 
+  package init(cause: String, remedy: String? = nil) {
+    self.cause = cause
+    self.remedy = remedy
+  }
+
   /// The cause and the remedy in one line.
   package var description: String {
     guard let remedy else { return cause }
     return "\(cause); \(remedy)"
   }
+}
+
+extension Errno {
+  package var isDiskFull: Bool { self == .noSpace || self == .diskQuotaExceeded }
 }
 
 extension FilePath {
@@ -32,7 +41,7 @@ extension FilePath {
   /// Why this path could not be used.
   package func explanation(of error: any Error) -> FileProblem {
     guard let originalError = error as? Errno else { return FileProblem(cause: "\(error)") }
-    if originalError == .noSpace || originalError == .diskQuotaExceeded {
+    if originalError.isDiskFull {
       return FileProblem(cause: "\(originalError)", remedy: "make room on its disk")
     }
     if originalError == .tooManySymbolicLinkLevels, isSymbolicLink {

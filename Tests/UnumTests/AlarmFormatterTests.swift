@@ -5,6 +5,7 @@
 
 import Foundation
 import SocketFixtures
+import SystemPackage
 import Testing
 
 @testable import Unum
@@ -23,7 +24,7 @@ struct AlarmFormatterTests {
 
   /// The faults of a healthy node after this change.
   private func faults(
-    size: Int? = nil, keys: KeyRing<ClusterKey>? = nil,
+    size: Int? = nil, keys: KeyRing<ClusterKey>? = nil, diskError: DiskError? = nil,
     _ change: (inout HealthSnapshot) -> Void = { _ in }
   ) -> [Alarm] {
     var configuration = UnumNode.Configuration.test()
@@ -32,7 +33,7 @@ struct AlarmFormatterTests {
     change(&health)
     let formatter = AlarmFormatter(
       name: "n3", configuration: configuration, advertised: AdvertisedAddress(address: address, source: .bound),
-      seeds: ["a", "b:8080"], unresolved: [0: "unknown"])
+      seeds: ["a", "b:8080"], unresolved: [0: "unknown"], diskError: diskError)
     return formatter.faults(in: health, keys: keys)
   }
 
@@ -51,11 +52,19 @@ struct AlarmFormatterTests {
       outcomes: OutcomeCounts())
   }
 
-  @Test func `a failed disk and each problem of the voters raise an alarm with the cause`() {
+  @Test(arguments: [
+    (error: DiskError?.none, advice: "its disk hangs (why). Check that disk; n3 needs no restart"),
+    (error: .writeFailed(cause: "why"), advice: "its disk failed (why). Repair the disk, and restart n3"),
+    (error: DiskError(ofWrite: Errno.noSpace), advice: "its disk is full (why). Make room, and restart n3"),
+    (error: .removed, advice: "because why. If it was moved, move it back"),
+    (error: .modified, advice: "because why. Find out what changed"),
+  ])
+  func `each failure of the store has its own remedy`(error: DiskError?, advice: String) {
+    expectAlarm(faults(diskError: error) { $0.state.diskFailure = "why" }, .diskFailed, containing: advice)
+  }
+
+  @Test func `each problem of the voters raises an alarm with the cause`() {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
-    expectAlarm(
-      faults { $0.state.diskFailure = "no room" }, .diskFailed,
-      containing: "n3 takes no writes, because its disk failed (no room)")
     expectAlarm(
       faults { $0.consensus = consensus(.noMajority) }, .noQuorum,
       containing: "no quorum (n2 is away). Start or reconnect n2.")
@@ -70,7 +79,7 @@ struct AlarmFormatterTests {
       $0.state.connectivity = .alone
       $0.activeCount = 2
     }
-    expectAlarm(inMinority, .cutOff, containing: "n3 reaches only 1 other node")
+    expectAlarm(inMinority, .cutOff, containing: "n3 expects 5 nodes, but knows only 2")
 
     let withVoters = faults {
       $0.state.connectivity = .alone
@@ -93,15 +102,14 @@ struct AlarmFormatterTests {
     expectAlarm(silent, .cutOff, containing: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
-  @Test func `a refused write counts the missing members that it does not name`() {
+  @Test func `a refused write does not say to start a member that may be retired`() {
     var health = healthySnapshot()
-    health.missingMembers = ["n1"]
-    health.omittedMissingCount = 2
+    health.missing = MissingNodes(names: ["n1", "n2"], size: 2, activeCount: 1)
     let formatter = FailureFormatter(name: "n3", health: health)
 
     let error = formatter.notReady(.withoutMajority(met: 1, needed: 3), .notWritten)
 
-    #expect(error.description.hasSuffix("Start or reconnect n1 and 2 more."))
+    #expect(error.description.hasSuffix("Start or reconnect some of n1, n2, but none that you have retired."))
   }
 
   @Test func `a cut-off node names who is missing, or else the seeds that it has not reached`() {
@@ -109,12 +117,11 @@ struct AlarmFormatterTests {
       $0.state.connectivity = .alone
       $0.areSeedsSilent = true
       $0.reachedSeeds = [0]
-      $0.missingMembers = ["n1", "10.0.0.3:7946"]
-      $0.omittedMissingCount = 2
+      $0.missing = MissingNodes(names: ["n1", "n2"], size: 3, activeCount: 1)
     }
     expectAlarm(
       raised, .cutOff,
-      containing: "n3 cannot reach n1, 10.0.0.3:7946 and 2 more, so its value may be out of date. Start")
+      containing: "n3 cannot reach n1, n2, so its value may be out of date. Start")
 
     let withoutMissingMembers = faults {
       $0.state.connectivity = .alone
@@ -175,8 +182,8 @@ struct AlarmFormatterTests {
   }
 
   @Test func `a node says whether it waits for an incompatible seed`() {
-    let peer = IncompatiblePeer(.otherKey, address)
-    expectAlarm(faults { $0.incompatiblePeer = peer }, .seedIncompatible, containing: "n3 ignores a seed")
+    let peer = IncompatiblePeer(.noKey, address)
+    expectAlarm(faults { $0.incompatiblePeer = peer }, .seedIncompatible, containing: "but n3 requires one. Give")
 
     let blocked = faults {
       $0.incompatiblePeer = peer
@@ -191,8 +198,23 @@ struct AlarmFormatterTests {
     let keys = KeyRing([try EncryptionFixtures.key(1)])
 
     expectAlarm(
-      faults(keys: keys) { $0.incompatiblePeer = peer }, .seedIncompatible, containing: "Copy the current key file")
+      faults(keys: keys) { $0.incompatiblePeer = peer }, .seedIncompatible, containing: "the same key file. If either")
     expectAlarm(faults { $0.incompatiblePeer = peer }, .seedIncompatible, containing: "three steps")
+  }
+
+  @Test(arguments: [
+    (ours: ["n2", "n3"], theirs: ["n1"], detail: "n1 has a different key from n2, n3"),
+    (ours: ["n3"], theirs: ["n1", "n2"], detail: "n3 has a different key from n1, n2"),
+  ])
+  func `a wrong key is blamed on the smaller group`(ours: [String], theirs: [String], detail: String) throws {
+    let raised = faults(keys: KeyRing([try EncryptionFixtures.key(1)])) {
+      $0.incompatiblePeer = IncompatiblePeer(.otherKey, address)
+      $0.incompatiblePeerName = "n1"
+      $0.compatibleNames = ours
+      $0.incompatibleNames = theirs
+    }
+
+    #expect(raised == [Alarm(.seedIncompatible, detail, remedy: "Give all nodes the same key file")])
   }
 
   @Test func `a node says until when it cannot force a write`() {

@@ -248,6 +248,19 @@ extension Disk {
     #expect(third.lastSeen == members)
   }
 
+  @Test(arguments: [false, true])
+  func `a restart finds the members' names, unless it is to forget them`(forgetsMembers: Bool) async throws {
+    let named = members.map { NamedMember(name: "two \"odd\"\nlines", address: $0.address) }
+    let disk = try open()
+    disk.storeNames(named)
+    await disk.close()
+
+    try await openAndClose(forgetsMembers: forgetsMembers)
+
+    let reopened = try await openAndClose()
+    #expect(reopened.expectedMembers == (forgetsMembers ? [] : named))
+  }
+
   @Test func `a list of members that cannot be stored is a fault until a later attempt succeeds`() async throws {
     let disk = try open()
     let temporaryPath = membersPath + ".new"

@@ -30,7 +30,7 @@ extension Agent {
     let name = configuration.escapedName
     let formatter = AlarmFormatter(
       name: name, configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
-      unresolved: workers?.resolver.unresolved ?? [:])
+      unresolved: workers?.resolver.unresolved ?? [:], diskError: disk?.failure)
     // A node that is a majority by itself needs no seed, so silent seeds raise no alarm. We still warn once, because a
     // seed may be mistyped.
     let isMajorityByItself = health.state.unreadyReason == nil && health.state.connectivity == .first

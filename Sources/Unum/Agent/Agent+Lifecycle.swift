@@ -108,7 +108,7 @@ extension Agent {
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
       now: .system, restored: restored, timeLeft: disk?.restored.timeLeft, lastSeen: disk?.lastSeen ?? [],
-      votes: votes)
+      expected: disk?.expectedMembers ?? [], votes: votes)
     install(node, holding: restored.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.datagramReceived(bytes, from: sender, moreFollow: moreFollow)

@@ -32,11 +32,12 @@ extension Agent {
     }
   }
 
-  /// Checks that the disk still has the stamp and takes writes, and stores the members' addresses and the history.
+  /// Checks that the disk still has the stamp and takes writes, and stores the members and the history.
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] failure in self?.handle(.storeFailed(failure.description)) }
+    if let expected = read({ $0.node?.expectedMembers }) { disk.storeNames(expected) }
     disk.storeMembers(read { $0.node?.lastSeen } ?? [])
     // Do not write after the node has ended: `stop` then saves the history itself, and unlocks the directory.
     let hasEnded = read { $0.hasEnded }

@@ -18,6 +18,8 @@ struct FailureFormatter {
     self.health = health
   }
 
+  private var referralToStatus: String { "\(Self.useAnotherNode); unum status on \(name) shows the fix" }
+
   // MARK: A node that is not ready
 
   /// - Parameter write: the refused write, in a cluster without voters.
@@ -42,36 +44,39 @@ struct FailureFormatter {
     switch reason {
     case .starting: "\(name) is still starting"
     case .withoutMajority(met: 1, needed: _): "\(name) has just started, and reaches no other node"
-    case .withoutMajority(let met, let needed):
-      "\(name) has just started, and reaches only \(met - 1) of the \(needed - 1) other nodes that it needs"
-    case .blockedByPeer(let peer): cause(of: peer)
-    case .unreachable(.unreachable, let member): "\(member) cannot reach \(name) at its advertised address"
-    case .unreachable(.taken, let member): "\(member) finds another process at the advertised address of \(name)"
+    case .withoutMajority(let met, let needed): causeWithoutMajority(met: met, needed: needed)
+    case .blockedByPeer(let peer): cause(blockedBy: peer)
+    case .unreachable(.unreachable, _): "members cannot reach \(name) at its advertised address"
+    case .unreachable(.taken, _): "members find another process at the advertised address of \(name)"
     case .withoutSeat: "\(name) has a new disk, and the other voters have not admitted it yet"
     case .notStoring(let failure): "\(name) reports that its disk failed (\(failure))"
     case .leaving: "\(name) is stopping"
     }
   }
 
-  private func cause(of peer: IncompatiblePeer) -> String {
-    switch peer.reason {
-    case .version: "\(name) and \(peer.node) have different protocol versions"
-    case .cluster: "\(name) and \(peer.node) differ in their cluster name, voters or initial value"
-    case .otherKey: "\(name) and \(peer.node) have different keys"
-    case .noKey: "\(name) requires a key, and \(peer.node) uses none"
-    case .peerIsItselfBlocked: "\(name) waits for \(peer.node), which cannot join the cluster either"
+  private func causeWithoutMajority(met: Int, needed: Int) -> String {
+    if let health, health.mayHaveWrongSize {
+      let size = health.activeCount + health.missing.count
+      return "\(name) expects \(size) nodes, but knows only \(health.activeCount)"
     }
+    return "\(name) has just started, and reaches only \(met - 1) of the \(needed - 1) other nodes that it needs"
+  }
+
+  private func cause(blockedBy peer: IncompatiblePeer) -> String {
+    guard let health, let current = health.incompatiblePeer else { return "\(name) is incompatible with \(peer.node)" }
+    return health.difference(from: current, localName: name)
   }
 
   private func remedy(for reason: UnreadyReason) -> String {
     switch reason {
     case .starting: return "Try again in a few seconds"
     case .withoutSeat, .leaving: return Self.useAnotherNode
-    case .blockedByPeer, .unreachable, .notStoring:
-      return "\(Self.useAnotherNode); unum status on \(name) shows the fix"
+    case .blockedByPeer, .unreachable, .notStoring: return referralToStatus
     case .withoutMajority:
-      guard let health, !health.missingMembers.isEmpty else { return "Start the other nodes" }
-      return "Start or reconnect \(health.missingMemberList)"
+      if let health, health.mayHaveWrongSize { return MissingNodes.startOrCorrect("the size on \(name)") }
+      guard let health, !health.missing.names.isEmpty else { return "Start the other nodes" }
+      let start = "Start or reconnect \(health.missingMemberList)"
+      return health.missing.mayIncludeRetired ? "\(start), but none that you have retired" : start
     }
   }
 
@@ -101,15 +106,20 @@ struct FailureFormatter {
 
   private func remedy(for problem: ConsensusProblem) -> String {
     switch problem {
-    case .noMajority:
-      "Use a node that reaches a majority, or bring the missing voters back. "
-        + "If a majority is gone for good, follow \(Self.recovery)"
+    case .noMajority: quorumRemedy
     case .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
     case .notBootstrapped: "Start all voters"
     case .noSeat: Self.useAnotherNode
     case .disksLost: "Follow \(Self.recovery)"
     case .timeout: "Try again"
     }
+  }
+
+  private var quorumRemedy: String {
+    guard let health, let voters = health.consensus?.voters else { return Self.useAnotherNode }
+    // The other voters may be running, and have a quorum without this node.
+    let hasOwnFault = health.incompatiblePeer != nil || health.state.addressComplaint != nil
+    return hasOwnFault ? referralToStatus : voters.quorumRemedy
   }
 
   // MARK: Other failures

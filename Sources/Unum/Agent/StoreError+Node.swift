@@ -58,7 +58,7 @@ extension Receipt {
     var error: StoreError
     switch outcome {
     case .copied: return .success(WriteResult(stamp: stamp, receipt: self))
-    case .tooFewCopies: error = StoreError(.tooFewCopies, Explanation(.written, missingCopiesDescription))
+    case .tooFewCopies: error = StoreError(.tooFewCopies, missingCopiesExplanation)
     case .overwritten:
       let cause = "the value was \(stamp.value), but a concurrent write has replaced it"
       let remedy = "Check with unum get, and write again if you still want yours"
@@ -69,10 +69,23 @@ extension Receipt {
     return .failure(error)
   }
 
-  private var missingCopiesDescription: String {
-    let count = "\(copies) of the \(needed) required nodes confirmed the value \(stamp.value) in \(waited.formatted)"
-    if behind.isEmpty { return "\(count). No other node is known" }
-    return "\(count). \(UntrustedText.list(behind)) did not, and will get it as soon as possible"
+  private var missingCopiesExplanation: Explanation {
+    var sentences = [
+      "\(copies) of the \(needed) required nodes confirmed the value \(stamp.value) in \(waited.formatted)"
+    ]
+    if behind.isEmpty { sentences.append("No other node is known") }
+    let late = behind.filter { !unableToStore.contains($0) }
+    if !late.isEmpty {
+      let mayIncludeRetired = late.count > 1 && behind.count > max(members, needed) - copies
+      let outlook = mayIncludeRetired ? "some of them will" : "will"
+      sentences.append("\(UntrustedText.list(late)) did not, and \(outlook) get it as soon as possible")
+    }
+    var remedy: String?
+    if !unableToStore.isEmpty {
+      sentences.append("\(UntrustedText.list(unableToStore)) cannot store it")
+      remedy = Alarm.Kind.diskFailed.remedy
+    }
+    return Explanation(.written, sentences.joined(separator: ". "), remedy: remedy)
   }
 }
 

@@ -34,7 +34,7 @@ extension UnumNode {
       cluster: configuration.cluster, size: configuration.size, stamp: stamp,
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
       voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer,
-      remembered: snapshot.rememberedAddresses)
+      missingNames: snapshot.missing.names)
     for problem in problems(in: snapshot, besidesAlarmsOf: status) { status.add(problem: problem) }
     status.notes = notes(in: snapshot)
     status.node.origin = agent?.currentHistory.origin(of: snapshot.stamp)
@@ -47,17 +47,17 @@ extension UnumNode {
 
   /// Why the node is not ready, cannot write or is cut off, unless one of its alarms already says so.
   private func problems(in snapshot: StatusSnapshot, besidesAlarmsOf status: ClusterStatus) -> [String] {
+    let name = UntrustedText.list(status.members.filter(\.isSelf).map(\.name))
     var problems: [String] = []
     // Use the protocol's state, which leaves out a drain: a draining node still serves its clients.
     let state = snapshot.state
     if let reason = state.unreadyReason, !Self.hasAlarm(explaining: reason, in: status) {
-      problems.append(configuration.message("Not ready: \(state.description)", about: state.settings))
+      problems.append(configuration.message("\(name) is not ready: \(state.description)", about: state.settings))
     }
     if let problem = snapshot.consensus?.problem, !status.hasOwnAlarm(.noQuorum), !status.hasOwnAlarm(.noSeat) {
-      problems.append("Writes fail: \(problem.description)")
+      problems.append("Writes to \(name) fail: \(problem.description)")
     }
     if state.isCutOff, state.addressComplaint == nil, !status.hasOwnAlarm(.cutOff) {
-      let name = UntrustedText.list(status.members.filter(\.isSelf).map(\.name))
       problems.append("\(name) is cut off, so its value may be out of date")
     }
     return problems

@@ -81,8 +81,9 @@ extension SystemdNotifier {
     var summary = "No value yet"
     if let stamp = status.stamp { summary = "Value \(stamp.value), generation \(stamp.generation)" }
     summary += "; \(status.members.count(where: \.isActive)) of \(count.all) members active"
-    if !count.dead.isEmpty, !status.hasIsolationAlarm {
-      summary += "; down or unreachable: \(UntrustedText.abbreviatedList(count.dead))"
+    let lost = count.gone.isEmpty ? count.dead : count.gone
+    if !lost.isEmpty, !status.hasIsolationAlarm {
+      summary += "; down or unreachable: \(UntrustedText.abbreviatedList(lost))"
     }
     let sentences = [summary] + status.problems + status.alarms.map(\.headline) + status.notes
     let text = StatusText.printable(sentences.joined(separator: ". "))

@@ -49,11 +49,12 @@ package struct Node: Equatable, Sendable {
   ///   - restored: the write from the last run. No effect publishes it, so read `stamp` before the first event.
   ///   - timeLeft: what was left of that write's timer; nil starts the timer from its full duration.
   ///   - lastSeen: where members were in the last run. The node contacts them there, as it does lost members.
+  ///   - expected: the `expectedMembers` of the last run. The node names them while they are missing.
   ///   - votes: the record on the node's disk, if it is a voter.
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
     restored: StampWithLineage = .initial, timeLeft: Duration? = nil,
-    lastSeen: [RememberedMember] = [], votes: VoterRecord? = nil
+    lastSeen: [RememberedMember] = [], expected: [NamedMember] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
     var identity = identity
@@ -69,7 +70,7 @@ package struct Node: Equatable, Sendable {
     let isVoter = consensus?.voter != nil
     replica = Replica(restored, timeLeft: timeLeft, isVoter: isVoter, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
-    lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context)
+    lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, expected: expected, context)
     summaries = SummaryReporter(at: start, settings)
     self.generator = generator
     nextDeadline = start
@@ -352,7 +353,7 @@ package struct Node: Equatable, Sendable {
     }
     if replica.deadline <= now {
       replica.advance(
-        state: lifecycle.state, lost: lifecycle.book.lostAddresses, context, using: &generator, into: &outbox)
+        state: lifecycle.state, absent: lifecycle.absent, context, using: &generator, into: &outbox)
       passOnNewsAndUpdateState()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)

@@ -52,7 +52,7 @@ package enum StatusText {
     guard let count = status.count else { return value(status) }
     let copies = "on \(count.holding) of \(count.all) nodes"
     // Dead members beyond the size are no problem, so only this line names them.
-    let hasFullSize = status.size != nil && count.gone.isEmpty
+    let hasFullSize = count.gone.isEmpty
     guard hasFullSize, !count.dead.isEmpty else { return copies }
     return "\(copies); down or unreachable: \(UntrustedText.abbreviatedList(count.dead))"
   }

@@ -41,9 +41,6 @@ public struct Member: Equatable, Sendable {
   public var role: Role?
   /// The names of the member's alarms. Only `/status` asks for them; elsewhere the list is empty.
   public var alarms: [String] = []
-  /// The time since the member was listed as dead or left; nil if it is active, or a member with the same name has
-  /// replaced it.
-  package var timeGone: Duration?
 
   /// Makes a member, for tests. Each parameter sets the property of the same name.
   public init(

@@ -77,12 +77,15 @@ public struct Alarm: Codable, Equatable, Sendable {
 }
 
 extension Alarm.Kind {
-  /// The end of each remedy that connects two nodes. After a recovery, the old cluster's nodes must stay apart.
+  /// The end of a remedy that may connect two clusters. After a recovery, the old cluster's nodes must stay apart.
   package static let unlessReplaced =
     "If either node belongs to a cluster that you have replaced, stop it instead (\(Alarm.runbooks))"
 
   /// The last resort of voters, as an instruction in lower case.
   package static let recoverQuorum = "follow \"Recover from a lost quorum\" in \(Alarm.runbooks)"
+
+  /// The general remedy of an alarm with several causes. Only the alarm's own node knows which remedy applies.
+  private static let askThatNode = "Run unum status there to see the cause and the fix"
 
   /// The level in the log.
   package enum Level { case warning, error, critical }
@@ -100,17 +103,11 @@ extension Alarm.Kind {
   package var specification: (name: String, delay: Duration, level: Level, remedy: String) {
     switch self {
     case .diskFailed:
-      ("disk_failed", .zero, .critical, "Repair the disk. If the alarm stays, restart the node")
+      ("disk_failed", .zero, .critical, Self.askThatNode)
     case .noQuorum:
-      (
-        "no_quorum", Self.transientFaultDelay, .error,
-        "Bring back a majority of the voters. If it is gone for good, \(Self.recoverQuorum)"
-      )
+      ("no_quorum", Self.transientFaultDelay, .error, Self.askThatNode)
     case .noSeat:
-      (
-        "no_seat", Self.transientFaultDelay, .warning,
-        "Start the other voters. If they are running, read the log of the voter without a seat"
-      )
+      ("no_seat", Self.transientFaultDelay, .warning, Self.askThatNode)
     case .addressUnreachable:
       (
         "address_unreachable", .zero, .error,
@@ -119,12 +116,9 @@ extension Alarm.Kind {
     case .sendRefused:
       ("send_refused", Self.transientFaultDelay, .warning, "Check that host's outgoing firewall and routes")
     case .cutOff:
-      (
-        "cut_off", Self.transientFaultDelay, .warning,
-        "Start the missing nodes. If they are running, let UDP through to them"
-      )
+      ("cut_off", Self.transientFaultDelay, .warning, Self.askThatNode)
     case .seedIncompatible:
-      ("seed_incompatible", .zero, .error, "Run unum status on that host to see how the node and its seed differ")
+      ("seed_incompatible", .zero, .error, Self.askThatNode)
     case .cannotForce:
       ("cannot_force", .zero, .warning, "Correct the clocks of all nodes")
     case .watchFailing:
@@ -139,7 +133,7 @@ extension Alarm.Kind {
         "When all members use the new key, remove all other lines from each key file"
       )
     case .diskDegraded:
-      ("disk_degraded", .zero, .error, "Repair the disk or the data directory before a write needs it")
+      ("disk_degraded", .zero, .error, Self.askThatNode)
     case .watchMissing:
       ("watch_missing", Self.transientFaultDelay, .warning, "Start the watch, or read its log")
     case .duplicateVoter:

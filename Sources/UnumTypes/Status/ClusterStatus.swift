@@ -68,7 +68,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// `members`.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own localAlarms: [Alarm],
-    voters: [VoterStatus], proposer: String?, remembered: [Address] = []
+    voters: [VoterStatus], proposer: String?, missingNames: [String] = []
   ) {
     self.members = members.map { listed in
       var member = listed
@@ -86,7 +86,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     self.cluster = cluster
     self.size = size
     self.stamp = stamp
-    self.count = stamp == nil ? nil : ValueCount(of: members, size: size, remembered: remembered)
+    self.count = stamp == nil ? nil : ValueCount(of: members, size: size, missingNames: missingNames)
     self.voters = voters
     self.proposer = proposer
     self.alarms = alarms
@@ -99,7 +99,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   ///   - list: escapes and joins names, which come from the network.
   package mutating func judge(sizeSetting: String, list: ([String]) -> String) {
     if let count, !hasIsolationAlarm {
-      problems += missingNodes(in: count, sizeSetting: sizeSetting, list: list)
+      if let problem = missingNodes(in: count, sizeSetting: sizeSetting, list: list) { problems.append(problem) }
       problems += unconfirmedCopies(in: count, list: list)
     }
     let canAllVotersVote = voters.allSatisfy { $0.state == .voting }
@@ -107,29 +107,45 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   }
 
   /// Whether an alarm of the asked node already says that it is out of touch with the others.
-  package var hasIsolationAlarm: Bool { hasOwnAlarm(.cutOff) || hasOwnAlarm(.addressUnreachable) }
+  package var hasIsolationAlarm: Bool {
+    if hasOwnAlarm(.cutOff) || hasOwnAlarm(.addressUnreachable) { return true }
+    return hasOwnAlarm(.seedIncompatible) && activeCount == 1
+  }
+
+  private var activeCount: Int { members.count(where: \.isActive) }
 
   /// Whether the asked node itself has this alarm.
   package func hasOwnAlarm(_ kind: Alarm.Kind) -> Bool { alarms.contains { $0.kind == kind && $0.detail != nil } }
 
-  /// Says who is missing. Without a size, every dead member is, because it may be cut off and serve another value.
-  private func missingNodes(in count: ValueCount, sizeSetting: String, list: ([String]) -> String) -> [String] {
-    let activeCount = members.count(where: \.isActive)
-    let remembered = count.remembered ?? []
-    let names = size == nil ? count.dead : count.gone + remembered
-    let unnamedCount = max(count.all - activeCount - names.count, 0)
-    var subjects: [String] = []
-    if !names.isEmpty { subjects.append(list(names)) }
-    if unnamedCount > 0 { subjects.append("\(unnamedCount) of the \(count.all) nodes") }
-    guard !subjects.isEmpty else { return [] }
-
-    let isSingle = names.count + unnamedCount == 1
-    let (verb, pronoun) = isSingle ? ("is", "it") : ("are", "them")
-    let fact = "\(subjects.joined(separator: ", and another ")) \(verb) down or unreachable"
+  /// Says who is missing, and what to do about it; nil if nobody is.
+  private func missingNodes(in count: ValueCount, sizeSetting: String, list: ([String]) -> String) -> String? {
+    let missing = MissingNodes(names: count.gone, size: size, activeCount: activeCount)
+    guard missing.count > 0 else { return nil }
+    let fact = description(of: missing, among: count.all, list: list)
     // An alarm may know the cause, and so have a better remedy.
-    guard alarms.isEmpty else { return [fact] }
-    guard size == nil else { return ["\(fact). Start \(pronoun), or check the network"] }
-    return ["\(fact). Start \(pronoun). If gone for good, set \(sizeSetting) to \(activeCount) on all nodes"]
+    guard alarms.isEmpty else { return fact }
+    return "\(fact). \(remedy(for: missing, sizeSetting: sizeSetting))"
+  }
+
+  private func description(of missing: MissingNodes, among total: Int, list: ([String]) -> String) -> String {
+    if missing.names.isEmpty {
+      let askedNode = list(members.filter(\.isSelf).map(\.name))
+      return "\(askedNode) expects \(total) nodes, but knows only \(activeCount)"
+    }
+    let names = missing.description(list: list)
+    let predicate = missing.count == 1 ? "is down or unreachable" : "are down or unreachable"
+    if missing.mayIncludeRetired { return "\(missing.count) of the \(total) nodes \(predicate) (\(names))" }
+    let unnamedCount = missing.count - missing.names.count
+    if unnamedCount > 0 { return "\(names), and another \(unnamedCount) of the \(total) nodes \(predicate)" }
+    return "\(names) \(predicate)"
+  }
+
+  private func remedy(for missing: MissingNodes, sizeSetting: String) -> String {
+    if missing.names.isEmpty { return MissingNodes.startOrCorrect(sizeSetting) }
+    if missing.mayIncludeRetired { return MissingNodes.startUnlessRetired }
+    let start = missing.count == 1 ? "Start it" : "Start them"
+    guard size == nil else { return "\(start), or check the network" }
+    return "\(start). If gone for good, set \(sizeSetting) to \(activeCount) on all nodes"
   }
 
   /// Says which active members are not known to hold the value.

@@ -43,8 +43,8 @@ public struct Receipt: Equatable, Sendable {
   /// How many copies were wanted.
   public var needed: Int
   /// The names of some members that have not confirmed the write. With ``CopyGoal/all``, this includes dead members
-  /// even if the wait succeeds. Otherwise dead and departed members are named only if the active ones cannot meet the
-  /// goal. A missing member whose name the node no longer knows is given by its last address.
+  /// even if the wait succeeds. Otherwise missing members (see ``ValueCount/gone``) are named only if the active ones
+  /// cannot meet the goal.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration
@@ -52,6 +52,8 @@ public struct Receipt: Equatable, Sendable {
   public var members: Int
   /// Whether a concurrent write has replaced this one; nil if the node cannot tell.
   package var isSuperseded: Bool?
+  /// The members in `behind` that report a failed disk. It serves the node's message, and is not encoded.
+  package var unableToStore: [String] = []
 
   /// What became of a write.
   package enum Outcome: Equatable, Sendable {

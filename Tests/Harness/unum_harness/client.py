@@ -346,7 +346,7 @@ class Client:
         membership = self._membership()
         alarms = [alarm["name"] for alarm in membership["alarms"]]
         reports = membership["problems"] + alarms
-        return any(report.startswith(("Writes fail", "no_quorum", "no_seat")) for report in reports)
+        return any(report.startswith(("Writes to ", "no_quorum", "no_seat")) for report in reports)
 
     def await_problem(self, reason: str) -> Response:
         """Repeats a linearizable read until it fails for this reason, and returns that response."""

@@ -281,9 +281,9 @@ def test_systemd_is_notified_of_the_start_each_change_and_the_stop(start, tmp_pa
         systemd.await_message("STATUS=Value 5, generation 1; 2 of 2 members active")
 
         peer.kill()
-        until(lambda: "1 of 1 members active; down or unreachable: n2" in systemd.receive())
+        until(lambda: "1 of 2 members active; down or unreachable: n2" in systemd.receive())
         systemd.await_message(
-            "STATUS=Value 5, generation 1; 1 of 1 members active. "
+            "STATUS=Value 5, generation 1; 1 of 2 members active. "
             "Alarm cut_off: n1 cannot reach n2, so its value may be out of date"
         )
 
@@ -296,7 +296,7 @@ def test_systemd_is_notified_of_the_start_each_change_and_the_stop(start, tmp_pa
 def test_systemd_is_told_why_a_node_is_not_ready(start, systemd):
     start("--size", "3", NOTIFY_SOCKET=systemd.address)
 
-    until(lambda: "STATUS=No value yet; 1 of 3 members active. Not ready: " in systemd.receive())
+    until(lambda: "STATUS=No value yet; 1 of 3 members active. n1 is not ready: " in systemd.receive())
 
 
 def test_a_node_runs_although_the_notify_socket_does_not_exist(start):

@@ -75,7 +75,7 @@ def test_a_node_that_is_not_ready_gives_one_reason_and_shows_no_value(start):
     result = unum_status(node)
 
     assert result.returncode == ExitStatus.FAILURE
-    assert "NOT healthy.\nNot ready: " in result.stdout
+    assert "NOT healthy.\nn1 is not ready: " in result.stdout
     assert "Value" not in result.stdout
     # Later, an alarm replaces that reason.
     await_status(node, "NOT healthy.\nAlarm cut_off: ")
@@ -212,7 +212,7 @@ def test_a_member_that_left_is_named_only_while_the_cluster_is_too_small(oversiz
 
     n3.stop()
     # The most recent loss comes first.
-    await_status(n1, "n3, n2 are down or unreachable")
+    await_status(n1, "is down or unreachable (some of n3, n2)")
 
     start("--size", "2", "--join", n1.address)
     until(lambda: n1.cluster_status()["summary"] == "on 2 of 2 nodes; down or unreachable: n2")
@@ -227,19 +227,6 @@ def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
     third.stop()
 
     await_status(first, "on 2 of 3 nodes", "\nweb is down or unreachable. Start it")
-
-
-def test_after_a_power_cut_status_shows_the_address_of_the_missing_node(start):
-    node = start("--size", "2", "--alone", disk=True)
-    peer = start("--size", "2", "--join", node.address)
-    members_file = node.directory / "data/members"
-    until(lambda: members_file.exists() and peer.address in members_file.read_text())
-
-    node.kill()
-    peer.kill()
-    node.start()
-
-    until(lambda: peer.address in unum_status(node).stdout)
 
 
 # Stray nodes: the command gets their addresses, but they have not joined the cluster.

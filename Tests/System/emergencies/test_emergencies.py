@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from unum_harness import alarms
 from unum_harness.cluster import Cluster
 from unum_harness.commands import require_tool, run, try_run
 from unum_harness.project import ENVIRONMENT, PROGRAM
@@ -29,8 +28,6 @@ PATTERNS_BY_PLACEHOLDER = {
     "<key>": r"\b[0-9a-f]{16}\b",
     "<time>": r"\b\d[\d.]* (m?s|seconds?)\b",
 }
-# On node3, these alarms name the peer that has reported the problem, which may be either one.
-ALARMS_THAT_NAME_ANY_PEER = {"seed_incompatible", "address_unreachable"}
 
 
 @dataclasses.dataclass
@@ -109,27 +106,26 @@ class Transcript:
         name, *arguments = command.split()
         program = PROGRAM if name == "unum" else require_tool(name)
         result = try_run(*node.host.nsenter, program, *arguments, env=ENVIRONMENT, timeout=TIMEOUT)
-        output = self._normalize(node, result.stdout.rstrip("\n"))
+        output = self._normalize(result.stdout.rstrip("\n"))
         return f"{node.name}$ {command}\n{output}\n[exit {result.returncode}]\n"
 
-    def _normalize(self, node, output):
+    def _normalize(self, output):
         """Hides what differs from run to run."""
         for placeholder, pattern in PATTERNS_BY_PLACEHOLDER.items():
             output = re.sub(pattern, placeholder, output)
-        output = sort_address_pairs(output)
+        output = sort_unreached_pair(output)
         output = hide_proposer(output)
         node_directory = re.escape(str(self._temporary_directory)) + r"/[\w-]+"
-        output = re.sub(node_directory, "<directory>", output)
-        if node.name == "node3" and ALARMS_THAT_NAME_ANY_PEER.intersection(alarms.raised(node)):
-            output = replace_node2_with_node1(output)
-        return output
+        return re.sub(node_directory, "<directory>", output)
 
 
-def sort_address_pairs(text):
+def sort_unreached_pair(text):
+    """Sorts two missing nodes. A node names the latest loss first, and a power cut has no fixed order."""
+
     def sort_pair(match):
         return ", ".join(sorted(match.groups()))
 
-    return re.sub(r"([\d.]+:7946), ([\d.]+:7946)", sort_pair, text)
+    return re.sub(r"(?<=cannot reach )(node\d), (node\d)", sort_pair, text)
 
 
 def hide_proposer(text):
@@ -142,22 +138,6 @@ def hide_proposer(text):
     return re.sub(f"{rest_of_clause}[Pp]ropos{rest_of_clause}", hide_names, text)
 
 
-def replace_node2_with_node1(text):
-    """Replaces node2's name and address, except in a list of both nodes, such as "node1 and node2"."""
-    replacements = {"node2": "node1", "10.0.0.2": "10.0.0.1"}
-    node1 = r"(node1|10\.0\.0\.1)"
-    node2 = r"(node2|10\.0\.0\.2)"
-    both = rf"{node1}\S* (and |or )?{node2}"
-
-    def replace(match):
-        if match["both"]:
-            return match["both"]
-        return replacements[match["single"]]
-
-    # A list of both nodes matches first, which protects the node2 in it.
-    return re.sub(f"(?P<both>{both})|(?P<single>{node2})", replace, text)
-
-
 @pytest.fixture
 def transcript(request, tmp_path):
     """The transcript of this test. For `test_wrong_key`, its file is wrong-key.txt."""
@@ -166,7 +146,7 @@ def transcript(request, tmp_path):
 
 
 def start_cluster(network, **settings):
-    """Starts three nodes, and waits until each has the value 0 and its peers' addresses on its disk."""
+    """Starts three nodes, and waits until each has the value 0 and its peers' names on its disk."""
     records = {name: [address] for name, address in ADDRESSES.items()}
 
     def launch(_cluster, name):
@@ -183,7 +163,7 @@ def start_cluster(network, **settings):
 
 
 def has_stored_peers(node, cluster):
-    file = node.directory / "data/members"
+    file = node.directory / "data/names"
     if not file.exists():
         return False
     peers = [member for member in cluster if member is not node]
@@ -327,6 +307,7 @@ def test_failed_disk(network, transcript):
 
     transcript.comment("Remedy: write to another node.")
     transcript.record(node3, "unum set 1 node1")
+    transcript.record(node1, "unum set 1 --wait all --timeout 3s")
 
     transcript.comment("Then repair the disk, and restart node3.")
     node3.start()

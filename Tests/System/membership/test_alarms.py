@@ -45,7 +45,7 @@ def test_new_nodes_count_as_cut_off_until_a_majority_has_joined(start):
     two = start("--size", 5, "--join", one.address)
 
     detail = alarms.await_raised(one, "cut_off", seen_by=two)
-    assert "only 1 other node, so it is not ready (a majority is 3 nodes)" in detail
+    assert "expects 5 nodes, but knows only 2, so it is not ready (a majority is 3 nodes)" in detail
 
     start("--size", 5, "--join", one.address)
     alarms.await_ended(one, "cut_off", seen_by=two)
@@ -131,7 +131,7 @@ def new_key_file(path):
     return write_secret(path, run([PROGRAM, "keygen"]))
 
 
-@pytest.mark.parametrize("mistake, reason", [("wrong name", "another name"), ("wrong key", "uses a key that")])
+@pytest.mark.parametrize("mistake, reason", [("wrong name", "cluster name"), ("wrong key", "different key")])
 def test_a_seed_that_restarts_misconfigured_raises_an_alarm_on_both_sides(network, tmp_path, mistake, reason):
     one, two, seed = network.cluster(3, "--size", 3, KEY_FILE=new_key_file(tmp_path / "right"))
 
@@ -141,7 +141,7 @@ def test_a_seed_that_restarts_misconfigured_raises_an_alarm_on_both_sides(networ
         seed.start(KEY_FILE=new_key_file(tmp_path / "wrong"))
 
     detail = alarms.await_raised(one, "seed_incompatible", seen_by=two)
-    assert seed.address in detail
+    assert detail.startswith(seed.name)
     assert reason in detail
     assert one.is_ready()
 

@@ -85,7 +85,7 @@ def test_a_node_with_another_cluster_name_does_not_join(start, seed_ip):
     assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
     detail = alarms.await_raised(node, "seed_incompatible")
     assert "cannot join" in detail
-    assert f"error Alarm seed_incompatible: {node.name} cannot join, because the node at {seed_address} " in node.log()
+    assert f"error Alarm seed_incompatible: {seed_address} and {node.name} differ " in node.log()
     assert len(seed.statuses()) == 1
 
 

@@ -456,7 +456,7 @@ def test_an_idle_node_detects_a_restored_backup_and_does_not_overwrite_it(start)
     node = start_with_backup(start)
 
     run("cp backup/value data/value", cwd=node.directory)
-    alarm = f"disk_failed: {node.name} takes no writes, because its disk failed (the file 'value' no longer holds"
+    alarm = f"disk_failed: {node.name} takes no writes, because the file 'value' no longer holds"
     until(lambda: alarm in node.log())
 
     trigger_disk_write(node)

@@ -171,6 +171,7 @@ def test_a_full_disk_raises_an_alarm_and_the_history_is_saved_once_there_is_room
     node.start().await_writable()
     detail = alarms.await_raised(node, "disk_degraded")
     assert f"{data}/history: No space left on device" in detail
+    assert alarms.logged(node)[-1].endswith("No space left on device. Make room on its disk")
 
     # The tmpfs is only mounted in the node's namespace.
     mounted_data = Path(f"/proc/{node.process.pid}/root{data}")

@@ -35,12 +35,12 @@ struct ClusterStatusTests {
 
   @Test(
     arguments: [
-      (size: nil, all: 4, missing: 0),
+      (size: nil, all: 5, missing: 0),
       (size: 3, all: 4, missing: 0),
       (size: 5, all: 5, missing: 0),
       (size: 7, all: 7, missing: 2),
     ] as [(Int?, Int, Int)])
-  func `the total is the size, or the number of active members if that is greater`(size: Int?, all: Int, missing: Int) {
+  func `the total is at least the size, and without a size includes the dead`(size: Int?, all: Int, missing: Int) {
     let members = [
       Self.own, member(1, .suspect, .current), member(2, .alive, .behind), member(3, .alive, .unheard),
       member(4, .dead), member(5, .left), member(6, .replaced),
@@ -70,11 +70,20 @@ struct ClusterStatusTests {
     #expect(status(dead, size: 2).problems == ["n1 is down or unreachable. Start it, or check the network"])
     #expect(
       status(dead).problems == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
-    #expect(status(size: 3).problems == ["2 of the 3 nodes are down or unreachable. Start them, or check the network"])
     // An alarm replaces the remedy. The alarm that the node is cut off replaces the whole problem.
     #expect(
       status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
     #expect(status(dead, size: 2, ownAlarms: [Alarm(.cutOff, "facts")]).problems.isEmpty)
+  }
+
+  @Test func `a node that knows no missing member doubts its size`() {
+    let remedy = "If that is the whole cluster, correct --size. Otherwise start the other nodes"
+    #expect(status(size: 3).problems == ["n0 expects 3 nodes, but knows only 1. \(remedy)"])
+  }
+
+  @Test func `if more members are gone than are missing, the status does not say to start them all`() {
+    let problem = "1 of the 2 nodes is down or unreachable (some of n1, n2). Start those that you have not retired"
+    #expect(status(member(1, .dead), member(2, .dead), size: 2).problems == [problem])
   }
 
   @Test func `each fault by itself makes a cluster unhealthy`() {

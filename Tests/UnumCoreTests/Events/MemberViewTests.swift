@@ -41,14 +41,6 @@ struct MemberViewTests {
     #expect(views.filter(\.isSelf).map(\.name) == ["p0"])
   }
 
-  @Test func `only a member that died or left shows how long it has been gone`() {
-    var members = Context.withPeers(3).members
-    members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(5))
-    members.update(at: 2, to: Peer(2).record(.left), since: start + .seconds(8))
-
-    #expect(Self.views(members).map(\.timeGone) == [nil, .seconds(15), .seconds(12), nil])
-  }
-
   @Test func `current, behind and unheard members are counted separately`() {
     let count = ConvergenceCount(of: [.unheard, .behind, .unheard, .current, .unheard, .behind])
     #expect(count.current == 1)

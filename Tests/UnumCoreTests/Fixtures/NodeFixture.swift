@@ -96,7 +96,8 @@ struct NodeFixture {
 
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
-    lastSeen: [RememberedMember] = [], restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    lastSeen: [RememberedMember] = [], expected: [NamedMember] = [],
+    restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
@@ -107,7 +108,7 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: StampWithLineage(restored), timeLeft: timeLeft, lastSeen: lastSeen, votes: votes)
+      restored: StampWithLineage(restored), timeLeft: timeLeft, lastSeen: lastSeen, expected: expected, votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }

@@ -1,64 +1,116 @@
-// Whom a node names as missing after its restart.
-//
-// A node remembers only the addresses of its earlier members. So a missing member appears by address until the node has
-// met it again, and then by name. `lost` is a time in microseconds since 1970, or nil for an active member.
+// Whom a node names as missing. The cluster has the size 3, and begins with the peers p1 and p2.
 
 import Testing
 
 @testable import UnumCore
 
 struct MissingMembersTests {
-  /// A restarted node in a cluster of three. It last ran with peers 1 and 2, and had lost peer 9 long before.
-  private var fixture = NodeFixture(lastSeen: [
-    RememberedMember(address: Peer(1).address, lost: nil),
-    RememberedMember(address: Peer(2).address, lost: nil),
-    RememberedMember(address: Peer(9).address, lost: 1),
-  ]) { $0.size = 3 }
+  private var fixture = NodeFixture.settled(peers: 2) { $0.size = 3 }
 
-  @Test mutating func `a status shows remembered addresses only while the member list is shorter than the size`() {
-    fixture.join([Peer(2)])
-    #expect(fixture.status.rememberedAddresses == [Peer(1).address])
+  private var missing: MissingNodes { fixture.status.missing }
 
-    fixture.join([Peer(1)])
-    #expect(fixture.status.rememberedAddresses.isEmpty)
-
-    // Dead members stay listed, so the list is still complete.
-    fixture.responding = []
-    fixture.advance(by: .seconds(60))
-    #expect(fixture.status.rememberedAddresses.isEmpty)
+  private mutating func crash(_ peer: Peer) {
+    fixture.silence(peer)
+    fixture.advance(by: .seconds(30))
   }
 
-  @Test mutating func `a node knows who is missing while it waits or is cut off`() {
-    let address1 = Peer(1).address.description
-    let address2 = Peer(2).address.description
-    #expect(fixture.node.health.missingMembers == [address2, address1])
+  private mutating func stop(_ peer: Peer) {
+    fixture.silence(peer)
+    fixture.receive(from: peer, rumours: [peer.record(.left)])
+  }
 
-    // With two of three nodes there is a majority, so the node stops waiting.
-    fixture.join([Peer(2)])
+  /// Restarts the node with what its disk would hold, and lets it meet these peers.
+  private mutating func restart(meeting peers: [Peer]) {
+    fixture = NodeFixture(lastSeen: fixture.node.lastSeen, expected: fixture.node.expectedMembers) { $0.size = 3 }
+    fixture.join(peers)
     fixture.advance(by: .seconds(2))
-    #expect(fixture.node.health.missingMembers.isEmpty)
-
-    fixture.responding = []
-    fixture.advance(by: .seconds(60))
-    #expect(fixture.node.health.missingMembers == [Peer(2).name, address1])
   }
 
-  @Test func `a long list of missing members is cut short`() {
-    let lost = (1...11).map { RememberedMember(address: Peer($0).address, lost: nil) }
-    let health = NodeFixture(lastSeen: lost) { $0.size = 12 }.node.health
+  /// A later process at another address.
+  private func successor(named name: String) -> Peer {
+    var peer = Peer(9, named: name)
+    peer.incarnation += 1
+    return peer
+  }
 
-    #expect(health.missingMembers.count == 8)
-    #expect(health.omittedMissingCount == 3)
+  @Test mutating func `after two power cuts, the status and the alarms name the same members`() {
+    restart(meeting: [])
+    restart(meeting: [])
+
+    #expect(missing.names == ["p1", "p2"])
+    #expect(fixture.node.health.missing == missing)
+  }
+
+  @Test(arguments: ["p2", "p9"])
+  mutating func `after a restart, a stopped member is named, and a retired one is not`(successorName: String) {
+    let successor = successor(named: successorName)
+    crash(Peer(2))
+    fixture.join([successor])
+    stop(Peer(1))
+
+    restart(meeting: [successor])
+
+    #expect(missing.names == ["p1"])
+  }
+
+  @Test mutating func `a member that left is retired once the cluster is complete without it`() {
+    stop(Peer(2))
+    fixture.join([Peer(9)])
+
+    crash(Peer(1))
+
+    #expect(missing.names == ["p1"])
   }
 
   @Test(arguments: [
-    (goal: CopyGoal.all, behind: [Peer(1).address.description]),
+    (successorName: "p2", text: "p1"),
+    (successorName: "p9", text: "some of p1, p2"),
+  ])
+  mutating func `while the cluster is incomplete, only a name shows who was replaced`(
+    successorName: String, text: String
+  ) {
+    restart(meeting: [successor(named: successorName)])
+
+    #expect(missing.description { $0.joined(separator: ", ") } == text)
+  }
+
+  @Test mutating func `a name that two dead machines have had is given once`() {
+    let successor = successor(named: "p2")
+    crash(Peer(2))
+    fixture.join([successor])
+
+    crash(successor)
+
+    #expect(missing.names == ["p2"])
+  }
+
+  @Test(arguments: [true, false])
+  mutating func `a member that moves does not stand in for one that has left`(leavesFirst: Bool) {
+    if leavesFirst { stop(Peer(1)) }
+    fixture.silence(Peer(2))
+    fixture.join([successor(named: "p2")])
+    if !leavesFirst { stop(Peer(1)) }
+
+    fixture.advance(by: .seconds(30))
+
+    #expect(missing.names == ["p1"])
+  }
+
+  @Test mutating func `a node that starts over at another address still knows whom it misses`() {
+    fixture.responding = []
+
+    _ = fixture.handle(.moved(to: Identity(address: Peer(7).address, name: "self", httpPort: 8080)))
+
+    #expect(missing.names == ["p1", "p2"])
+  }
+
+  @Test(arguments: [
+    (goal: CopyGoal.all, behind: ["p1"]),
     (goal: .majority, behind: []),
   ])
-  mutating func `a write names a remembered address only if it needs that member`(goal: CopyGoal, behind: [String]) {
-    fixture.join([Peer(2)])
-    fixture.advance(by: .seconds(2))
-    _ = fixture.handle(.setRequested(5, RequestID(1)))
+  mutating func `a write names a remembered member only if it needs that member`(goal: CopyGoal, behind: [String]) {
+    restart(meeting: [Peer(2)])
+    fixture.requestSet(5)
 
     var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), goal, within: .seconds(1), RequestID(2)))
     effects += fixture.advance(by: .seconds(2))

@@ -1,4 +1,4 @@
-// The data directory: its lock, and the files `members`, `cluster` and `history`.
+// The data directory: its lock, and the files `members`, `names`, `cluster` and `history`.
 //
 // These files are advisory: the node runs without them. An error in one of them is logged at the start, and raises an
 // alarm later. Reads and writes block the caller.
@@ -7,6 +7,7 @@ import NIOConcurrencyHelpers
 import SystemPackage
 import UnumCore
 import UnumSystem
+import UnumText
 
 /// A directory that no other process uses.
 final class DataDirectory: Sendable {
@@ -19,6 +20,8 @@ final class DataDirectory: Sendable {
   private let report: ErrorReport
   /// The list that this process last wrote, or tried to write, to the file `members`.
   private let lastMembers = NIOLockedValueBox<[RememberedMember]>([])
+  /// What the file `names` holds, unless its last write has failed.
+  private let lastNames = NIOLockedValueBox<[NamedMember]>([])
 
   /// Creates the directory if it does not exist, and locks it.
   init(_ path: String, errors: TransientErrors, report: @escaping ErrorReport) throws(StartError) {
@@ -167,6 +170,7 @@ final class DataDirectory: Sendable {
   /// everything that was written to the copy.
   /// - Returns: how many members the list had; 0 if it was unreadable.
   func forgetMembers() throws(StartError) -> Int {
+    try? Directory.remove(namesPath)
     let members = try? readMembers()
     if let members, members.isEmpty { return 0 }
     try StartError.wrappingErrors(at: membersPath) {
@@ -179,6 +183,43 @@ final class DataDirectory: Sendable {
   private func readMembers() throws -> [RememberedMember] {
     guard let text = try Self.readFile(at: membersPath) else { return [] }
     return text.split(separator: "\n").compactMap(RememberedMember.init(line:))
+  }
+
+  // MARK: The file `names`
+
+  /// An element of the file's JSON array. Unlike an address in `members`, this address is never contacted.
+  private struct StoredName: Codable {
+    var name: String
+    var address: String
+  }
+
+  /// Room for one element: an IPv6 address, and the longest name with each byte escaped.
+  private static let bytesPerName = 512
+
+  private var namesPath: String { path(of: "names") }
+
+  /// The members that the previous process expected. The file is not synced, so a torn one simply counts as empty.
+  func loadNames() -> [NamedMember] {
+    let stored = load("names", limit: NamedMember.maximumRemembered * Self.bytesPerName) { text in
+      JSON.value([StoredName].self, from: text) ?? []
+    }
+    guard let stored else { return [] }
+    let members = stored.compactMap { entry in
+      Address(text: entry.address).map { NamedMember(name: entry.name, address: $0) }
+    }
+    lastNames.withLockedValue { $0 = members }
+    return members
+  }
+
+  /// Stores the expected members, so that the next process can say who is missing. After an error, the next call tries
+  /// again.
+  func storeNames(_ members: [NamedMember]) {
+    let hasChanged = lastNames.withLockedValue { $0 != members }
+    let hasLastWriteFailed = errors[namesPath] != nil
+    guard hasChanged || hasLastWriteFailed else { return }
+    lastNames.withLockedValue { $0 = members }
+    let stored = members.map { StoredName(name: $0.name, address: $0.address.description) }
+    errors.track(namesPath) { try Self.writeFile(JSON.text(stored), at: namesPath) }
   }
 }
 

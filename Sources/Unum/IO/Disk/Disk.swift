@@ -21,6 +21,8 @@ final class Disk: Sendable {
   let cluster: String
   /// The members that the previous process knew.
   let lastSeen: [RememberedMember]
+  /// The members that the previous process expected in the cluster.
+  let expectedMembers: [NamedMember]
   /// How many stored members were discarded because of `forgetsMembers`.
   let forgottenMemberCount: Int
   let probe: DiskProbe
@@ -53,6 +55,7 @@ final class Disk: Sendable {
       throw error
     }
     lastSeen = forgetsMembers ? [] : directory.loadMembers()
+    expectedMembers = forgetsMembers ? [] : directory.loadNames()
     directory.storeClusterIdentity(cluster)
     probe = DiskProbe(in: directory, errors: errors, mayWrite: { [stampFile] in stampFile.isInPlace })
     checkWorker = BlockingWorker(submit: thread.submitIfActive)
@@ -95,6 +98,13 @@ final class Disk: Sendable {
     }
   }
 
+  /// Stores the expected members' names in the background.
+  func storeNames(_ members: [NamedMember]) {
+    thread.submitIfActive { [self] in
+      if stampFile.isInPlace { directory.storeNames(members) }
+    }
+  }
+
   /// Replaces an advisory file so that it survives a power cut, and returns whether it did. Blocks the caller.
   func replace(_ name: String, with text: String) -> Bool {
     guard stampFile.isInPlace else { return false }
@@ -122,20 +132,26 @@ final class Disk: Sendable {
 
   private var isHung: Bool { checkWorker.isHung || probe.isHung }
 
+  /// The final failure of the store, if there is one.
+  var failure: DiskError? { stampFile.failure }
+
   /// The transient fault, if there is one. An error that began and ended between two calls is returned once.
   func takeFault(of nodeName: String) -> Alarm? {
     let latestError = errors.takeLatest()
     // A final failure has its own alarm.
-    guard !stampFile.hasFailed else { return nil }
-    guard let detail = currentFault ?? latestError else { return nil }
-    return Alarm(.diskDegraded, "\(nodeName) cannot use \(detail)")
+    guard failure == nil else { return nil }
+    guard let problem = currentFault ?? latestError else { return nil }
+    let remedy = problem.remedy ?? "repair that before a write needs the disk"
+    let sentence = remedy.prefix(1).uppercased() + remedy.dropFirst()
+    return Alarm(.diskDegraded, "\(nodeName) cannot use \(problem.cause)", remedy: sentence)
   }
 
-  private var currentFault: String? {
+  private var currentFault: FileProblem? {
     if let storeError = errors[stampFile.path] { return storeError }
     if let otherError = errors.first { return otherError }
-    if isHung { return "\(directory.path): its disk has not answered for \(BlockingWorker.hangTimeout.formatted)" }
-    return nil
+    guard isHung else { return nil }
+    return FileProblem(
+      cause: "\(directory.path): its disk has not answered for \(BlockingWorker.hangTimeout.formatted)")
   }
 
   /// The disk's series of `/metrics`.

@@ -93,7 +93,7 @@ final class StampFile: Sendable {
   /// The latency of each write and its sync.
   var syncLatencies: TimeHistogram { state.withLockedValue { $0.syncLatencies } }
 
-  var hasFailed: Bool { state.withLockedValue { $0.failure != nil } }
+  var failure: DiskError? { state.withLockedValue { $0.failure } }
 
   func close() { try? file.close() }
 
@@ -109,7 +109,7 @@ final class StampFile: Sendable {
     do {
       try Self.writeBlock(block, at: offset, to: file)
     } catch {
-      let failure = DiskError.writeFailed(cause: "\(error)")
+      let failure = DiskError(ofWrite: error)
       state.withLockedValue { $0.failure = failure }
       throw failure
     }

@@ -7,27 +7,30 @@ import UnumSystem
 /// The current error of each file. Any thread may use it.
 final class TransientErrors: Sendable {
   private struct State {
-    /// The descriptions of the errors that have not ended, by path.
-    var current: [String: String] = [:]
-    var latest: String?
+    /// The errors that have not ended, by path. Each cause begins with that path.
+    var current: [String: FileProblem] = [:]
+    var latest: FileProblem?
   }
 
   private let state = NIOLockedValueBox(State())
 
-  /// The description of this file's error, if it has one.
-  subscript(path: String) -> String? { state.withLockedValue { $0.current[path] } }
+  /// This file's error, if it has one.
+  subscript(path: String) -> FileProblem? { state.withLockedValue { $0.current[path] } }
 
-  /// The description of one current error. Taking the first in alphabetical order keeps the choice stable.
-  var first: String? { state.withLockedValue { $0.current.values.min() } }
+  /// One current error. Taking the first in alphabetical order keeps the choice stable.
+  var first: FileProblem? {
+    state.withLockedValue { state in state.current.values.min { $0.cause < $1.cause } }
+  }
 
-  /// The description of the last error since the previous call, even if that error has ended.
-  func takeLatest() -> String? { state.withLockedValue { $0.latest.take() } }
+  /// The last error since the previous call, even if that error has ended.
+  func takeLatest() -> FileProblem? { state.withLockedValue { $0.latest.take() } }
 
   func record(_ error: any Error, at path: String) {
-    let description = "\(path): \(FilePath(path).explanation(of: error))"
+    var problem = FilePath(path).explanation(of: error)
+    problem.cause = "\(path): \(problem.cause)"
     state.withLockedValue { state in
-      state.current[path] = description
-      state.latest = description
+      state.current[path] = problem
+      state.latest = problem
     }
   }
 

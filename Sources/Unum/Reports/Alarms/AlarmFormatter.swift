@@ -14,15 +14,14 @@ struct AlarmFormatter {
   var seeds: [String] = []
   /// Why a seed's name does not resolve, by its index in `seeds`.
   var unresolved: [Int: String] = [:]
+  /// The final failure of the node's disk; nil if the disk works, or only hangs.
+  var diskError: DiskError?
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
-    let disk = health.state.diskFailure.map {
-      Alarm(.diskFailed, "\(name) takes no writes, because its disk failed (\($0))")
-    }
     // A wrong address also cuts the node off and blocks its gossip. The remedies of those alarms would mislead.
     let isReachable = health.state.addressComplaint == nil
     return [
-      disk,
+      health.state.diskFailure.map(diskFault),
       health.state.addressComplaint.map(addressFault),
       consensusFault(health),
       isReachable ? cutOffFault(health) : nil,
@@ -36,6 +35,18 @@ struct AlarmFormatter {
   }
 
   private func setting(_ key: ConfigurationKey) -> String { configuration.nameOfSetting(key) }
+
+  private func diskFault(_ reason: String) -> Alarm {
+    let (cause, remedy) =
+      switch diskError {
+      case nil: ("its disk hangs (\(reason))", "Check that disk; \(name) needs no restart")
+      case .removed: (reason, "If it was moved, move it back. Then restart \(name)")
+      case .replaced, .modified: (reason, "Find out what changed the data directory before you restart \(name)")
+      case .full: ("its disk is full (\(reason))", "Make room, and restart \(name)")
+      case .writeFailed, .stoppedBeforeCheck: ("its disk failed (\(reason))", "Repair the disk, and restart \(name)")
+      }
+    return Alarm(.diskFailed, "\(name) takes no writes, because \(cause)", remedy: remedy)
+  }
 
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
@@ -53,20 +64,13 @@ struct AlarmFormatter {
 
   private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
     switch problem {
-    case .noMajority: quorumRemedy(status.voters)
+    case .noMajority: status.voters.quorumRemedy
     case .notBootstrapped: "Start all voters. If they are running, check their \(setting(.name)) and \(setting(.seeds))"
     case .noSeat: seatRemedy(status)
     case .disksLost: "Stop the writers, and \(Alarm.Kind.recoverQuorum)"
     case .timeout: "Check the voters' disks, and UDP between them"
     case .belowKnown: "Start all voters. If the alarm stays, \(Alarm.Kind.recoverQuorum)"
     }
-  }
-
-  private func quorumRemedy(_ voters: [VoterStatus]) -> String {
-    let absent = voters.filter { $0.state == .away || $0.state == .cutOff }.map(\.name)
-    guard !absent.isEmpty else { return Alarm.Kind.noQuorum.remedy }
-    let names = UntrustedText.list(absent)
-    return "Start or reconnect \(names). If a majority is gone for good, \(Alarm.Kind.recoverQuorum)"
   }
 
   private func seatRemedy(_ status: ConsensusStatus) -> String {
@@ -116,10 +120,17 @@ struct AlarmFormatter {
 
   private func cutOffFault(_ health: HealthSnapshot) -> Alarm? {
     guard let consequence = cutOffConsequence(health) else { return nil }
+    if let size = configuration.size, health.mayHaveWrongSize {
+      let detail = "\(name) expects \(size) nodes, but knows only \(health.activeCount), so \(consequence)"
+      return Alarm(.cutOff, detail, remedy: MissingNodes.startOrCorrect("\(setting(.size)) on \(name)"))
+    }
     let detail = "\(name) \(reach(health)), so \(consequence)"
     if let remedy = remedyOfRootCause(health) { return Alarm(.cutOff, detail, remedy: remedy) }
     // A node that knows who is missing has been a member before, so its seeds are not the likely cause.
-    guard health.missingMembers.isEmpty else { return Alarm(.cutOff, detail) }
+    guard health.missing.names.isEmpty else {
+      let start = health.missing.mayIncludeRetired ? MissingNodes.startUnlessRetired : "Start the missing nodes"
+      return Alarm(.cutOff, detail, remedy: "\(start). If they are running, let UDP pass between them and \(name)")
+    }
     let remedy = "Start the other nodes. If they are running, check \(setting(.seeds)) and the firewall for UDP"
     guard health.areSeedsSilent else { return Alarm(.cutOff, detail, remedy: remedy) }
     return Alarm(.cutOff, "\(detail); \(silentSeeds(in: health))", remedy: remedy)
@@ -134,13 +145,11 @@ struct AlarmFormatter {
     return health.state.isCutOff ? "its value may be out of date" : nil
   }
 
-  /// Who is missing, as in `cannot reach n1, 10.0.0.3:7946 and 2 more`, or else how many nodes are not.
+  /// Who is missing, as in `cannot reach n1, n2`, or else what the node lacks.
   private func reach(_ health: HealthSnapshot) -> String {
-    if !health.missingMembers.isEmpty { return "cannot reach \(health.missingMemberList)" }
+    if !health.missing.names.isEmpty { return "cannot reach \(health.missingMemberList)" }
     if health.activeCount == 1 { return "reaches no other node" }
-    if health.consensus != nil { return "reaches no majority of the voters" }
-    let others = health.activeCount - 1
-    return others == 1 ? "reaches only 1 other node" : "reaches only \(others) other nodes"
+    return health.consensus == nil ? "reaches no majority" : "reaches no majority of the voters"
   }
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
@@ -167,17 +176,18 @@ struct AlarmFormatter {
 
   private func incompatibleSeed(_ health: HealthSnapshot, hasKeys: Bool) -> Alarm? {
     guard let peer = health.incompatiblePeer else { return nil }
-    var outcome = "\(name) ignores a seed"
-    if case .blockedByPeer = health.state.unreadyReason { outcome = "\(name) cannot join" }
-    let detail = "\(outcome), because \(peer.description(as: "the node at", of: name))"
-    return Alarm(.seedIncompatible, detail, remedy: remedy(for: peer, hasKeys: hasKeys))
+    var detail = health.difference(from: peer, localName: name)
+    if case .blockedByPeer = health.state.unreadyReason { detail += ", so \(name) cannot join" }
+    let wasMember = health.incompatiblePeerName != nil
+    return Alarm(.seedIncompatible, detail, remedy: remedy(for: peer, wasMember: wasMember, hasKeys: hasKeys))
   }
 
-  private func remedy(for peer: IncompatiblePeer, hasKeys: Bool) -> String {
+  private func remedy(for peer: IncompatiblePeer, wasMember: Bool, hasKeys: Bool) -> String {
     let unlessReplaced = Alarm.Kind.unlessReplaced
     switch peer.reason {
     case .otherKey where hasKeys:
-      return "Copy the current key file to the host that lacks it. \(unlessReplaced)"
+      let remedy = "Give all nodes the same key file"
+      return wasMember ? remedy : "\(remedy). \(unlessReplaced)"
     case .otherKey, .noKey:
       // A single step would partition a running cluster.
       return "Give both nodes the key; a cluster's first key takes the three steps in Security.md. \(unlessReplaced)"
@@ -185,7 +195,7 @@ struct AlarmFormatter {
       let settings = peer.settings.map(setting).joined(separator: ", ")
       return "If both nodes are meant to be one cluster, make these equal: \(settings). \(unlessReplaced)"
     case .version: return "Upgrade the older node, one release at a time"
-    case .peerIsItselfBlocked: return "Read that member's log, which names the seed"
+    case .peerIsItselfBlocked: return "Run unum status on that member to see its cause"
     }
   }
 
@@ -208,13 +218,5 @@ struct AlarmFormatter {
     var accepted = ring.keys.map { "key \($0.id)" }
     if acceptsPlain { accepted.append("plain datagrams") }
     return Alarm(.keyChangeUnfinished, "\(name) accepts \(accepted.joined(separator: " and "))")
-  }
-}
-
-extension HealthSnapshot {
-  /// The missing members, escaped, as in `n1, 10.0.0.3:7946 and 2 more`.
-  var missingMemberList: String {
-    let names = UntrustedText.list(missingMembers)
-    return omittedMissingCount > 0 ? "\(names) and \(omittedMissingCount) more" : names
   }
 }

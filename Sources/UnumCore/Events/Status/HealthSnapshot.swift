@@ -1,6 +1,6 @@
 // What the protocol knows of this node's standing faults. The agent combines them with its own to raise alarms.
 
-/// A node's faults at one moment. Making the snapshot scans the members only if too few are active.
+/// A node's faults at one moment. Making the snapshot scans the members only if there is a fault.
 package struct HealthSnapshot: Equatable, Sendable {
   package var state: NodeState
   /// How many members are active, this node included.
@@ -17,11 +17,14 @@ package struct HealthSnapshot: Equatable, Sendable {
   /// The seeds that lead only to this node or to other active members, as indices into `Settings.seeds`. It is empty
   /// unless `areSeedsSilent`.
   package var reachedSeeds: [Int] = []
-  /// The first few missing members: names, and then remembered addresses. It is empty unless the node is cut off or
-  /// waits for the cluster's value.
-  package var missingMembers: [String] = []
-  /// How many more did not fit into `missingMembers`.
-  package var omittedMissingCount = 0
+  /// Who is missing. It is filled in only if the node is cut off or waits for the cluster's value.
+  package var missing = MissingNodes.nobody
+  /// The name under which `incompatiblePeer` has been a member; nil if we know none.
+  package var incompatiblePeerName: String?
+  /// All peers that are incompatible for the same reason as `incompatiblePeer`, by name or else by address.
+  package var incompatibleNames: [String] = []
+  /// The active members, this node included. It is filled in only if there is an `incompatiblePeer`.
+  package var compatibleNames: [String] = []
   /// The active members that share the first name in `ConsensusStatus.duplicated`.
   package var duplicateVoters: [Address] = []
   package var otherInitialValue: InitialValue?

@@ -25,13 +25,7 @@ extension Member {
         listed.lastHeard = member.lastContact.map { max(now - $0, .zero) }
         listed.convergence = Convergence(of: member, against: stamp, since: changedAt)
       }
-      if member.isActive { return listed }
-
-      if namesakes.haveReplaced(member) {
-        if member.state == .dead { listed.status = .replaced }
-      } else {
-        listed.timeGone = max(now - member.since, .zero)
-      }
+      if member.state == .dead, namesakes.haveReplaced(member) { listed.status = .replaced }
       return listed
     }
   }

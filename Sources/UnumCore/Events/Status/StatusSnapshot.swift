@@ -28,8 +28,7 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var counters: Counters
   /// The status of the voters; nil if the cluster has none.
   package var consensus: ConsensusStatus?
-  /// The last addresses of members that the stated size lacks, and that are not in `members`.
-  package var rememberedAddresses: [Address] = []
+  package var missing = MissingNodes.nobody
 }
 
 /// A node's record of one address, reduced to what merging compares.

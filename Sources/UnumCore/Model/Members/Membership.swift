@@ -159,6 +159,9 @@ extension Membership {
     return active((successor + steps) % activeCount)
   }
 
+  /// The names of all active members, in address order.
+  var activeNames: [String] { list.lazy.filter(\.isActive).map(\.name) }
+
   /// The addresses of all active members except this one, in address order.
   func active(except address: Address) -> [Address] {
     var addresses: [Address] = []

@@ -180,9 +180,6 @@ struct AddressBook: Equatable, Sendable {
 
   var count: Int { seeds.count + lostMembers.count }
 
-  /// The addresses of the lost members, the latest first.
-  var lostAddresses: [Address] { lostMembers.reversed().map(\.address) }
-
   /// Whether we have tried to join for more than three seconds without an ack from a seed.
   var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 

@@ -9,6 +9,8 @@
 struct Lifecycle: Equatable, Sendable {
   /// The seeds and the lost members, to which we keep sending `join`s.
   private(set) var book: AddressBook
+  /// The members that the cluster lacks, for reports.
+  private(set) var absent: AbsentMembers
   /// Decides when a starting node has waited long enough for the cluster's value.
   private(set) var gate: ReadinessGate
   /// Checks that members can reach the address that we advertise.
@@ -27,7 +29,8 @@ struct Lifecycle: Equatable, Sendable {
   /// than that, but other members contact the seed meanwhile.
   private static let maximumSeedAlarmDuration: Duration = .seconds(300)
 
-  init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
+  init(restored: Stamp, lastSeen: [RememberedMember], expected: [NamedMember], _ context: Context) {
+    absent = AbsentMembers(expected: expected, size: context.settings.size)
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
     book.restore(lastSeen, except: context.localAddress, at: context.now, context.settings)
     gate = ReadinessGate(
@@ -55,13 +58,11 @@ struct Lifecycle: Equatable, Sendable {
     return book.hasMissingNodes(context)
   }
 
-  /// A seed that is incompatible with this node, or else the peer that keeps this node from becoming ready.
-  func incompatiblePeer(_ context: Context) -> IncompatiblePeer? {
-    for sighting in incompatibleSeeds where context.time < sighting.expiresAt {
-      if isMissingSeed(sighting.peer.node, context) { return sighting.peer }
-    }
-    if case .blockedByPeer(let peer) = state.unreadyReason { return peer }
-    return nil
+  /// The seeds that are incompatible with this node, or else the peer that keeps this node from becoming ready.
+  func incompatiblePeers(_ context: Context) -> [IncompatiblePeer] {
+    let current = incompatibleSeeds.filter { context.time < $0.expiresAt && isMissingSeed($0.peer.node, context) }
+    if current.isEmpty, case .blockedByPeer(let peer) = state.unreadyReason { return [peer] }
+    return current.map(\.peer)
   }
 
   /// Collects the facts of `NodeState`, and publishes them if any has changed.
@@ -178,16 +179,25 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
+    absent.memberArrived(address, in: context.members, size: context.settings.size)
     let hasReturned = context.members[address]?.hasReturned ?? false
     let isKnown = hasReturned || book.contains(address)
     clusterMergeDetector.memberArrived(address, isKnown: isKnown, at: context.time, into: &outbox)
     stopJoining()
   }
 
+  func expectedMembers(_ context: Context) -> [NamedMember] {
+    absent.expected(in: context.members, except: context.localAddress, size: context.settings.size)
+  }
+
   mutating func stopJoining() { book.stopJoining() }
 
   /// Adds a dead member to the address book, or removes one that left gracefully.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context) {
+    // This news also comes when an old tombstone gets a later incarnation, which is no new loss.
+    if let member = context.members[address], member.since == context.time {
+      absent.memberGone(member, from: context.members, size: context.settings.size)
+    }
     guard isDead else {
       book.remove(address)
       return
@@ -261,6 +271,7 @@ struct Lifecycle: Equatable, Sendable {
 
   /// Joins again as at the start. The members, which are about to be forgotten, are contacted like lost ones.
   mutating func restart(_ context: Context) {
+    absent = AbsentMembers(expected: expectedMembers(context), size: context.settings.size)
     for address in context.members.active(except: context.localAddress).reversed() {
       book.add(address, at: context.time, context.settings)
     }

@@ -122,6 +122,7 @@ struct CopyWaits: Equatable, Sendable {
   mutating func messageReceived(_ message: Message, at now: Instant) {
     guard !waits.isEmpty else { return }
     checkAt = now
+    if case .ack = message.body, let alarms = message.alarms { disks.record(alarms, of: message.sender.address) }
     switch message.sender.durability {
     case .inMemory: break
     case .stored: disks.record(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
@@ -145,9 +146,8 @@ struct CopyWaits: Equatable, Sendable {
   ///   - latest: our newest stamp, which may still wait for the disk.
   ///   - current: the stamp that clients see.
   ///   - onOwnDisk: the stamp on our own disk; nil if we have no disk.
-  ///   - lost: the addresses of lost members, the latest first.
   mutating func advance(
-    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, lost: [Address],
+    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, absent: AbsentMembers,
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
@@ -174,7 +174,7 @@ struct CopyWaits: Equatable, Sendable {
       if isSuperseded == false { wait.descendant = latest }
       let isOver = copies.ends(wait, isSuperseded: isSuperseded, latest: latest)
       guard isOver || wait.deadline <= context.time else { return wait }
-      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, lost: lost, context)
+      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, absent: absent, context)
       outbox.emit(.complete(wait.request, .copied(receipt)))
       return nil
     }
@@ -268,6 +268,15 @@ private struct StoredStamps: Equatable, Sendable {
 
   /// Sorted by address, because each datagram from a member needs a search.
   private var copies: [Copy] = []
+  /// The members whose last ack reported a failed disk.
+  private(set) var failed: [Address] = []
+
+  private static let diskFailed = AlarmSet(kinds: [.diskFailed])
+
+  mutating func record(_ alarms: AlarmSet, of member: Address) {
+    if let index = failed.firstIndex(of: member) { failed.remove(at: index) }
+    if alarms.contains(StoredStamps.diskFailed) { failed.append(member) }
+  }
 
   mutating func record(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
     let copy = Copy(address: sender.address, incarnation: sender.incarnation, stored: stored, hash: hash)
@@ -448,13 +457,15 @@ private struct CopyCount {
   }
 
   /// The result for a waiting client. Copies are counted only if its write is among our ancestors.
-  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, lost: [Address], _ context: Context) -> Receipt {
+  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, absent: AbsentMembers, _ context: Context) -> Receipt {
     let isKept = isSuperseded == false
     var copies = 0
+    var unconfirmed: [MemberEntry] = []
     var laggingNames: [String] = []
     if isKept {
       copies = holderCount(of: wait.stamp)
-      laggingNames = namesBehind(wait, lost: lost, context)
+      unconfirmed = unconfirmedMembers(wait, context)
+      laggingNames = unconfirmed.map(\.name) + missingNames(wait, absent: absent, context)
     }
     // An agreed write is in the votes on a majority of the voters' disks, even before those voters count as copies.
     let onVotersDisks = context.settings.voters?.majority ?? 0
@@ -462,10 +473,12 @@ private struct CopyCount {
     let neededCopies = needed(for: wait)
     // A wait for all members leaves the latecomers out of the total too.
     let members = wait.goal == .all ? neededCopies : memberCount
-    return Receipt(
+    var receipt = Receipt(
       stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: neededCopies,
-      members: members, behind: laggingNames,
+      members: members, behind: Array(laggingNames.prefix(CopyCount.maximumNames)),
       waited: context.time - wait.startedAt, isSuperseded: isSuperseded)
+    receipt.unableToStore = unconfirmed.filter { disks.failed.contains($0.address) }.map(\.name)
+    return receipt
   }
 
   private func hasConfirmed(_ member: MemberEntry, _ wait: CopyWaits.Wait, _ context: Context) -> Bool {
@@ -477,29 +490,20 @@ private struct CopyCount {
     return member.lifespan.contains(countedAt) || isLatecomer(member.lifespan, to: wait)
   }
 
-  /// The names of a few members that are not known to hold this write; more would make the receipt long. See
-  /// `Receipt.behind` for dead and departed members.
-  private func namesBehind(_ wait: CopyWaits.Wait, lost: [Address], _ context: Context) -> [String] {
+  /// A few active members that are not known to hold this write.
+  private func unconfirmedMembers(_ wait: CopyWaits.Wait, _ context: Context) -> [MemberEntry] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
     let unconfirmed = members.filter { $0.isActive && !hasConfirmed($0, wait, context) }
-    let maximumNames = MissingMembers.maximumNamed
-    var names = Array(unconfirmed.prefix(maximumNames).map(\.name))
-    let hasTooFewMembers = context.members.activeCount < needed(for: wait)
-    guard hasTooFewMembers || wait.goal == .all else { return names }
-    var goneMembers = Array(members.filter { $0.state == .dead })
-    if hasTooFewMembers {
-      let departed = members.filter { $0.state > .dead }
-      goneMembers.append(contentsOf: departed)
-    }
-    let namesakes = Namesakes(in: context.members)
-    for gone in goneMembers where names.count < maximumNames {
-      if names.contains(gone.name) { continue }
-      // A node that has restarted at another address is not missing.
-      if !namesakes.haveReplaced(gone) { names.append(gone.name) }
-    }
-    guard hasTooFewMembers else { return names }
-    let missing = MissingMembers(from: context.members, lost: lost, size: max(configuredSize, needed(for: wait)))
-    names += missing.addresses.map(\.description)
-    return Array(names.prefix(maximumNames))
+    return Array(unconfirmed.prefix(CopyCount.maximumNames))
   }
+
+  /// The names of the missing members, if they matter to this wait (see `Receipt.behind`).
+  private func missingNames(_ wait: CopyWaits.Wait, absent: AbsentMembers, _ context: Context) -> [String] {
+    let hasTooFewMembers = context.members.activeCount < needed(for: wait)
+    guard hasTooFewMembers || wait.goal == .all else { return [] }
+    return absent.missing(from: context.members, size: context.settings.size).names
+  }
+
+  /// How many members a receipt names. More would make its message too long to read.
+  private static let maximumNames = 8
 }

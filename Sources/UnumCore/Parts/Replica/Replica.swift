@@ -402,9 +402,9 @@ package struct Replica: Equatable, Sendable {
   var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, min(copies.deadline, poller.deadline)) }
 
   /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for members.
-  /// - Parameter lost: the addresses of lost members, the latest first.
   mutating func advance(
-    state: NodeState, lost: [Address], _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    state: NodeState, absent: AbsentMembers, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(state, into: &outbox) }
     if writes.diskDeadline <= context.time { storeTimedOut(into: &outbox) }
@@ -414,7 +414,7 @@ package struct Replica: Equatable, Sendable {
     guard copies.deadline <= context.time else { return }
     let onOwnDisk = writes.hasDisk ? writes.stored : nil
     copies.advance(
-      register.ancestry, latest: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, lost: lost,
+      register.ancestry, latest: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, absent: absent,
       context, using: &generator, into: &outbox)
   }
 

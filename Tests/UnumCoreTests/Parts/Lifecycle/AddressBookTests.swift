@@ -223,7 +223,7 @@ struct AddressBookTests {
   @Test func `a lost member that responds leaves the address book`() throws {
     var fixture = NodeFixture.settled(peers: 2)
     try fixture.crashAndAwaitDeath(of: Peer(1), within: .seconds(20))
-    #expect(fixture.node.lifecycle.book.lostAddresses == [Peer(1).address])
+    #expect(fixture.node.lifecycle.book.lostMembers.map(\.address) == [Peer(1).address])
     var restarted = Peer(1)
     restarted.incarnation += 1_000
     restarted.cookie += 1_000

@@ -140,17 +140,17 @@ struct CopyWaitsTests {
     #expect(slowest <= .milliseconds(4))
   }
 
-  @Test func `members that died or left do not count, and are named as behind if the goal needs them`() throws {
+  @Test func `members that died or left do not count, and the missing ones are named if the goal needs them`() throws {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = 3 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.advance(by: .seconds(2))
-    // p2 leaves, and p3 and p4 die. A receipt names the dead first.
+    // p2 leaves, and p3 and p4 die. The cluster still had its size without p2, so p2 is not missing.
     fixture.responding.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.advance(by: .seconds(30))
 
     let cases: [(goal: CopyGoal, needed: Int, missing: [String])] = [
-      (.majority, 2, []), (.all, 3, ["p3", "p4", "p2"]),
+      (.majority, 2, []), (.all, 3, ["p3", "p4"]),
     ]
     for (goal, needed, missing) in cases {
       var effects = fixture.waitForCopies(goal, within: .milliseconds(100))
@@ -158,8 +158,23 @@ struct CopyWaitsTests {
       let receipt = try #require(effects.receipts.first)
       #expect(receipt.copies == 2)
       #expect(receipt.needed == needed)
-      #expect(receipt.behind == missing)
+      #expect(receipt.behind.sorted() == missing)
     }
+  }
+
+  @Test func `a receipt tells a member with a failed disk from a silent one`() throws {
+    var fixture = NodeFixture.settled(peers: 2)
+    fixture.responding = []
+    var failing = Peer(1)
+    failing.alarms = AlarmSet(kinds: [.diskFailed])
+    let effects = fixture.writeAndWait(for: .all, within: .milliseconds(100)) + fixture.advance(by: .milliseconds(5))
+    let ping = try #require(effects.sent(.ping, to: failing.address).last)
+
+    fixture.receive(.ack, from: failing, holding: written, .storing, nonce: ping.message.nonce)
+
+    let receipt = try #require(fixture.advance(by: .milliseconds(100)).receipts.first)
+    #expect(receipt.behind == ["p1", "p2"])
+    #expect(receipt.unableToStore == ["p1"])
   }
 
   /// Two members that ran at the same time are different nodes, so the namesake has not replaced p2.

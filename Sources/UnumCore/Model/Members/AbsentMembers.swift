@@ -1,0 +1,94 @@
+// Tracks who is missing from a cluster, so that the status, the alarms and a write's result all name the same nodes.
+//
+// The member list is not enough, because a restart empties it and tombstones expire. The address book is no help: it
+// keeps retired machines for ever, and drops the members that were stopped. So we track the members that have been
+// active since the cluster last had its stated size. Once the cluster is complete without a machine, that machine
+// counts as retired.
+
+/// The members that were lost since the cluster last had its size. It serves only reports, and is empty without a size.
+struct AbsentMembers: Equatable, Sendable {
+  /// The latest loss comes first.
+  private var lost: [NamedMember]
+  /// Whether the cluster had its size after the last change. If so, `lost` is not used, and the next loss resets it.
+  private var isComplete = false
+
+  /// - Parameter expected: the result of `expected(in:)` in this node's last run.
+  init(expected: [NamedMember], size: Int?) {
+    lost = size == nil ? [] : expected
+    isComplete = size == 1
+  }
+
+  // MARK: Changes of the member list
+
+  mutating func memberArrived(_ address: Address, in members: Membership, size: Int?) {
+    guard let size else { return }
+    lost.removeAll { $0.address == address }
+    isComplete = members.activeCount >= size
+  }
+
+  mutating func memberGone(_ member: MemberEntry, from members: Membership, size: Int?) {
+    guard let size else { return }
+    if isComplete {
+      isComplete = members.activeCount >= size
+      // A node that moves is listed twice for a while, so the cluster may only have seemed complete.
+      if members.activeCount <= size, Namesakes(in: members).haveReplaced(member) { return }
+      lost = []
+    }
+    lost.removeAll { $0.address == member.address }
+    lost.insert(NamedMember(member), at: 0)
+    if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
+  }
+
+  // MARK: Queries
+
+  /// The members that this node would miss if it started again now.
+  func expected(in members: Membership, except localAddress: Address, size: Int?) -> [NamedMember] {
+    guard size != nil else { return [] }
+    let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered)
+    let active = peers.compactMap { members[$0] }.map(NamedMember.init)
+    let all = unreplaced(in: members) + active
+    return Array(all.prefix(NamedMember.maximumRemembered))
+  }
+
+  /// Who is missing: the absent members, and then the other members that are listed as dead and were not replaced.
+  func missing(from members: Membership, size: Int?) -> MissingNodes {
+    let namesakes = Namesakes(in: members)
+    var dead = (0..<members.count).filter { members[$0].state == .dead && !namesakes.haveReplaced(members[$0]) }
+    dead.sort { members[$0].since > members[$1].since }
+    let names = unreplaced(in: members).map(\.name) + dead.map { members[$0].name }
+    return MissingNodes(names: names, size: size, activeCount: members.activeCount)
+  }
+
+  /// The name of the listed or absent member at this address.
+  func name(at address: Address, in members: Membership) -> String? {
+    if let listed = members[address] { return listed.name }
+    return unreplaced(in: members).first { $0.address == address }?.name
+  }
+
+  /// The absent members whose place no active member with the same name has taken.
+  private func unreplaced(in members: Membership) -> [NamedMember] {
+    if isComplete || lost.isEmpty { return [] }
+    let namesakes = Namesakes(in: members)
+    let activeNames = members.activeNames
+    return lost.filter { absent in
+      guard let listed = members[absent.address], !listed.isActive else { return !activeNames.contains(absent.name) }
+      return !namesakes.haveReplaced(listed)
+    }
+  }
+}
+
+/// A member's name, and the address at which the member was last active.
+package struct NamedMember: Equatable, Sendable {
+  /// How many names a node remembers. Messages show only a few, and count the other missing nodes.
+  package static let maximumRemembered = 64
+
+  package var name: String
+  package var address: Address
+
+  package init(name: String, address: Address) {
+    self.name = name
+    self.address = address
+  }
+
+  fileprivate init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
+}

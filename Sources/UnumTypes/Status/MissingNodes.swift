@@ -1,0 +1,37 @@
+// Who is missing from a cluster. The status, the alarms and the errors of writes share this answer and its wording.
+
+package struct MissingNodes: Equatable, Sendable {
+  /// The nodes that may be missing, the latest loss first. A name occurs once, even if several machines have had it.
+  package let names: [String]
+  /// How many nodes the cluster lacks. Without a size, each named node counts, because it may serve another value.
+  package let count: Int
+
+  package static let nobody = MissingNodes(names: [], size: nil, activeCount: 0)
+
+  /// The remedy while `mayIncludeRetired`.
+  package static let startUnlessRetired = "Start those that you have not retired"
+
+  /// The remedy if a node lacks others, but knows of none. Its size may then be wrong.
+  package static func startOrCorrect(_ sizeSetting: String) -> String {
+    "If that is the whole cluster, correct \(sizeSetting). Otherwise start the other nodes"
+  }
+
+  package init(names: [String], size: Int?, activeCount: Int) {
+    var seen: Set<String> = []
+    self.names = names.filter { seen.insert($0).inserted }
+    if let size {
+      count = max(size - activeCount, 0)
+    } else {
+      count = seen.count
+    }
+  }
+
+  /// Whether more nodes are named than are missing, so that the cluster does not need all of them.
+  package var mayIncludeRetired: Bool { names.count > count }
+
+  /// The names in a sentence: `n1, n2`, or `some of n1, n2`. `list` escapes and joins names.
+  package func description(list: ([String]) -> String) -> String {
+    let isChoice = mayIncludeRetired && names.count > 1
+    return isChoice ? "some of \(list(names))" : list(names)
+  }
+}
