@@ -46,8 +46,10 @@ public struct Address: Comparable, Hashable, Sendable {
   @inlinable package var isValidDestination: Bool {
     guard port != 0 else { return false }
     if isIPv4 {
-      // 0.0.0.0/8 means "this network". From 224.0.0.0 on, addresses are multicast, reserved or broadcast.
-      return firstOctet != 0 && firstOctet < 224
+      // 0.0.0.0/8 means "this network". The reserved 240.0.0.0/4 is allowed, because some clouds give it to pods.
+      let isMulticast = firstOctet >= 224 && firstOctet < 240
+      let isBroadcast = UInt32(truncatingIfNeeded: low) == .max
+      return firstOctet != 0 && !isMulticast && !isBroadcast
     }
     let isUnspecified = high == 0 && low == 0
     let isMulticast = high >> 56 == 0xFF

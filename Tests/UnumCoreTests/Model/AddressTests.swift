@@ -57,11 +57,12 @@ struct AddressTests {
     let portZero = ["10.0.0.1:0", "[2001:db8::1]:0"]
     let unspecified = ["0.0.0.0:1", "0.0.0.1:1", "[::]:1"]
     let multicast = ["224.0.0.1:1", "239.255.255.255:1", "[ff02::1]:1"]
-    let reservedOrBroadcast = ["240.0.0.1:1", "255.255.255.255:1"]
-    for text in portZero + unspecified + multicast + reservedOrBroadcast {
+    let broadcast = ["255.255.255.255:1"]
+    for text in portZero + unspecified + multicast + broadcast {
       #expect(Address(text: text)?.isValidDestination == false, "\(text)")
     }
-    for text in ["10.0.0.1:7946", "127.0.0.1:1", "223.255.255.255:1", "[::1]:1", "[fe80::1]:1"] {
+    let reserved = ["240.0.0.0:1", "255.255.255.254:1"]
+    for text in ["10.0.0.1:7946", "127.0.0.1:1", "223.255.255.255:1", "[::1]:1", "[fe80::1]:1"] + reserved {
       #expect(Address(text: text)?.isValidDestination == true, "\(text)")
     }
   }
