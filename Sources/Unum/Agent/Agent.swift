@@ -210,11 +210,11 @@ extension Agent {
   /// Advertises another address, at which the node is a new member.
   func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
     guard !isLeaving else { return }
-    let http = startup.withLockedValue { $0.http }
-    let identity = Identity(address: new.address, name: configuration.name, httpPort: new.httpPort(of: http))
-    startup.withLockedValue { startup in
-      startup.identity = identity
+    let identity = startup.withLockedValue { startup in
       startup.advertised = new
+      startup.identity.address = new.address
+      startup.identity.httpPort = new.httpPort(of: startup.http)
+      return startup.identity
     }
     log.write(LogFormatter.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))

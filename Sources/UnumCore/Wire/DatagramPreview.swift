@@ -11,9 +11,11 @@ package struct DatagramPreview: Sendable {
   /// The sender's address; nil if this version does not know its address family.
   package let sender: Address?
 
+  private static var minimumSize: Int { Wire.addressOffset + Wire.ipv4AddressSize }
+
   /// Reads the fields; nil if the datagram is too short to name a sender.
   package init?(_ bytes: [UInt8]) {
-    guard bytes.count >= Wire.addressOffset + Wire.ipv4AddressSize else { return nil }
+    guard bytes.count >= DatagramPreview.minimumSize else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     isAuthoritative = bytes[Wire.flagsOffset] & Wire.authoritativeFlag != 0
     incarnation = bytes.integer(at: Wire.incarnationOffset)
@@ -26,6 +28,12 @@ package struct DatagramPreview: Sendable {
     var decoder = WireDecoder(bytes, from: timerOffset, to: bytes.count)
     let timer = try? decoder.timer(announcedBy: generationWord)
     stamp = Stamp(generation: generationWord & ~Wire.timedBit, value: value, timer: timer)
+  }
+
+  /// Reads only the sender's address; nil if the datagram names none.
+  static func sender(of bytes: [UInt8]) -> Address? {
+    guard bytes.count >= minimumSize else { return nil }
+    return address(bytes, at: Wire.addressOffset)
   }
 
   private static func address(_ bytes: [UInt8], at offset: Int) -> Address? {

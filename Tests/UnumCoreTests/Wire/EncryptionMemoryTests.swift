@@ -48,8 +48,8 @@ struct EncryptionMemoryTests {
       try ring(keys: keys), cluster: NodeFixture.cluster, boot: BootID(high: boot, low: 0), senders: maximumSenders)
   }
 
-  private static func datagram(of encryption: inout Encryption<ToyKey>) throws -> [UInt8] {
-    let plain = Wire.encode(Peer(1).message(.gossip), cluster: NodeFixture.cluster)
+  private static func datagram(of encryption: inout Encryption<ToyKey>, as peer: Peer = Peer(1)) throws -> [UInt8] {
+    let plain = Wire.encode(peer.message(.gossip), cluster: NodeFixture.cluster)
     let encrypted = encryption.encrypt(plain, salt: 0)
     return try #require(encrypted)
   }
@@ -129,5 +129,17 @@ struct EncryptionMemoryTests {
       #expect(refusal == nil)
       #expect((1...Self.maximumSenders).contains(receiver.keysInUse.others.count))
     }
+  }
+
+  @Test func `the key of a process that has moved is listed at its new address`() throws {
+    var sender = try Self.makeEncryption(boot: 1)
+    var receiver = try Self.makeEncryption(boot: 2)
+
+    for peer in [Peer(1), Peer(2)] {
+      let datagram = try Self.datagram(of: &sender, as: peer)
+      _ = try receiver.decrypt(datagram, isFromHere: false, at: start)
+    }
+
+    #expect(receiver.keysInUse.others.map(\.address) == [Peer(2).address])
   }
 }

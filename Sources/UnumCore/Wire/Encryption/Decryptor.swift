@@ -11,8 +11,8 @@ struct Decryptor: Sendable {
     var keyID: KeyID
     var key: any ProcessKey
     var window: ReplayWindow
-    /// The sender's advertised address.
-    let address: Address?
+    /// The address that the sender advertised last. A process may move to another address.
+    var address: Address?
     /// The value of `decryptedCount` at the sender's last datagram.
     var lastUse: UInt64
     /// Whether the sender has responded unencrypted since that datagram.
@@ -64,12 +64,14 @@ struct Decryptor: Sendable {
     // Only now is the counter authenticated.
     decryptedCount += 1
     let counter = EncryptedDatagram.counter(in: encrypted)
+    let address = DatagramPreview.sender(of: plain)
     if isKnown {
       let isNew = senders[index].recordDatagram(counter, keyID, key, lastUse: decryptedCount, at: now)
       guard isNew else { throw DecodeError(.replayed) }
+      if let address { senders[index].address = address }
     } else {
       let sender = Sender(
-        boot: boot, keyID: keyID, key: key, window: ReplayWindow(at: counter), address: DatagramPreview(plain)?.sender,
+        boot: boot, keyID: keyID, key: key, window: ReplayWindow(at: counter), address: address,
         lastUse: decryptedCount)
       senders.insert(sender, at: index)
       if senders.count > maximumSenders { evictSilentSenders() }

@@ -59,7 +59,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   /// its older datagrams are refused. A plain response shows that its sender does not encrypt.
   package mutating func markFresh(_ bytes: [UInt8], at now: Instant) {
     guard EncryptedDatagram.isEncrypted(bytes) else {
-      return decryptor.plainResponseReceived(from: DatagramPreview(bytes)?.sender)
+      return decryptor.plainResponseReceived(from: DatagramPreview.sender(of: bytes))
     }
     if bytes.count >= EncryptedDatagram.minimumSize { decryptor.markFresh(bytes, at: now) }
   }
