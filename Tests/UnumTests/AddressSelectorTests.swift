@@ -1,8 +1,9 @@
 // Which of its machine's addresses a node advertises, and when it moves to another.
 
 import Testing
-import Unum
 import UnumCore
+
+@testable import Unum
 
 private func ip(_ text: String) -> Address { Address(ip: text, port: 0)! }
 
@@ -14,6 +15,7 @@ private func interface(
 
 private let ethernet = interface("eth0", "10.0.0.2")
 private let secondEthernet = interface("eth1", "10.1.0.2")
+private let tunnel = interface("wg0", "10.8.0.2")
 private let bridge = interface("br0", "172.17.0.1")
 private let bridgeWithoutCarrier = interface("br0", "172.17.0.1", hasCarrier: false)
 private let stableIPv6 = interface("eth0", "fd00::2")
@@ -56,6 +58,15 @@ struct AddressSelectorTests {
     /// The host that the node moves to from 10.0.0.2; nil if the node stays.
     let expected: String?
   }
+
+  struct RerouteCase {
+    let seeds: [String]
+    var scope: AdvertisedAddress.InterfaceFilter?
+    /// The host that the node moves to from 10.0.0.2; nil if the node stays.
+    let expected: String?
+  }
+
+  private let current = AdvertisedAddress(address: ip("10.0.0.2").with(port: 7946), source: .defaultRoute)
 
   /// A selector whose only seed resolves to this address, or does not resolve.
   private func makeSelector(seed: String?, scope: AdvertisedAddress.InterfaceFilter? = nil) -> AddressSelector {
@@ -173,8 +184,7 @@ struct AddressSelectorTests {
     MoveCase(machine: Machine([]), expected: nil),
     MoveCase(machine: Machine([bridge]), expected: nil),
   ])
-  func `a node moves only if its address is gone or refused, and only to a usable one`(testCase: MoveCase) {
-    let current = AdvertisedAddress(address: ip("10.0.0.2").with(port: 7946), source: .defaultRoute)
+  func `a node moves at once only if its address is gone or refused, and only to a usable one`(testCase: MoveCase) {
     let machine = testCase.machine
 
     let reason = AddressSelector.reasonToMove(from: current, on: machine.interfaces, isRefused: testCase.isRefused)
@@ -182,5 +192,62 @@ struct AddressSelectorTests {
 
     let newHost = reason == nil ? nil : successor?.address.host
     #expect(newHost == testCase.expected)
+  }
+
+  @Test(arguments: [
+    RerouteCase(seeds: ["10.8.0.1", "10.8.0.3"], expected: "10.8.0.2"),
+    // Seeds on this machine or in the other family do not count.
+    RerouteCase(seeds: ["10.0.0.2", "127.0.1.1", "fd00::1", "10.8.0.1"], expected: "10.8.0.2"),
+    RerouteCase(seeds: ["10.8.0.2"], expected: nil),
+    RerouteCase(seeds: [], expected: nil),
+    // The second seed has another route, or none.
+    RerouteCase(seeds: ["10.8.0.1", "10.0.0.1"], expected: nil),
+    RerouteCase(seeds: ["10.8.0.1", "192.0.2.1"], expected: nil),
+    // The route selects another address of the same interface.
+    RerouteCase(seeds: ["10.0.0.1"], expected: nil),
+    RerouteCase(seeds: ["10.8.0.1"], scope: .interface("eth0"), expected: nil),
+    RerouteCase(seeds: ["10.8.0.1"], scope: .network(Subnet(ip("10.0.0.0"), length: 24)!), expected: nil),
+  ])
+  func `a node leaves a working address only if all seeds are behind another interface`(testCase: RerouteCase) {
+    let machine = Machine(
+      [ethernet, interface("eth0", "10.0.0.9"), stableIPv6, tunnel],
+      routes: ["10.8.0.1": "10.8.0.2", "10.8.0.2": "10.8.0.2", "10.8.0.3": "10.8.0.2", "10.0.0.1": "10.0.0.9"],
+      defaultSources: ["fd00::2"])
+    let seeds = testCase.seeds.map { ($0, [ip($0)]) }
+    let selector = AddressSelector(bound: ip("::"), port: 7946, scope: testCase.scope, seeds: seeds)
+
+    let rerouted = selector.reroutedAddress(from: current, on: machine.interfaces, route: machine.source)
+
+    #expect(rerouted?.address.host == testCase.expected)
+  }
+
+  @Test func `a multipath route that sometimes selects the current address moves no node`() {
+    var lookupCount = 0
+    func route(to _: Address) -> Address? {
+      lookupCount += 1
+      return lookupCount.isMultiple(of: 5) ? ethernet.address : secondEthernet.address
+    }
+    let selector = makeSelector(seed: "192.0.2.1")
+
+    let rerouted = selector.reroutedAddress(from: current, on: [ethernet, secondEthernet], route: route)
+
+    #expect(rerouted == nil)
+  }
+
+  /// Each letter is a check that proposes the tunnel or the bridge. A dash is a check that proposes nothing.
+  @Test(arguments: [
+    (checks: "ttttt", isSteady: false),
+    (checks: "tttttt", isSteady: true),
+    (checks: "ttttt-ttttt", isSteady: false),
+    (checks: "tttttb", isSteady: false),
+    (checks: "------", isSteady: false),
+  ])
+  func `a new route is steady after six checks in a row`(checks: String, isSteady: Bool) {
+    let proposals: [Character: Address] = ["t": tunnel.address, "b": bridge.address]
+    var debouncer = RouteDebouncer()
+
+    for check in checks { debouncer.record(proposals[check]) }
+
+    #expect(debouncer.isSteady == isSteady)
   }
 }

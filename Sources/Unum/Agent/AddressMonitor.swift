@@ -1,9 +1,10 @@
-// Moves a node to another address when its own has become useless.
+// Moves a node to another address when its own has become useless, or no longer leads to its seeds.
 //
 // A detected address can go out of date: DHCP assigns a new one, the network comes up late, or a seed's name resolves
 // only after the node has chosen the default route's address. A node that moves becomes a new member, and the others
-// declare the old member dead. So a node moves only when its address is useless, and never just because there is a
-// better one.
+// declare the old member dead. So a node moves at once only if its address is useless. It leaves a working address
+// only if the routes to all seeds have used another interface for 10 s. Without that rule, a node whose tunnel restarts
+// or comes late would stay outside the tunnel.
 //
 // The monitor polls. The kernel's change notifications (netlink) exist only on Linux, and would not tell us that
 // members cannot reach the address.
@@ -13,12 +14,20 @@ import NIOPosix
 import UnumCore
 
 struct AddressMonitor: Sendable {
-  let current: AdvertisedAddress
-  let resolver: NameResolver
+  private typealias Move = (address: AdvertisedAddress, reason: MoveReason)
+
+  private var current: AdvertisedAddress
+  private let resolver: NameResolver
+  private var debouncer = RouteDebouncer()
 
   /// How often to check the address: about the time that others take to declare the old one dead. A check only reads
-  /// the list of addresses, so an idle node stays idle.
+  /// the list of addresses and one route, so an idle node stays idle.
   private static let interval: TimeAmount = .seconds(2)
+
+  init(current: AdvertisedAddress, resolver: NameResolver) {
+    self.current = current
+    self.resolver = resolver
+  }
 
   /// Schedules the next check, unless the operator has fixed the address.
   func checkLater(_ agent: Agent) {
@@ -27,29 +36,49 @@ struct AddressMonitor: Sendable {
       guard let agent, !agent.isLeaving else { return }
       // The kernel may block this call for seconds while it removes a container's network.
       let check = agent.threads.runIfActive(eventLoop: agent.loop) { prepareMove(for: agent) }
-      check.whenSuccess { next in
-        if let next { agent.move(from: current.address, to: next.address, because: next.reason) }
-        AddressMonitor(current: next?.address ?? current, resolver: resolver).checkLater(agent)
+      check.whenSuccess { move in
+        var monitor = self
+        monitor.checkCompleted(with: move, agent)
+        monitor.checkLater(agent)
       }
     }
   }
 
+  private mutating func checkCompleted(with move: Move?, _ agent: Agent) {
+    debouncer.record(move?.address.address)
+    guard let move else { return }
+    if move.reason == .rerouted, !debouncer.isSteady { return }
+    agent.move(from: current.address, to: move.address, because: move.reason)
+    current = move.address
+  }
+
   /// Returns where to move, and why; nil if the node should stay, or if the addresses cannot be listed.
-  private func prepareMove(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
+  private func prepareMove(for agent: Agent) -> Move? {
     guard let localAddresses = try? InterfaceAddress.all() else { return nil }
-    let isRefused = agent.published.node.addressComplaint != nil
-    guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
-      return nil
-    }
-    let members = agent.read { $0.node?.lastSeen } ?? []
-    let selector = AddressSelector(
-      bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
-      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inPreferredOrder))),
-      members: inPreferredOrder(members.map(\.address)))
-    guard let next = selector.successor(of: current, on: localAddresses, route: SocketCalls.source) else { return nil }
+    guard let move = findMove(for: agent, on: localAddresses) else { return nil }
     // Reload here, on the thread pool, because listing the addresses may block.
     agent.encryption.addressesChanged()
-    return (next, reason)
+    return move
+  }
+
+  private func findMove(for agent: Agent, on localAddresses: [InterfaceAddress]) -> Move? {
+    let isRefused = agent.published.node.addressComplaint != nil
+    guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
+      let selector = makeSelector(for: agent, members: [])
+      let rerouted = selector.reroutedAddress(from: current, on: localAddresses, route: SocketCalls.source)
+      return rerouted.map { ($0, .rerouted) }
+    }
+    let members = agent.read { $0.node?.lastSeen } ?? []
+    let selector = makeSelector(for: agent, members: members.map(\.address))
+    let successor = selector.successor(of: current, on: localAddresses, route: SocketCalls.source)
+    return successor.map { ($0, reason) }
+  }
+
+  private func makeSelector(for agent: Agent, members: [Address]) -> AddressSelector {
+    AddressSelector(
+      bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
+      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inPreferredOrder))),
+      members: inPreferredOrder(members))
   }
 
   /// Sorts addresses, with the node's current address family first. Name servers shuffle their responses, and our
@@ -58,5 +87,22 @@ struct AddressMonitor: Sendable {
     let sameFamily = addresses.filter { $0.isIPv4 == current.address.isIPv4 }
     let otherFamily = addresses.filter { $0.isIPv4 != current.address.isIPv4 }
     return sameFamily.sorted() + otherFamily.sorted()
+  }
+}
+
+/// Counts the checks in a row that have proposed the same address, so that a flapping route moves no node.
+struct RouteDebouncer: Sendable {
+  /// Six checks span 10 s, in which a tunnel can set up its routes. More would keep a node outside it for longer.
+  private static let requiredChecks = 6
+
+  private var lastProposal: Address?
+  private var checkCount = 0
+
+  var isSteady: Bool { lastProposal != nil && checkCount >= Self.requiredChecks }
+
+  /// Records the address that a check has proposed; nil if it has proposed none.
+  mutating func record(_ proposal: Address?) {
+    checkCount = proposal == lastProposal ? checkCount + 1 : 1
+    lastProposal = proposal
   }
 }

@@ -23,11 +23,20 @@ package struct AddressSelector: Sendable {
     var address: Address
     var source: AdvertisedAddress.Source
     var mayBeLoopback = false
+
+    var isSeed: Bool { if case .route = source { true } else { false } }
+
+    func isLocal(on localAddresses: [InterfaceAddress]) -> Bool {
+      address.isLoopback || localAddresses.contains { $0.address == address.with(port: 0) }
+    }
   }
 
   /// How many addresses to try for each seed, and how many members to try. There may be thousands, but a few are enough
   /// to find a route.
   private static let maximumTargetsPerSource = 8
+  /// How often to ask for each route before we believe that it has changed. A multipath route may select another
+  /// interface for each socket, so with few samples a node would move back and forth by chance.
+  private static let routeSamples = 16
   /// Addresses that only the default route leads to: 203.0.113.1 and 2001:db8::1 (documentation, RFC 5737 and 3849).
   private static let defaultRouteProbes = [
     Address(ipv4: 0xCB00_7101, port: 9), Address(high: 0x2001_0DB8 << 32, low: 1, port: 9),
@@ -67,10 +76,8 @@ package struct AddressSelector: Sendable {
       return advertised(boundAddress, source: .bound)
     }
     for target in targets(on: localAddresses) {
-      guard let sourceAddress = route(target.address) else { continue }
-      guard let routeSource = localAddresses.first(where: { $0.address == sourceAddress }) else { continue }
-      if let stable = stableAddress(near: routeSource, among: usable, for: target) {
-        return advertised(stable, source: target.source)
+      if let detected = detect(towards: target, on: localAddresses, route: route) {
+        return advertised(detected, source: target.source)
       }
     }
     // No route has selected an address, so take any. Loopback and link-local addresses qualify only if the operator has
@@ -82,14 +89,20 @@ package struct AddressSelector: Sendable {
     return advertised(fallback, source: .interface(fallback.interface))
   }
 
+  /// The usable address that the route to `target` selects, if there is one.
+  private func detect(towards target: Target, on localAddresses: [InterfaceAddress], route: (Address) -> Address?)
+    -> InterfaceAddress?
+  {
+    guard let sourceAddress = route(target.address) else { return nil }
+    guard let routeSource = localAddresses.first(where: { $0.address == sourceAddress }) else { return nil }
+    return stableAddress(near: routeSource, among: localAddresses.filter(isUsable), for: target)
+  }
+
   /// The addresses whose routes to try, starting with those most likely to lead to the cluster. A shared list of seeds
   /// names this machine too, and the route to ourselves says little about where the others are.
   private func targets(on localAddresses: [InterfaceAddress]) -> [Target] {
-    func isLocal(_ peer: Target) -> Bool {
-      peer.address.isLoopback || localAddresses.contains { $0.address == peer.address.with(port: 0) }
-    }
-    let remotePeers = peers.filter { !isLocal($0) }
-    let localPeers = peers.filter(isLocal)
+    let remotePeers = peers.filter { !$0.isLocal(on: localAddresses) }
+    let localPeers = peers.filter { $0.isLocal(on: localAddresses) }
     let probes = AddressSelector.defaultRouteProbes.filter(bound.canSend)
     return remotePeers + localPeers + probes.map { Target(address: $0, source: .defaultRoute) }
   }
@@ -129,6 +142,24 @@ package struct AddressSelector: Sendable {
     // Even an address without a route to the cluster is better than loopback.
     if current.source == .loopback { return best }
     return isPremature(best) ? nil : best
+  }
+
+  /// The address on another interface that the routes to all seeds select, as after a tunnel has come up; nil if there
+  /// is none. Only seeds on other machines count, and only in the family of `current`.
+  ///
+  /// Within that family, `best` selects the same address. So `successor` never undoes a move to it.
+  package func reroutedAddress(
+    from current: AdvertisedAddress, on localAddresses: [InterfaceAddress], route: (Address) -> Address?
+  ) -> AdvertisedAddress? {
+    let remoteSeeds = peers.filter { $0.isSeed && !$0.isLocal(on: localAddresses) }
+    let seeds = remoteSeeds.filter { $0.address.isIPv4 == current.address.isIPv4 }
+    guard let firstSeed = seeds.first else { return nil }
+    guard let candidate = detect(towards: firstSeed, on: localAddresses, route: route) else { return nil }
+    let currentInterfaces = localAddresses.filter { $0.address == current.address.with(port: 0) }.map(\.interface)
+    guard !currentInterfaces.contains(candidate.interface) else { return nil }
+    let samples = repeatElement(seeds, count: AddressSelector.routeSamples).joined()
+    let isUnanimous = samples.allSatisfy { detect(towards: $0, on: localAddresses, route: route) == candidate }
+    return isUnanimous ? advertised(candidate, source: firstSeed.source) : nil
   }
 
   /// Whether to wait for the network rather than accept `found`, the result of `best`. That is the case if the cluster
@@ -178,6 +209,7 @@ package enum MoveReason: String, Sendable {
   case vanished = "the old address is gone"
   case refused = "members cannot reach the old address"
   case networkAppeared = "the machine has a network now"
+  case rerouted = "the routes to all seeds use another interface now"
 }
 
 extension Address {
