@@ -33,7 +33,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     let defaults = try configuration()
     let agent = try AgentConfiguration(defaults.node)
     #expect(agent.bind.description == "0.0.0.0:7946")
-    #expect(try defaults.server.bindAddress().description == "0.0.0.0:8080")
+    #expect(try defaults.httpAddress().description == "0.0.0.0:8080")
     #expect(agent.advertise == nil)
     #expect(agent.name == AgentConfiguration.nodeName(from: Machine.hostName))
     #expect(agent.cluster == "unum")
@@ -124,7 +124,20 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
   ])
   func `an address to bind gets the default port if it has none`(text: String, gossip: String, http: String) throws {
     #expect(try agent(["bind": text]).bind.description == gossip)
-    #expect(try configuration(["http": text]).server.bindAddress().description == http)
+    #expect(try configuration(["http": text]).httpAddress().description == http)
+  }
+
+  @Test(arguments: [
+    (bind: "10.0.0.1", text: ":80", expected: "0.0.0.0:80"),
+    (bind: "::", text: ":80", expected: "[::]:80"),
+    (bind: "fd00::1", text: ":80", expected: "[::]:80"),
+    (bind: "::", text: "0.0.0.0:80", expected: "0.0.0.0:80"),
+  ])
+  func `a port alone takes both families if gossip uses IPv6`(bind: String, text: String, expected: String) throws {
+    let resolved = try configuration(["bind": bind, "http": text, "https": text, "secrets-dir": "secrets"])
+
+    #expect(try resolved.httpAddress().description == expected)
+    #expect(try resolved.server.secureBindAddress(for: resolved.node)?.description == expected)
   }
 
   @Test(arguments: [

@@ -149,7 +149,7 @@ struct LocalNode {
 extension OptionSources {
   /// The address at which a node with these options is reached from its own machine.
   func localHTTPAddress() throws -> Address {
-    let bound = try resolve([.http]).server.bindAddress()
+    let bound = try resolve([.http]).httpAddress()
     guard bound.port != 0 else {
       throw ConfigurationError(
         given: given(.http)?.description ?? "", problem: "with port 0 the node takes any free port",

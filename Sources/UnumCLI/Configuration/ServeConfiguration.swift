@@ -16,4 +16,6 @@ struct ServeConfiguration: Sendable {
     // partition would be gone by the time somebody asks.
     node.traceMemory = 1 << 20
   }
+
+  func httpAddress() throws(StartError) -> Address { try server.bindAddress(for: node) }
 }

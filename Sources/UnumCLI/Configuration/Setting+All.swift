@@ -35,7 +35,7 @@ extension Setting {
   ) { configuration, given in configuration.node.bind = given.text }
 
   static let http = Setting(
-    "http", .text("ip:port"), variable: "HTTP_ADDR", default: "0.0.0.0:\(DefaultPort.http)",
+    "http", .text("ip:port"), variable: "HTTP_ADDR", default: ":\(DefaultPort.http)",
     help: "The HTTP address to listen on; peers learn the port by gossip."
   ) { configuration, given in configuration.server.address = given.text }
 

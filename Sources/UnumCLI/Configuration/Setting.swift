@@ -150,8 +150,8 @@ struct OptionSources {
     try checkTLS(among: settings)
     do throws(StartError) {
       try configuration.node.validate()
-      _ = try configuration.server.bindAddress()
-      _ = try configuration.server.secureBindAddress()
+      _ = try configuration.httpAddress()
+      _ = try configuration.server.secureBindAddress(for: configuration.node)
     } catch {
       throw ConfigurationError(given: optionAtFault(for: error), problem: error.problem, remedy: error.remedy)
     }

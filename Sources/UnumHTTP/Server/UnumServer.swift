@@ -24,6 +24,8 @@ public final class UnumServer: Service {
   public struct Configuration: Sendable {
     /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback the
     /// server serves only this machine, and its port is not announced to members on other machines.
+    ///
+    /// A port alone stands for all IPv4 addresses. If the node is bound to IPv6, it stands for both families.
     public var address: String
     /// A second address, in the same form, that serves TLS and needs a ``certificate``. Both addresses share the
     /// limits. With a secure address, the plain ``address`` refuses tokens from other machines.
@@ -39,21 +41,30 @@ public final class UnumServer: Service {
     public var openFiles: Int?
 
     /// Makes a configuration. The properties of the same names say what the parameters mean.
-    public init(address: String = "0.0.0.0:8080", routes: UnumRoutes.Configuration = UnumRoutes.Configuration()) {
+    public init(address: String = ":8080", routes: UnumRoutes.Configuration = UnumRoutes.Configuration()) {
       self.address = address
       self.routes = routes
     }
 
     /// The address that the server will bind.
     /// - Throws: a `StartError` if ``address`` is not one.
-    package func bindAddress() throws(StartError) -> Address {
-      try Address(listening: address, defaultPort: DefaultPort.http, for: .address)
+    package func bindAddress(for node: UnumNode.Configuration) throws(StartError) -> Address {
+      try Address(
+        listening: address, defaultHost: Self.wildcard(for: node), defaultPort: DefaultPort.http, for: .address)
     }
 
     /// The address that the server will bind for ``secureAddress``, by default with port 8443; nil if there is none.
-    package func secureBindAddress() throws(StartError) -> Address? {
+    package func secureBindAddress(for node: UnumNode.Configuration) throws(StartError) -> Address? {
       guard let secureAddress else { return nil }
-      return try Address(listening: secureAddress, defaultPort: UnumServer.defaultSecurePort, for: .secureAddress)
+      return try Address(
+        listening: secureAddress, defaultHost: Self.wildcard(for: node), defaultPort: UnumServer.defaultSecurePort,
+        for: .secureAddress)
+    }
+
+    /// The host for a port alone. It covers every address that the node may advertise.
+    private static func wildcard(for node: UnumNode.Configuration) throws(StartError) -> String {
+      let gossipAddress = try Address(listening: node.bind, defaultPort: DefaultPort.gossip, for: .bind)
+      return gossipAddress.isIPv4 ? "0.0.0.0" : "[::]"
     }
   }
 
@@ -141,8 +152,8 @@ public final class UnumServer: Service {
         )
       }
       var addresses: [ConfigurationKey: Address] = [:]
-      addresses[.address] = try configuration.bindAddress()
-      addresses[.secureAddress] = try configuration.secureBindAddress()
+      addresses[.address] = try configuration.bindAddress(for: node.configuration)
+      addresses[.secureAddress] = try configuration.secureBindAddress(for: node.configuration)
       try await serve(at: addresses)
     }
   }
@@ -186,7 +197,14 @@ public final class UnumServer: Service {
   private func listen(at address: Address, isSecure: Bool, _ table: NIOLoopBound<ConnectionTable>) async throws
     -> Address
   {
-    try await ServerBootstrap(group: loop)
+    var bootstrap = ServerBootstrap(group: loop)
+    if address.isDualStack {
+      // `::` also takes IPv4, whatever the machine's default. Commands look for their local node at 127.0.0.1.
+      let ipv6Only = ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only)
+      bootstrap = bootstrap.serverChannelOption(ipv6Only, value: 0)
+    }
+    return
+      try await bootstrap
       // After a restart, all watchers connect at once.
       .serverChannelOption(.backlog, value: Int32(clamping: limits.connections + limits.watchers))
       .serverChannelOption(.maxMessagesPerRead, value: HTTPLimits.acceptsPerWakeUp)

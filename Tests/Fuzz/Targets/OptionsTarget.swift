@@ -72,7 +72,7 @@ enum OptionsTarget {
   }
 
   private static func checkConfiguration(_ configuration: ServeConfiguration) throws(BrokenRule) {
-    guard let agent = try? AgentConfiguration(configuration.node), let http = try? configuration.server.bindAddress()
+    guard let agent = try? AgentConfiguration(configuration.node), let http = try? configuration.httpAddress()
     else {
       throw BrokenRule("options passed that the libraries refuse")
     }

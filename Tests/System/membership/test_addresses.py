@@ -93,6 +93,19 @@ def test_http_may_listen_on_the_loopback_of_the_other_address_family(network, ho
     assert host.run(f"curl --silent --globoff http://{http_address}/get") == "42"
 
 
+def test_with_ipv6_gossip_http_serves_both_families_whatever_the_machines_default(network):
+    host = network.host("10.0.0.1/24", "fd00::1/64")
+    host.run("echo 1 > /proc/sys/net/ipv6/bindv6only")
+    host.start("--bind", "[::]:7946", "--size", "1")
+
+    host.run(f"{PROGRAM} set 4 10.0.0.1")
+    host.run(f"{PROGRAM} set 6 '[fd00::1]'")
+
+    history = host.run(f"{PROGRAM} history")
+    assert " 10.0.0.1" in history
+    assert "fd00::1" in history
+
+
 def test_a_temporary_ipv6_address_is_not_advertised(network):
     host = network.host()
     # Make the kernel derive a temporary address from fd00::2, and wait until it prefers that one as the source.

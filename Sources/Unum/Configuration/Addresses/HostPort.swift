@@ -134,10 +134,12 @@ extension HostPort {
 }
 
 extension Address {
-  /// Parses an address to bind: `ip`, `ip:port`, `[v6]:port`, or `:port` for all of IPv4. Port 0 takes any free one.
-  package init(listening given: String, defaultPort: UInt16, for setting: ConfigurationKey) throws(StartError) {
+  /// Parses an address to bind: `ip`, `ip:port`, `[v6]:port`, or `:port` for `defaultHost`. Port 0 takes any free one.
+  package init(
+    listening given: String, defaultHost: String = "0.0.0.0", defaultPort: UInt16, for setting: ConfigurationKey
+  ) throws(StartError) {
     let isPortAlone = given.hasPrefix(":") && !given.dropFirst().contains(":")
-    let text = isPortAlone ? "0.0.0.0" + given : given
+    let text = isPortAlone ? defaultHost + given : given
     let remedy = "give ip, ip:port or [ipv6]:port, such as 0.0.0.0:\(defaultPort) or [::]:\(defaultPort)"
     guard let address = HostPort(typed: text, defaultPort: defaultPort)?.address else {
       guard let port = HostPort.impossiblePort(text) else {
