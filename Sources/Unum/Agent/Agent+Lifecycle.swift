@@ -135,6 +135,8 @@ extension Agent {
     if let keys { log.write(LogFormatter.encrypting(with: keys)) }
     if let disk {
       for line in LogFormatter.restored(disk) { log.write(line) }
+    } else {
+      log.write(LogFormatter.memoryOnly)
     }
   }
 

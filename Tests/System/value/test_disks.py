@@ -111,6 +111,16 @@ def kill_during_writes(node):
     return max(acknowledged)
 
 
+@pytest.mark.parametrize("has_disk", [False, True])
+def test_only_a_node_without_a_disk_says_that_the_value_is_in_memory(start, has_disk):
+    node = start(disk=has_disk)
+
+    until(lambda: "Data: " in node.log())
+
+    is_in_memory = "keeps the value only in memory" in node.log()
+    assert is_in_memory != has_disk
+
+
 def test_a_node_killed_during_writes_keeps_every_acknowledged_write(network):
     node, _ = network.cluster(2, disks=True)
 

@@ -70,6 +70,12 @@ extension LogFormatter {
     ).event("send_failed", ["address": address, "error": failure])
   }
 
+  /// The line of a node without a disk. It is no warning, because other nodes may have disks.
+  static let memoryOnly = LogLine(
+    .info, "Data: this node keeps the value only in memory. If no node has a disk, the value is lost when all stop",
+    about: [.dataDirectory]
+  ).event("memory_only")
+
   /// The lines about what the disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
     var content = "no value yet"
