@@ -17,6 +17,13 @@ extension FileDescriptor {
 
   var isPipe: Bool { (try? stat())?.type == .fifo }
 
+  /// How many bytes wait in this pipe for its reader; 0 if this is no pipe.
+  var unreadByteCount: Int {
+    var count: CInt = 0
+    guard isPipe, unsafe ioctl(rawValue, UInt(FIONREAD), &count) == 0 else { return 0 }
+    return Int(count)
+  }
+
   /// Whether this is the writing end of a pipe that has no reader. It writes nothing, and never blocks.
   var isBrokenPipe: Bool {
     guard isPipe else { return false }

@@ -3,10 +3,12 @@
 A watch holds a *stream* open: a request for /watch?name=NAME. It sends its heartbeats to /watch?alive=NAME.
 """
 
+import os
+
 import pytest
 
 from unum_harness import alarms
-from unum_harness.commands import ExitStatus, write_secret
+from unum_harness.commands import ExitStatus, bash_wrapper, write_secret
 from unum_harness.project import PROGRAM
 from unum_harness.tools.strace import strace
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
@@ -94,6 +96,22 @@ def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spa
 
     watch.resume()
     alarms.await_healthy(node)
+
+
+@pytest.mark.slow
+def test_a_watch_is_missing_while_nobody_reads_its_output(start, spawn, tmp_path):
+    node = start("--expect-watch", "site")
+    alarms.await_raised(node, "watch_missing")
+    pipe = tmp_path / "pipe"
+    os.mkfifo(pipe)
+    spawn(f"watch {node.url} --name site", wrapper=bash_wrapper(f'exec "$@" > {pipe}'))
+
+    with pipe.open() as reader:
+        alarms.await_healthy(node)
+        alarms.await_raised(node, "watch_missing", timeout=SILENT_WATCH_TIMEOUT)
+
+        assert reader.readline() == "42\n"
+        alarms.await_healthy(node)
 
 
 @pytest.mark.slow

@@ -1,6 +1,7 @@
 // `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
+import NIOConcurrencyHelpers
 import SystemPackage
 import UnixSignals
 import UnumClient
@@ -106,27 +107,33 @@ struct WatchCommand: AsyncParsableCommand {
           for await _ in signals { return }
         }
       }
-      tasks.addTask {
-        var previous: Int64?
-        var watch = client.watchWithWarnings()
-        watch.name = name
-        for try await event in watch {
-          let warning = await event.warningText(trust: options.trust, hasToken: client.hasToken)
-          if let warning { Terminal.printError(warning) }
-          if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
-          guard case .value(let wholeStamp) = event else { continue }
-          let stamp = wholeStamp.narrowed(to: bit)
-          let isBitUnchanged = bit != nil && stamp.value == previous
-          if isBitUnchanged { continue }
-          previous = stamp.value
-          // Stop when the reader closes the pipe, as `head` does.
-          let isOutputOpen = try Terminal.printResult(options.line(valueOf: stamp, orJSONOf: stamp))
-          guard isOutputOpen else { return }
-          await WatchHealth.reportSuccess()
-        }
-      }
+      tasks.addTask { try await printEachEvent(of: client, bit: bit) }
       defer { tasks.cancelAll() }
       try await tasks.next()
+    }
+  }
+
+  private func printEachEvent(of client: ClusterClient, bit: Int?) async throws {
+    var previous: Int64?
+    var watch = client.watchWithWarnings()
+    watch.name = name
+    let pipeMonitor = NIOLockedValueBox(PipeMonitor(of: .standardOutput, at: .now))
+    watch.isOutputStalled = { pipeMonitor.withLockedValue { $0.checkForStall(at: .now) } }
+    for try await event in watch {
+      let warning = await event.warningText(trust: options.trust, hasToken: client.hasToken)
+      if let warning { Terminal.printError(warning) }
+      if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
+      guard case .value(let wholeStamp) = event else { continue }
+      let stamp = wholeStamp.narrowed(to: bit)
+      let isBitUnchanged = bit != nil && stamp.value == previous
+      if isBitUnchanged { continue }
+      previous = stamp.value
+      let line = options.line(valueOf: stamp, orJSONOf: stamp)
+      // Stop when the reader closes the pipe, as `head` does.
+      let isOutputOpen = try Terminal.printResult(line)
+      guard isOutputOpen else { return }
+      pipeMonitor.withLockedValue { $0.linePrinted(line) }
+      await WatchHealth.reportSuccess()
     }
   }
 
