@@ -19,16 +19,14 @@ struct SecretsDirectory: Equatable, Sendable {
   let path: String
   /// The option as given, for messages: `--secrets-dir /etc/unum`.
   let given: String
+  /// Whether messages leave out the path, because there is no such directory and the path may be a secret itself.
+  private let isPathHidden: Bool
 
   init(_ value: OptionValue) throws(ConfigurationError) {
     guard !value.text.isEmpty, UntrustedText.isVisible(value.text) else {
       throw value.error("names no directory", remedy: "give the path of one, or leave it out")
     }
-    let exists = FilePath(value.text).exists
-    // If the value may be a secret, fail now: later errors would reveal it as part of the files' paths.
-    if value.isHidden, !exists {
-      throw value.error("there is no such directory", remedy: "give the path of one, and not a secret itself")
-    }
+    isPathHidden = value.isHidden && !FilePath(value.text).exists
     path = value.text
     given = value.description
   }
@@ -43,6 +41,10 @@ struct SecretsDirectory: Equatable, Sendable {
       case .certificate, .authority: .certificates
       case .privateKey: .privateKeys
       }
+    if isPathHidden {
+      let advice = "give the path of a directory, and not a secret itself"
+      return SecretFile(kind: kind, given: given, path: path(of: entry), creationAdvice: advice, isPathHidden: true)
+    }
     var advice =
       "copy the cluster's file there, so that this user may read it (for the service: install -m 640 -g unum)"
     if kind == .keys { advice += "; a new key is a new cluster" }

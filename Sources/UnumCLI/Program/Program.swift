@@ -92,7 +92,7 @@ enum Program {
     case let error as StartError:
       Terminal.printError(error.description { Setting.of($0).fullName })
       return error.cause == .data ? dataStatus : failureStatus
-    case is LocalPortInUseError, is OutputError:
+    case is LocalPortInUseError, is OutputError, is UnusableSecretError:
       Terminal.printError(String(describing: error))
       return failureStatus
     case let code as ExitCode:

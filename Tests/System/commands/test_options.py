@@ -129,7 +129,7 @@ def test_a_bad_secret_file_is_refused_without_showing_the_secret(tmp_path, optio
 
     result = unum(f"{option} secret", directory=tmp_path, wrapper=bash_wrapper(f'{setup}; exec "$@"'))
 
-    error = assert_fails(result, ExitStatus.USAGE)
+    error = assert_fails(result, ExitStatus.FAILURE)
     assert message in error
     assert "abcdefghijkl" not in error
 

@@ -85,7 +85,7 @@ def test_a_node_does_not_start_if_one_of_its_files_is_missing(secrets_dir, missi
 
     result = unum(f"--secrets-dir secrets {options}", directory=secrets_dir.parent)
 
-    error = assert_fails(result, ExitStatus.USAGE)
+    error = assert_fails(result, ExitStatus.FAILURE)
     assert f"--secrets-dir secrets: secrets/{missing_file}: cannot be read" in error
 
 

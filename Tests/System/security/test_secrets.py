@@ -235,12 +235,14 @@ def test_a_malformed_file_leaks_no_secret_at_a_reload_or_at_the_start(nodes, fil
         until(lambda: node.log().count(f"Keeping the old {file}") == reload_count)
 
         failed_start = run_without_leak([option, node.directory / file])
-        assert failed_start.returncode == ExitStatus.USAGE
+        assert failed_start.returncode == ExitStatus.FAILURE
 
     assert_nodes_leak_nothing(nodes)
 
 
-@pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file")])
+@pytest.mark.parametrize(
+    "variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file"), ("SECRETS_DIR", "--secrets-dir")]
+)
 @pytest.mark.parametrize("secret", [KEY, WRITE_TOKEN], ids=["a key", "a token"])
 def test_a_secret_that_is_given_instead_of_a_file_name_is_not_printed(variable, option, secret):
     environment = {variable: secret}
@@ -252,11 +254,11 @@ def test_a_secret_that_is_given_instead_of_a_file_name_is_not_printed(variable, 
     ]
 
     for result in results:
-        assert result.returncode == ExitStatus.USAGE
+        assert result.returncode == ExitStatus.FAILURE
 
 
 def test_a_secret_with_a_slash_is_not_printed_as_a_missing_directory():
     # Half of all keys contain a slash.
     result = run_without_leak(["--key-file", f"{CANARY}/{CANARY}"])
 
-    assert result.returncode == ExitStatus.USAGE
+    assert result.returncode == ExitStatus.FAILURE

@@ -422,7 +422,9 @@ def startup_error(*options, status=ExitStatus.USAGE):
 
 @pytest.mark.parametrize("bad", UNUSABLE_FILES)
 def test_a_node_does_not_start_with_an_unusable_file(tmp_path, bad):
-    error = startup_error("--https", "127.0.0.1:0", *tls_options(tmp_path, bad.chain, bad.key))
+    file_options = tls_options(tmp_path, bad.chain, bad.key)
+
+    error = startup_error("--https", "127.0.0.1:0", *file_options, status=ExitStatus.FAILURE)
 
     assert re.match(bad.error_pattern, error)
 
@@ -453,7 +455,7 @@ def test_a_node_does_not_start_with_a_world_readable_key(tmp_path):
     file_options = tls_options(tmp_path)
     (tmp_path / "key.pem").chmod(0o644)
 
-    error = startup_error("--https", ":0", *file_options)
+    error = startup_error("--https", ":0", *file_options, status=ExitStatus.FAILURE)
 
     assert "every user of this machine may read" in error
 

@@ -6,6 +6,14 @@ import NIOConcurrencyHelpers
 import Unum
 import UnumHTTP
 
+/// A secret file is missing or unusable at a node's start. That is no usage error, after which systemd would give up:
+/// at boot, another service may still be fetching the file, writing it, or setting its permissions.
+struct UnusableSecretError: Error, CustomStringConvertible {
+  let cause: ConfigurationError
+
+  var description: String { cause.description }
+}
+
 /// The content of a node's secret files at its start.
 struct NodeSecrets {
   private let tokens: SecretFile.Content?
@@ -13,13 +21,17 @@ struct NodeSecrets {
   private let certificate: CertificateFiles.Contents?
 
   /// Reads the files that the configuration names, and puts their secrets into it.
-  init(loadingInto configuration: inout ServeConfiguration) throws(ConfigurationError) {
-    tokens = try configuration.secrets.tokens?.read()
-    keys = try configuration.secrets.keys?.read()
-    certificate = try configuration.certificate.read()
-    configuration.server.routes.tokens = try tokens?.tokens()
-    configuration.node.keys = try keys?.keys()
-    configuration.server.certificate = try certificate?.parse()
+  init(loadingInto configuration: inout ServeConfiguration) throws(UnusableSecretError) {
+    do {
+      tokens = try configuration.secrets.tokens?.read()
+      keys = try configuration.secrets.keys?.read()
+      certificate = try configuration.certificate.read()
+      configuration.server.routes.tokens = try tokens?.tokens()
+      configuration.node.keys = try keys?.keys()
+      configuration.server.certificate = try certificate?.parse()
+    } catch {
+      throw UnusableSecretError(cause: error)
+    }
   }
 
   /// Raises an alarm while a changed secret file cannot be used. The alarm names the secret, and the log says why.
