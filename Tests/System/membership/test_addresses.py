@@ -14,6 +14,8 @@ from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 # The address of Docker's bridge, which other hosts cannot reach.
 DOCKER_ADDRESS = "172.17.0.1"
+# In seconds: how long the routes to all seeds must use another interface before a node moves there.
+REROUTE_DELAY = 10
 
 
 def add_docker_bridge(host, has_container):
@@ -182,6 +184,18 @@ def test_a_node_moves_to_its_hosts_new_address_and_keeps_its_value(network, seed
     until(lambda: seed.alive_addresses() == node.alive_addresses() == {"10.0.0.1:7946", "10.0.0.3:7946"})
     until(lambda: seed.value() == "7" and node.is_ready())
     assert node.log().count("Moving from") == 1
+
+
+def test_a_node_moves_into_a_tunnel_that_comes_up_late(network):
+    host = network.host("192.168.0.2/24", bridge="outside")
+    host.run("ip route add default via 192.168.0.1")
+    # The seed does not run, so no member reports the outer address as unreachable.
+    node = host.start("--join", "10.0.0.1")
+    assert node.advertised_address() == "192.168.0.2:7946"
+
+    host.add_interface("10.0.0.2/24", interface="wg0")
+
+    until(lambda: node.advertised_address() == "10.0.0.2:7946", timeout=REROUTE_DELAY + DEFAULT_TIMEOUT)
 
 
 def test_a_node_without_seeds_prefers_the_route_to_its_members_to_the_default_route(network):
