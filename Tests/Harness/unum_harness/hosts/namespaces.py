@@ -8,6 +8,7 @@ import concurrent.futures
 import ctypes
 import functools
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -127,7 +128,19 @@ class Host:
 
     def drop(self, *matches: str) -> None:
         """Drops incoming packets that match one of these, such as `udp dport 7946`. It replaces all earlier rules."""
-        rules = "".join(f"{match} drop; " for match in matches)
+        self._filter_incoming(matches, verdict="drop")
+
+    def reject(self, *matches: str) -> None:
+        """Like `drop`, but the sender gets ICMP's "port unreachable"."""
+        self._filter_incoming(matches, verdict="reject")
+
+    def has_blocked_packets(self) -> bool:
+        """Whether a packet has matched the current rules of `drop` or `reject`."""
+        counts = re.findall(r"counter packets (\d+)", self.run("nft list ruleset"))
+        return any(int(count) > 0 for count in counts)
+
+    def _filter_incoming(self, matches: Iterable[str], verdict: str) -> None:
+        rules = "".join(f"{match} counter {verdict}; " for match in matches)
         chain = "chain arriving { type filter hook input priority 0; " + rules + "}"
         self.set_firewall("table inet test { " + chain + "; }")
 
