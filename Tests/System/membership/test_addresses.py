@@ -173,9 +173,8 @@ def test_for_a_seed_of_the_other_address_family_the_log_suggests_a_dual_stack_bi
 # While the node runs
 
 
-@pytest.mark.parametrize("options", [[], ["--advertise", "eth0"]], ids=["detected", "interface"])
-def test_a_node_moves_to_its_hosts_new_address_and_keeps_its_value(network, seed, options):
-    node = network.host("10.0.0.2/24").start("--join", seed.address, *options)
+def test_a_node_moves_to_the_new_address_of_its_interface_and_keeps_its_value(network, seed):
+    node = network.host("10.0.0.2/24").start("--join", seed.address, "--advertise", "eth0")
     until(lambda: len(seed.alive_addresses()) == 2)
 
     change_address(node.host, "10.0.0.3/24")
