@@ -11,7 +11,6 @@ import SocketFixtures
 import TestHelpers
 import Testing
 import UnumClient
-import UnumText
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ClusterClientTests {
   private static let truncated = FakeNode.Reply.close(
@@ -39,22 +38,6 @@ import UnumText
     #expect(text.contains(reason), "\(text)")
     #expect(bad.requests.count == 2, "one request from each client")
     #expect(good.requests.count == 1)
-  }
-
-  @Test func `a ready node that the cluster lists as dead is a problem`() async throws {
-    func node(listing member: Member) async throws -> FakeNode {
-      let status = ClusterStatus(
-        cluster: "unum", size: nil, stamp: .initial, timeLeft: nil, members: [member], own: [], voters: [],
-        proposer: nil)
-      return try await FakeNode(.node(200, JSON.text(status)))
-    }
-    let address = Address(ipv4: 0x0A00_0002, port: 7946)
-    let first = try await node(listing: Member(name: "n2", address: address, status: .dead))
-    let stray = try await node(listing: Member(name: "n2", address: address, isSelf: true))
-
-    let status = try await client(first.address, stray.address).status()
-
-    #expect(status.problems.contains { $0.contains("is not an active member") })
   }
 
   @Test(arguments: [

@@ -1,4 +1,4 @@
-// Status, members, history and traces of a node, for operators and their tools.
+// Members, history and traces of a node, for operators and their tools.
 //
 // If no node is ready, these calls use one that is not, because operators need them to find out what is wrong.
 
@@ -14,69 +14,6 @@ extension ClusterClient {
     case json
 
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
-  }
-
-  /// Has one node ask all members whether they hold the value, and which alarms they have.
-  ///
-  /// That takes about two seconds if a member is silent, and up to a minute among 10,000 members. The client also
-  /// probes its other addresses, because they may lead to nodes that the members do not know. If one of those nodes is
-  /// cut off, not ready or not an active member in the report, or denies access, the status is unhealthy.
-  /// - Throws: as ``read()`` does.
-  public func status() async throws(StoreError) -> ClusterStatus {
-    // The status itself says that its node is cut off.
-    let queried = try await selector.probeThenAskBestNode(with: probe, warnsIfCutOff: false) { node throws(NodeError) in
-      // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
-      if resolver.nodes.count == 1 { _ = try await probe(node) }
-      let response = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.maximumStatusTime)
-      let status: ClusterStatus = try response.decoded()
-      return (result: (name: node.name, status: status), state: response.head.state)
-    }
-    var status = queried.status
-    let members = Set(status.members.filter(\.isActive).map(\.address))
-    for problem in await problems(ofNodesBesides: queried.name, members: members) { status.add(problem: problem) }
-    guard !Task.isCancelled else { throw .cancelled }
-    return status
-  }
-
-  /// Describes what is wrong with the other nodes. A node that does not respond is only logged, because the fault may
-  /// lie in this client's network.
-  private func problems(ofNodesBesides queriedNode: String, members: Set<Address>) async -> [String] {
-    await withTaskGroup(of: String?.self) { tasks in
-      for node in resolver.nodes where node.name != queriedNode && node.lookup != .pending {
-        tasks.addTask {
-          do {
-            return try await self.problem(of: node, members: members, listedBy: queriedNode)
-          } catch let failure as NodeError where failure.isAccessDenied {
-            let cause = failure.refusal?.status == 401 ? failure.description : "\(node.name) refused access"
-            return "\(cause), so its membership cannot be checked. Run unum status on that node"
-          } catch {
-            if !Task.isCancelled { self.logger.warning("\(error)") }
-            return nil
-          }
-        }
-      }
-      var problems: [String] = []
-      for await problem in tasks {
-        if let problem { problems.append(problem) }
-      }
-      return problems.sorted()
-    }
-  }
-
-  /// Describes a node that is cut off, not ready, or not among the members; nil for any other node.
-  private func problem(
-    of node: Endpoint, members: Set<Address>, listedBy queriedNode: String
-  ) async throws(NodeError) -> String? {
-    let state = try await probe(node)
-    guard state == .ready else {
-      let fault = state == .alone ? "cut off" : "not ready"
-      return "The node at \(node.name) is \(fault). To see why, run unum status with only that address"
-    }
-    // We may reach the node through a port mapping or a proxy, so ask it which address it has as a member.
-    let ownView: ClusterStatus = try await ask(node, ClientRequest("members")).decoded()
-    let isMember = ownView.members.contains { $0.isSelf && members.contains($0.address) }
-    if isMember { return nil }
-    return "The node at \(node.name) is not an active member at \(queriedNode). Compare unum members on both"
   }
 
   /// Fetches the member list of one node, preferably one that is connected to its cluster.
@@ -161,8 +98,6 @@ extension ClusterClient {
 }
 
 extension ClientRequest {
-  /// How long a status may take among 10,000 members: the node may have to finish polling for an older stamp first.
-  static let maximumStatusTime: Duration = .seconds(120)
   /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
   /// because nodes need that long to notice a fault.
   static let probeInterval: Duration = .seconds(2)

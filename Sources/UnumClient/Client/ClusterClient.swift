@@ -77,6 +77,8 @@ public final class ClusterClient: ValueStore, Service {
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  /// The hosts of ``addresses``, as a URL spells them.
+  package var urlHosts: [String] { resolver.given.map { $0.isIPv6 ? "[\($0.host)]" : $0.host } }
   /// The cluster's value, from memory; nil until ``run()`` has begun and a node has sent the value. It includes this
   /// client's own writes, and keeps its last value through an outage.
   public var current: Stamp? {
@@ -132,8 +134,9 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   /// A client of one node. It shares the cluster, credentials and connections of `other`, but has its own `seen`.
-  init(of node: Endpoint, like other: ClusterClient) {
-    identity = other.identity
+  /// - Parameter sharesCluster: whether `other` adopts a cluster name that this client learns.
+  init(of node: Endpoint, like other: ClusterClient, sharesCluster: Bool = true) {
+    identity = sharesCluster ? other.identity : NIOLockedValueBox(ClusterIdentity(name: other.cluster))
     timeout = other.timeout
     tuning = other.tuning
     loop = other.loop

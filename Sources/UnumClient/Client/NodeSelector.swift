@@ -78,7 +78,7 @@ final class NodeSelector: Sendable {
   /// - Parameter finalError: decides what follows a failed attempt. It returns an error to end the call, or nil to try
   ///   the next node.
   func probeThenAskBestNode<Result>(
-    with probe: (Endpoint) async throws(NodeError) -> Readiness, isWrite: Bool = false, warnsIfCutOff: Bool = true,
+    with probe: (Endpoint) async throws(NodeError) -> Readiness, isWrite: Bool = false,
     _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness),
     finalError: (NodeError) -> StoreError? = NodeSelector.errorIfRequestIsWrong
   ) async throws(StoreError) -> Result {
@@ -113,7 +113,7 @@ final class NodeSelector: Sendable {
       do throws(NodeError) {
         let (result, state) = try await attempt(node)
         warnOfDeniedAccess(in: failures, servedBy: node)
-        if state == .alone, warnsIfCutOff { warn(ofCutOff: node.name) }
+        if state == .alone { warn(ofCutOff: node.name) }
         return result
       } catch {
         if let storeError = finalError(error) {

@@ -126,6 +126,11 @@ struct Endpoint: Sendable {
   var isSecure: Bool { base.scheme == "https" }
   /// The host's name or IP address, without brackets.
   var host: String { (base.host ?? "").filter { !"[]".contains($0) } }
+  /// The host's name without its domain.
+  var shortHost: String { Self.isIPLiteral(host) ? host : String(host.prefix { $0 != "." }) }
+  /// The IP address that requests go to, or the host's name if it is not resolved.
+  var ip: String { pin?.ip ?? host }
+  var isIPv6: Bool { ip.contains(":") }
   var port: Int {
     if let port = base.port { return port }
     return isSecure ? 443 : 80

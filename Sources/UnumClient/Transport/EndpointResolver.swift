@@ -162,6 +162,24 @@ final class EndpointResolver: Sendable {
     return nodes.filter { $0.lookup != .pending }
   }
 
+  /// Waits for first look-ups, and returns at least one node for each address. Once a node is known, the other names get
+  /// this much time, and then count as failed.
+  func allNodes(within time: Duration) async -> [Endpoint] {
+    await waitForFirstNode()
+    let deadline = NIODeadline.now() + TimeAmount(time)
+    let timer = loop.scheduleTask(deadline: deadline) { self.notifyObservers() }
+    defer { timer.cancel() }
+    await wait(until: { nodes in
+      guard .now() < deadline else { return true }
+      return nodes.allSatisfy { $0.lookup != .pending }
+    })
+    return nodes.map { node in
+      var node = node
+      if node.lookup == .pending { node.lookup = .failed("no answer from the name servers within \(time.formatted)") }
+      return node
+    }
+  }
+
   /// Begins the look-ups that are due, and returns once the nodes meet the condition, or the task is cancelled.
   func wait(until condition: ([Endpoint]) -> Bool) async {
     // An observer needs an object as its key.

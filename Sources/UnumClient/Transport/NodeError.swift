@@ -248,7 +248,9 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// Whether the node refused because the request itself is wrong.
   var isFinalRefusal: Bool { refusal?.isFinal == true }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
-  var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
+  /// Whether the server's certificate was rejected, or the server does not speak TLS.
+  var isTLSFault: Bool { Self.tlsFaults.contains { cause == .broken($0.value) } }
+  package var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether the node refused this client, and so did nothing. Another node may have other tokens.
   package var isAccessDenied: Bool { [401, 403].contains(refusal?.status) }
   /// Whether a node responded at this address, with an error or as not ready.

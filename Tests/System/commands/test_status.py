@@ -5,6 +5,7 @@ majority if it has `--alone`. `start` names its nodes n1, n2 and so on.
 """
 
 import json
+import socket
 
 import pytest
 
@@ -242,7 +243,7 @@ def test_status_fails_for_a_stray_node_in_either_order_of_addresses(start, optio
 
     for result in (stray_last, stray_first):
         assert result.returncode == ExitStatus.FAILURE
-        assert f"NOT healthy.\nThe node at {stray.url} is {state}." in result.stdout
+        assert f"NOT healthy.\nn2 at {stray.url} is {state}." in result.stdout
 
 
 def test_status_fails_for_a_stray_node_that_is_ready(start):
@@ -251,10 +252,10 @@ def test_status_fails_for_a_stray_node_that_is_ready(start):
     second = start("--join", first.address)
     until(lambda: unum_status(first, second).returncode == 0)
 
-    result = unum_status(first, second, stray)
+    result = unum_status(stray, first, second)
 
     assert result.returncode == ExitStatus.FAILURE
-    assert f"{stray.url} is not an active member at {first.url}. Compare" in result.stdout
+    assert f"n2 at {stray.url} runs apart from n1." in result.stdout
 
 
 def test_status_fails_for_a_stray_node_that_refuses_the_token(start, tmp_path):
@@ -266,7 +267,7 @@ def test_status_fails_for_a_stray_node_that_refuses_the_token(start, tmp_path):
     result = unum_status(healthy, stray, UNUM_TOKEN_FILE=token_file)
 
     assert result.returncode == ExitStatus.FAILURE
-    assert f"{stray.url} refused the token, so its membership cannot be checked" in result.stdout
+    assert f"{stray.url} refused a token that n1 accepts. Compare their token files." in result.stdout
 
 
 def test_status_names_every_stray_node(start):
@@ -276,7 +277,33 @@ def test_status_names_every_stray_node(start):
     result = unum_status(healthy, *strays)
 
     for stray in strays:
-        assert f"The node at {stray.url} is not ready." in result.stdout
+        assert f"{stray.name} at {stray.url} is not ready." in result.stdout
+
+
+# Addresses that do not answer
+
+
+def test_an_address_at_which_nobody_listens_fails_the_status_in_json_too(start):
+    node = start().await_writable()
+
+    result = unum(f"status --json {node.url} 127.0.0.1:1")
+
+    status = json.loads(result.stdout)
+    (problem,) = status["problems"]
+    assert result.returncode == ExitStatus.FAILURE
+    assert not status["healthy"]
+    assert "nobody listens at 127.0.0.1:1." in problem
+
+
+def test_a_stalled_handshake_is_not_blamed_on_a_firewall(start):
+    node = start().await_writable()
+
+    with socket.create_server(("127.0.0.1", 0)) as silent_server:
+        _, port = silent_server.getsockname()
+        result = unum(f"status https://127.0.0.1:{port} {node.url}")
+
+    assert result.returncode == ExitStatus.FAILURE
+    assert f"the TLS handshake with https://127.0.0.1:{port} stalls." in result.stdout
 
 
 # Notes and warnings, which leave the cluster healthy
@@ -286,15 +313,6 @@ def test_more_members_than_the_size_are_only_a_note(oversized_cluster):
     text = await_status(oversized_cluster[0], "is healthy.\n")
 
     assert "\nNote: 3 members are active, which is more than the size." in text
-
-
-def test_an_address_that_does_not_respond_is_only_a_warning(start):
-    node = start()
-
-    result = unum(f"status {node.url} 127.0.0.1:1")
-
-    assert result.returncode == 0
-    assert result.stderr == "unum: warning: nobody listens at 127.0.0.1:1\n"
 
 
 def test_a_cluster_of_one_warns_once_of_silent_seeds_and_is_healthy(start):

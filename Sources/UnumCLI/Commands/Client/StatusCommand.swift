@@ -9,7 +9,7 @@ struct StatusCommand: AsyncParsableCommand {
     commandName: "status", abstract: "Check that all nodes have the value, and show alarms.",
     discussion: """
       Exits with 1 unless the cluster is healthy: all nodes have the value, every voter can vote, and there is no \
-      alarm. Each node that you name must be a member, ready, and not cut off. If CLUSTER_SIZE is not set, any dead \
+      alarm. Each address must answer as a member that is ready and not cut off. If CLUSTER_SIZE is not set, any dead \
       member makes the cluster unhealthy.
 
       Long lists of members are shortened, except in JSON.

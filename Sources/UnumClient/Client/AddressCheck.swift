@@ -1,0 +1,176 @@
+// What one address has answered, and what the status says about it.
+//
+// An address passes only if a ready, connected and active member of the report has answered there, and states no other
+// size. A sentence is left out only if the report is unhealthy already, and names the same host.
+
+struct AddressCheck: Sendable {
+  enum Outcome {
+    case answered(Answer)
+    /// No connection has opened.
+    case unreachable(NodeError)
+    /// The handshake or the request has failed.
+    case failed(NodeError)
+  }
+
+  /// What a node says about itself.
+  struct Answer {
+    let identity: Member.Identity
+    let cluster: String
+    let size: Int?
+    let state: Readiness
+    let hasAlarms: Bool
+    let activeCount: Int
+    /// How much longer than for other requests the node may need to poll its members.
+    let pollTime: Duration
+
+    /// A poll may have to wait for an earlier one. With the default timeout, this covers two polls of a silent member.
+    private static let minimumPollTime: Duration = .seconds(2)
+    /// Each of the two polls allows 5 ms for each member. The rest is for writing the report.
+    private static let pollTimePerMember: Duration = .milliseconds(12)
+    /// Each of the two polls pings a silent member six times, and waits about two round trips each time.
+    private static let pollRoundTrips = 24
+
+    /// Nil if the list lacks the node itself.
+    init?(_ view: ClusterStatus, state: Readiness) {
+      guard let member = view.members.first(where: \.isSelf) else { return nil }
+      let active = view.members.filter(\.isActive)
+      let roundTrip = active.compactMap(\.roundTrip).max() ?? .zero
+      identity = member.identity
+      cluster = view.cluster
+      size = view.size
+      self.state = state
+      hasAlarms = !view.alarms.isEmpty
+      activeCount = active.count
+      // The round trip is untrusted. No usable network is slower than this limit.
+      let pingTime = min(roundTrip, .seconds(5)) * Self.pollRoundTrips
+      pollTime = Self.minimumPollTime + Self.pollTimePerMember * active.count + pingTime
+    }
+  }
+
+  let node: Endpoint
+  var outcome: Outcome
+
+  var answer: Answer? {
+    guard case .answered(let answer) = outcome else { return nil }
+    return answer
+  }
+
+  var failure: NodeError? {
+    switch outcome {
+    case .answered: nil
+    case .unreachable(let failure), .failed(let failure): failure
+    }
+  }
+
+  var isUnreachable: Bool {
+    guard case .unreachable = outcome else { return false }
+    return true
+  }
+
+  /// The fault and its remedy; nil if the address passes, or if the report already has its fault.
+  func problem(besides report: ClusterStatus) -> String? {
+    switch outcome {
+    case .answered(let answer): problem(with: answer, besides: report)
+    case .unreachable(let failure), .failed(let failure): problem(with: failure, besides: report)
+    }
+  }
+
+  // MARK: An address that has answered
+
+  private func problem(with answer: Answer, besides report: ClusterStatus) -> String? {
+    guard answer.cluster == report.cluster else { return otherClusterProblem }
+    let subject = "\(answer.identity.name) at \(node.name)"
+    let member = report.members.first { $0.isActive && $0.identity == answer.identity }
+    if answer.state == .ready {
+      if member != nil { return sizeProblem(of: answer, besides: report) }
+      return "\(subject) runs apart from \(report.reporterName). Check its seeds and its advertised address"
+    }
+    if let member, report.explainsState(of: member) { return nil }
+    if member == nil, report.saysIsAbsent(answer.identity.name) { return nil }
+    let fault = answer.state == .alone ? "cut off" : "not ready"
+    return "\(subject) is \(fault). To see why, run unum status with only that address"
+  }
+
+  /// Nodes with different sizes disagree on who is missing, so the verdict would depend on which of them reports.
+  private func sizeProblem(of answer: Answer, besides report: ClusterStatus) -> String? {
+    guard let size = answer.size, let reportedSize = report.size, size != reportedSize else { return nil }
+    // A size that is far too high cuts the reporter off, and its alarm says so.
+    if report.hasIsolationAlarm { return nil }
+    let sizes = "\(answer.identity.name) has the cluster size \(size), but \(report.reporterName) has \(reportedSize)"
+    return "\(sizes). Give all nodes the same size"
+  }
+
+  private var otherClusterProblem: String {
+    "\(node.name) belongs to another cluster. If the address is right, correct that node's cluster name"
+  }
+
+  // MARK: An address that has failed
+
+  private func problem(with failure: NodeError, besides report: ClusterStatus) -> String? {
+    if failure.isInOtherCluster { return otherClusterProblem }
+    if let refusal = failure.refusal { return problem(with: refusal, failure, reporter: report.reporterName) }
+    let member = likelyMember(in: report)
+    if report.saysIsAbsent(member?.name ?? node.shortHost) { return nil }
+    let (cause, remedy) = causeAndRemedy(of: failure)
+    guard let member, member.isActive else { return "An address fails: \(cause). \(remedy)" }
+    return "\(member.name) is a member, but \(cause). \(remedy)"
+  }
+
+  private func problem(with refusal: NodeRefusal, _ failure: NodeError, reporter: String) -> String {
+    guard refusal.status == 401 else { return failure.description }
+    if refusal.head.lacksToken { return "\(node.name) wants a token, unlike \(reporter). Compare their token files" }
+    return "\(node.name) refused a token that \(reporter) accepts. Compare their token files"
+  }
+
+  private func causeAndRemedy(of failure: NodeError) -> (cause: String, remedy: String) {
+    let checkFirewall = "Check the address and the firewall"
+    switch failure.cause {
+    case .silence where isUnreachable: return ("no connection to \(node.name) opens", checkFirewall)
+    case .silence:
+      let step = failure.wasSent ? "the response from" : "the TLS handshake with"
+      return ("\(step) \(node.name) stalls", "If the node runs, check whether the path loses large packets (MTU)")
+    case .unresolved: return (failure.description, "Check the name, and this machine's name servers")
+    case .nobodyListens: return (failure.description, "Check the port, and that no firewall rejects it")
+    case .broken(let fault):
+      let cause = "requests to \(node.name) fail: \(fault)"
+      if failure.isTLSFault { return (cause, "Compare its TLS files and port with the other nodes'") }
+      return (cause, checkFirewall)
+    case .notANode, .unready, .refused: return (failure.description, "Check the address")
+    }
+  }
+
+  /// The member that a silent address seems to stand for; nil if there is none, or several.
+  private func likelyMember(in report: ClusterStatus) -> Member? {
+    let namesakes = report.members.filter { [node.host, node.shortHost].contains($0.name) }
+    let onHost = report.members.filter { $0.address.host == node.ip }
+    let onPort = onHost.filter { $0.httpPort.map(Int.init) == node.port }
+    let candidates = [namesakes.filter(\.isActive), namesakes, onPort, onHost]
+    return candidates.first { $0.count == 1 }?.first
+  }
+}
+
+extension Member {
+  /// What tells nodes apart. The address alone does not, because containers on different hosts may have the same.
+  struct Identity: Hashable {
+    let name: String
+    let address: Address
+  }
+
+  var identity: Identity { Identity(name: name, address: address) }
+}
+
+extension ClusterStatus {
+  fileprivate var reporterName: String { members.first(where: \.isSelf)?.name ?? "another node" }
+
+  /// Whether the report is unhealthy, and says why this member is not ready or is cut off.
+  fileprivate func explainsState(of member: Member) -> Bool {
+    guard !isHealthy else { return false }
+    return member.isSelf || !member.alarms.isEmpty
+  }
+
+  /// Whether the report is unhealthy, and names this member as down or silent.
+  fileprivate func saysIsAbsent(_ name: String) -> Bool {
+    guard !isHealthy, !hasIsolationAlarm, let count else { return false }
+    return count.gone.contains(name) || count.unheard.contains(name)
+  }
+}

@@ -1,0 +1,62 @@
+// The answers of all of a client's addresses. They decide whose report the status shows, and what it adds to the report.
+
+struct AddressSurvey {
+  /// The nodes' names, in the order of the addresses and without duplicates.
+  private let names: [String]
+  private var checksByName: [String: AddressCheck] = [:]
+  /// How many connected nodes list each member as active.
+  private var listings: [Member.Identity: Int] = [:]
+  /// How many connected nodes state each cluster size.
+  private var sizes: [Int: Int] = [:]
+
+  init(of nodes: [Endpoint]) {
+    var seenNames: Set<String> = []
+    names = nodes.map(\.name).filter { seenNames.insert($0).inserted }
+  }
+
+  var checks: [AddressCheck] { names.compactMap { checksByName[$0] } }
+
+  mutating func record(_ check: AddressCheck, listing members: [Member]) {
+    checksByName[check.node.name] = check
+    guard let answer = check.answer, answer.state == .ready else { return }
+    if let size = answer.size { sizes[size, default: 0] += 1 }
+    for member in members where member.isActive { listings[member.identity, default: 0] += 1 }
+  }
+
+  /// Records that a node which had answered has failed to give its report.
+  mutating func record(_ failure: NodeError, of node: Endpoint) { checksByName[node.name]?.outcome = .failed(failure) }
+
+  /// The node to ask for the report; the first among equals, and nil if none has answered.
+  var bestReporter: (node: Endpoint, answer: AddressCheck.Answer)? {
+    let candidates = checks.compactMap { check in check.answer.map { (node: check.node, answer: $0) } }
+    return candidates.max { rank(of: $0.answer) < rank(of: $1.answer) }
+  }
+
+  /// A node that the others do not list ranks lowest, because its report would blame the sound nodes. Among members, one
+  /// with an alarm ranks highest, because only its own report has the alarm's facts.
+  private func rank(of answer: AddressCheck.Answer) -> (Int, Int, Int, Int, Int) {
+    let listingCount = listings[answer.identity, default: 0]
+    let sameSizeCount = answer.size.flatMap { sizes[$0] } ?? 0
+    let isReady = answer.state == .ready
+    return (listingCount, answer.activeCount, answer.hasAlarms ? 1 : 0, isReady ? 1 : 0, sameSizeCount)
+  }
+
+  /// One sentence for each address that has not answered as a sound member, unless the report already says why.
+  func problems(besides report: ClusterStatus) -> [String] {
+    let checks = checks
+    let checksByAddress = Dictionary(grouping: checks, by: \.node.given)
+    let relevantChecks = checks.filter { !Self.isInUnusedFamily($0, among: checksByAddress[$0.node.given] ?? []) }
+    return relevantChecks.compactMap { $0.problem(besides: report) }
+  }
+
+  /// Whether a name accepts no connection in this address's family, and so is judged by its other family. If it accepts
+  /// none in either, only IPv4 is reported.
+  private static func isInUnusedFamily(_ check: AddressCheck, among checksOfName: [AddressCheck]) -> Bool {
+    guard check.isUnreachable else { return false }
+    let isIPv6 = check.node.isIPv6
+    let ownFamily = checksOfName.filter { $0.node.isIPv6 == isIPv6 }
+    let otherFamily = checksOfName.filter { $0.node.isIPv6 != isIPv6 }
+    guard ownFamily.allSatisfy(\.isUnreachable), !otherFamily.isEmpty else { return false }
+    return isIPv6 || !otherFamily.allSatisfy(\.isUnreachable)
+  }
+}

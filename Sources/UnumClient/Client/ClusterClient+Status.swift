@@ -1,0 +1,78 @@
+// The status of a cluster, as its clients find it.
+//
+// A node's report cannot show that clients reach the other nodes, or that their addresses lead to members at all. So
+// the client first asks each address for its member list, which says who answers there. One of the nodes that answered
+// then polls the members, and each address is checked against its report (`AddressCheck`).
+
+import NIOCore
+
+extension ClusterClient {
+  /// How many addresses are asked at once. A name may stand for a thousand nodes, whose long member lists would
+  /// otherwise delay each other until they time out. With a lower limit, silent hosts would prolong the status.
+  private static let maximumOpenChecks = 8
+
+  /// Has one node ask all members whether they hold the value, and which alarms they have.
+  ///
+  /// The status is healthy only if each of the client's addresses also answers as a ready, connected and active member,
+  /// and states no other cluster size.
+  ///
+  /// A name with IPv4 and IPv6 addresses needs to accept connections in only one of these families. The report comes
+  /// from a node that most of the others list as a member. Nodes must serve `/members` and `/status`.
+  ///
+  /// The call takes a few seconds if a node is silent, and up to a minute among 10,000 members.
+  /// - Throws: as ``read()`` does, if no node gives a report.
+  public func status() async throws(StoreError) -> ClusterStatus {
+    var survey = await survey(resolver.allNodes(within: timeout))
+    for check in survey.checks { learnCluster(named: check.answer?.cluster, of: check.node) }
+    while !Task.isCancelled, let (node, answer) = survey.bestReporter {
+      do throws(NodeError) {
+        let request = ClientRequest("status", query: ["cluster": answer.cluster])
+        var status: ClusterStatus = try await ask(node, request, within: timeout + answer.pollTime).decoded()
+        for problem in survey.problems(besides: status) { status.add(problem: problem) }
+        return status
+      } catch {
+        survey.record(error, of: node)
+      }
+    }
+    guard !Task.isCancelled else { throw .cancelled }
+    throw StoreError(afterAll: survey.checks.compactMap(\.failure))
+  }
+
+  private func survey(_ nodes: [Endpoint]) async -> AddressSurvey {
+    await withTaskGroup(of: (check: AddressCheck, members: [Member]).self) { tasks in
+      var survey = AddressSurvey(of: nodes)
+      for (index, node) in nodes.enumerated() {
+        if index >= Self.maximumOpenChecks, let result = await tasks.next() {
+          survey.record(result.check, listing: result.members)
+        }
+        _ = tasks.addTaskUnlessCancelled { await self.check(node) }
+      }
+      for await result in tasks { survey.record(result.check, listing: result.members) }
+      return survey
+    }
+  }
+
+  private func check(_ node: Endpoint) async -> (check: AddressCheck, members: [Member]) {
+    // The quickest node must not decide which cluster this client uses.
+    let client = ClusterClient(of: node, like: self, sharesCluster: false)
+    do throws(NodeError) {
+      let response = try await client.ask(node, ClientRequest("members"))
+      let view: ClusterStatus = try response.decoded()
+      guard let answer = AddressCheck.Answer(view, state: response.head.state) else {
+        throw NodeError(node, .broken("its member list lacks the node itself"))
+      }
+      return (AddressCheck(node: node, outcome: .answered(answer)), view.members)
+    } catch {
+      let outcome = await outcome(of: error, at: node)
+      return (AddressCheck(node: node, outcome: outcome), [])
+    }
+  }
+
+  /// The HTTP client has one timeout for connecting and for the TLS handshake. A plain connection tells them apart.
+  private func outcome(of failure: NodeError, at node: Endpoint) async -> AddressCheck.Outcome {
+    if failure.wasSent || failure.isTLSFault { return .failed(failure) }
+    guard case .silence = failure.cause, node.isSecure else { return .unreachable(failure) }
+    let connectTimeout = try? await probeTCP(of: node).get()
+    return connectTimeout == nil ? .failed(failure) : .unreachable(failure)
+  }
+}

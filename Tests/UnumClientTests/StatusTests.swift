@@ -1,0 +1,172 @@
+// A status is healthy only if each address answers as a sound member. Nodes are named n1, n2 and so on.
+
+import SocketFixtures
+import TestHelpers
+import Testing
+import UnumText
+
+@testable import UnumClient
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct StatusTests {
+  private static let n1 = Member(name: "n1", address: Address(ipv4: 0x0A00_0001, port: 7946))
+  private static let n2 = Member(name: "n2", address: Address(ipv4: 0x0A00_0002, port: 7946))
+  private static let stranger = Member(name: "n9", address: Address(ipv4: 0x0A00_0009, port: 7946))
+
+  private static func report(
+    of reporter: Member, listing others: [Member] = [], cluster: String = "shop", size: Int? = nil, alarms: [Alarm] = []
+  ) -> ClusterStatus {
+    var reporter = reporter
+    reporter.isSelf = true
+    var status = ClusterStatus(
+      cluster: cluster, size: size, stamp: .initial, timeLeft: nil, members: [reporter] + others, own: alarms,
+      voters: [], proposer: nil)
+    status.judge(sizeSetting: "size", list: UntrustedText.list)
+    return status
+  }
+
+  private static func reply(_ report: ClusterStatus, state: String = "ready") -> FakeNode.Reply {
+    .node(200, JSON.text(report), state: state)
+  }
+
+  private func soundNode() async throws -> FakeNode {
+    try await FakeNode(Self.reply(Self.report(of: Self.n1, listing: [Self.n2])))
+  }
+
+  private static let faults: [(reply: FakeNode.Reply, problem: String)] = [
+    (reply(report(of: n2), state: "alone"), "is cut off"),
+    (reply(report(of: n2), state: "unready"), "is not ready"),
+    (reply(report(of: Member(name: "n3", address: n1.address))), "runs apart from n1"),
+    (reply(report(of: Member(name: "n1", address: n2.address))), "runs apart from n1"),
+    (reply(report(of: stranger, cluster: "other")), "belongs to another cluster"),
+    (.problem(409, "other_cluster"), "belongs to another cluster"),
+    (.problem(401, "token_needed"), "refused a token that n1 accepts"),
+    (.problem(500, "new_reason"), "Because of new_reason"),
+    (.notANode(200), "not from Unum"),
+    (.node(200, "{}"), "not the JSON of a node"),
+    (.close(""), "ended before"),
+  ]
+
+  @Test(arguments: faults)
+  func `a faulty first address is the only problem in a sound node's report`(reply: FakeNode.Reply, problem: String)
+    async throws
+  {
+    let faulty = try await FakeNode(reply)
+    let sound = try await soundNode()
+
+    let status = try await client(faulty.address, sound.address).status()
+
+    #expect(!status.isHealthy)
+    try #require(status.problems.count == 1)
+    #expect(status.problems[0].contains(faulty.address))
+    #expect(status.problems[0].contains(problem))
+  }
+
+  @Test func `another node reports if the first answers but gives no report`() async throws {
+    let members = Self.reply(Self.report(of: Self.n2, listing: [Self.n1]))
+    let faulty = try await FakeNode { $0.contains("/members") ? members : .close("") }
+    let sound = try await soundNode()
+
+    let status = try await client(faulty.address, sound.address).status()
+
+    #expect(status.members.first?.name == "n1")
+    #expect(!status.isHealthy)
+  }
+
+  @Test func `a member with an alarm gives the report`() async throws {
+    let alarm = Alarm(name: "disk_failed")
+    let faulty = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1], alarms: [alarm])))
+    let sound = try await soundNode()
+
+    let status = try await client(sound.address, faulty.address).status()
+
+    #expect(status.members.first?.name == "n2")
+  }
+
+  @Test func `the member whose size differs is named, even if it is first`() async throws {
+    let n3 = Member(name: "n3", address: Address(ipv4: 0x0A00_0003, port: 7946))
+    let faulty = try await FakeNode(Self.reply(Self.report(of: n3, listing: [Self.n1, Self.n2], size: 30)))
+    let first = try await FakeNode(Self.reply(Self.report(of: Self.n1, listing: [Self.n2, n3], size: 3)))
+    let second = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1, n3], size: 3)))
+
+    let status = try await client(faulty.address, first.address, second.address).status()
+
+    #expect(status.problems == ["n3 has the cluster size 30, but n1 has 3. Give all nodes the same size"])
+  }
+
+  @Test func `the first address decides the client's cluster, whoever reports`() async throws {
+    let first = try await FakeNode(Self.reply(Self.report(of: Self.stranger, cluster: "other")))
+    let sound = try await soundNode()
+    let client = try client(first.address, sound.address)
+
+    _ = try await client.status()
+
+    #expect(client.cluster == "other")
+  }
+
+  @Test(arguments: [(members: 3, seconds: 2..<3), (members: 10_000, seconds: 120..<130)])
+  func `the time for a report grows with the cluster`(members: Int, seconds: Range<Int>) throws {
+    let view = Self.report(of: Self.n1, listing: Array(repeating: Self.n2, count: members - 1))
+
+    let answer = try #require(AddressCheck.Answer(view, state: .ready))
+
+    #expect(seconds.contains(Int(answer.pollTime.components.seconds)))
+  }
+
+  private static let reportWithDeadMember = report(
+    of: n1, listing: [Member(name: "n2", address: n2.address, status: .dead)])
+
+  @Test(arguments: [
+    (address: "n2", isAdded: false), (address: "https://n2.example:8443", isAdded: false),
+    (address: "10.0.0.2", isAdded: false), (address: "n1", isAdded: true), (address: "10.0.0.3", isAdded: true),
+  ])
+  func `a host that the report calls down is not named again`(address: String, isAdded: Bool) throws {
+    let node = try Endpoint(address)
+    let check = AddressCheck(node: node, outcome: .unreachable(NodeError(node, .nobodyListens)))
+
+    let problem = check.problem(besides: Self.reportWithDeadMember)
+
+    #expect((problem != nil) == isAdded)
+  }
+
+  @Test func `a ready node that the cluster lists as dead is a problem`() throws {
+    let answer = try #require(AddressCheck.Answer(Self.report(of: Self.n2), state: .ready))
+    let check = AddressCheck(node: try Endpoint("n2"), outcome: .answered(answer))
+
+    let problem = try #require(check.problem(besides: Self.reportWithDeadMember))
+
+    #expect(problem.contains("runs apart from n1"))
+  }
+
+  enum Behaviour { case answers, closed, stalls }
+
+  private static let families: [(addresses: [String: Behaviour], problemCount: Int)] = [
+    (["10.0.0.1": .answers, "fd00::1": .closed], 0),
+    (["10.0.0.1": .closed, "fd00::1": .answers], 0),
+    (["10.0.0.1": .closed, "fd00::1": .closed], 1),
+    (["10.0.0.1": .answers, "fd00::1": .stalls], 1),
+    (["10.0.0.1": .answers, "10.0.0.2": .closed, "fd00::1": .answers], 1),
+    (["fd00::1": .closed], 1),
+  ]
+
+  @Test(arguments: families)
+  func `a name needs to accept connections in only one family`(addresses: [String: Behaviour], problemCount: Int) throws
+  {
+    let report = Self.report(of: Self.n1)
+    let answer = try #require(AddressCheck.Answer(report, state: .ready))
+    let checks = try addresses.map { ip, behaviour in
+      let node = try Endpoint("nodes").pinned(to: ip, with: ConnectionPool(.init(), on: FakeNode.loop))
+      let outcome: AddressCheck.Outcome =
+        switch behaviour {
+        case .answers: .answered(answer)
+        case .closed: .unreachable(NodeError(node, .nobodyListens))
+        case .stalls: .failed(NodeError(node, .silence(.seconds(5))))
+        }
+      return AddressCheck(node: node, outcome: outcome)
+    }
+    var survey = AddressSurvey(of: checks.map(\.node))
+
+    for check in checks { survey.record(check, listing: []) }
+
+    #expect(survey.problems(besides: report).count == problemCount)
+  }
+}
