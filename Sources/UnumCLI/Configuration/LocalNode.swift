@@ -49,6 +49,18 @@ struct LocalNode {
     return described
   }
 
+  /// Why ``find(cluster:)`` has found no node; nil if this host's clusters are unknown.
+  static func problem(finding cluster: String?) -> String? {
+    guard unitFileProblem == nil else { return nil }
+    var nodes = all
+    if let described = LocalNode(variables: .ofProcess([:])) { nodes.append(described) }
+    let names = Set(nodes.compactMap(\.knownCluster)).sorted()
+    guard !names.isEmpty else { return nil }
+    let choice = names.map { "--cluster \($0)" }.joined(separator: " or ")
+    if let cluster { return "this host has no cluster \"\(cluster)\". Use \(choice)" }
+    return names.count > 1 ? "this host has \(names.count) clusters. Add \(choice)" : nil
+  }
+
   /// Nil if the variables say nothing that a client needs.
   private init?(variables: OptionSources) {
     guard Self.clientSettings.contains(where: { variables.given($0) != nil }) else { return nil }
@@ -81,6 +93,9 @@ struct LocalNode {
     let variables = Self.clientSettings.compactMap { options.given($0)?.description }
     return "The node was chosen by \(variables.joined(separator: ", ")) in the environment"
   }
+
+  /// The systemd unit that runs the node, which is named like its file.
+  var unit: String? { path.flatMap { FilePath($0).lastComponent?.string } }
 
   private var explicitCluster: String? { options.given(.clusterName)?.trimmedText }
 
@@ -129,6 +144,14 @@ struct LocalNode {
     guard options.given(.https) != nil else { return nil }
     return secrets?.trustedFile()
   }
+
+  /// The port at which the node serves TLS, if it does.
+  var httpsPort: UInt16? {
+    guard let configuration = try? options.resolve([.https]) else { return nil }
+    return try? configuration.server.secureBindAddress(for: configuration.node)?.port
+  }
+
+  var secretsPath: String? { options.given(.secretsDirectory)?.trimmedText }
 
   private var secrets: SecretsDirectory? { try? options.given(.secretsDirectory).map(SecretsDirectory.init) }
 

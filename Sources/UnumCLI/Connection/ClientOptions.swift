@@ -105,15 +105,13 @@ extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool, trust: TrustOptions, setup: ClientSetup) async {
     if json, let refusal { return Terminal.printLine(refusal.body) }
-    let message = await messageWithRemedy(trust: trust, hasToken: setup.client.hasToken)
-    let origin = failures.contains(where: \.mayBeWrongNode) ? setup.origin : nil
-    Terminal.printError(message.adding(sentence: origin))
+    Terminal.printError(await setup.message(for: self, trust: trust))
   }
 
   /// Whether any node has responded, if only to refuse or to say that it is not ready.
   var hasNodeResponse: Bool { failures.contains(where: \.isFromNode) }
 
-  fileprivate var exitCode: ExitCode {
+  var exitCode: ExitCode {
     switch code {
     case .unavailable where !hasNodeResponse: .noResponse
     case .unknown: .unknownOutcome
@@ -121,18 +119,6 @@ extension StoreError {
     case .tooFewCopies: .notAsAsked
     default: .failure
     }
-  }
-
-  /// The message in the command line's terms.
-  private func messageWithRemedy(trust: TrustOptions, hasToken: Bool) async -> String {
-    var remedy: String?
-    if code == .refused, refusal?.status == 401 {
-      remedy = await trust.adviceOnToken(hasToken: hasToken)
-    } else if exitCode == .noResponse, failures.allSatisfy({ $0.hint == nil }) {
-      remedy = failures.remedy ?? "Check that the node runs, or give another node's address"
-    }
-    let message = explanation?.text { "--\($0)" } ?? description
-    return message.adding(sentence: remedy)
   }
 }
 

@@ -11,6 +11,12 @@ struct ClientSetup: Sendable {
   let cluster: String?
   /// Where the addresses and the name came from; nil if the user typed them.
   let origin: String?
+  /// The addresses in the command's arguments.
+  let givenAddresses: [String]
+  /// The systemd unit whose node the client asks, if a unit's file has chosen it.
+  let unit: String?
+  /// Why none of this host's clusters was chosen, if the client falls back to the default port.
+  let clusterProblem: String?
   private let reloaders: [FileReloader]
   /// Why the client may ask the wrong node.
   private(set) var warning: String?
@@ -22,11 +28,15 @@ struct ClientSetup: Sendable {
     let node = isLocal ? Self.localNode(trust: trust, learntCluster: learntCluster) : nil
     cluster = trust.cluster ?? learntCluster ?? node?.knownCluster
     origin = Self.origin(of: given, node: node)
+    givenAddresses = given
+    unit = node?.unit
+    let usesDefaultPort = isLocal && node == nil
+    clusterProblem = usesDefaultPort ? LocalNode.problem(finding: cluster) : nil
     var addresses = given
     if let node { addresses = ["\(try node.address())"] }
     client = try Self.client(of: addresses, cluster: cluster)
     reloaders = try trust.load(into: client, defaultsOf: node)
-    if isLocal, node == nil, let cause = LocalNode.unitFileProblem {
+    if usesDefaultPort, let cause = LocalNode.unitFileProblem {
       warning = "warning: \(cause), so the default port is asked, without that node's token"
     }
   }

@@ -149,7 +149,8 @@ def test_with_several_clusters_a_write_must_name_a_cluster_or_an_address(host, t
 
     # A read goes to the default port, but gets no token from a config file.
     without_token = unum_on(host, "get")
-    assert "--cluster shop or --cluster rollout" in assert_fails(without_token, ExitStatus.FAILURE)
+    error = assert_fails(without_token, ExitStatus.FAILURE)
+    assert "Nothing was done: this host has 2 clusters. Add --cluster rollout or --cluster shop." in error
     assert unum_on(host, "get --secrets-dir /run/shop").stdout == "0\n"
 
     address_in_argument = unum_on(host, "set 2 --secrets-dir /run/shop :8080")
@@ -198,6 +199,21 @@ def test_an_error_says_where_the_address_came_from_unless_it_was_an_argument(hos
     for command in ("set 1 --force", "status", "lock -- true", "watch", "health"):
         result = unum_on(host, command, CLUSTER_NAME="foreign")
         assert "CLUSTER_NAME=foreign" in result.stdout + result.stderr, result
+
+
+def test_a_mistyped_cluster_is_answered_with_the_hosts_clusters(host, two_clusters):
+    result = unum_on(host, "set 1 --cluster shoq")
+
+    error = assert_fails(result, ExitStatus.FAILURE)
+    assert 'this host has no cluster "shoq". Use --cluster rollout or --cluster shop.' in error
+
+
+def test_an_error_names_the_unit_whose_node_does_not_run(host):
+    write_config(host, "unum@rollout", f"HTTP_ADDR={CLOSED_PORT}")
+
+    result = unum_on(host, "status")
+
+    assert "See systemctl status unum@rollout." in assert_fails(result, ExitStatus.NO_RESPONSE)
 
 
 def test_an_invalid_or_unreadable_config_file_is_named_and_affects_only_its_cluster(host):
@@ -290,7 +306,9 @@ def test_advice_about_tls_does_not_guess_a_port(host):
     assert ports_in(error) == ["8082"]
 
 
-def test_history_uses_the_nodes_ca_file_but_a_write_does_not_need_it(network, tmp_path):
+@pytest.fixture
+def tls_nodes(network, tmp_path):
+    """A local node with a config file, a remote node, and the directory of their secrets."""
     secrets = tmp_path / "secrets"
     unum(f"keygen {secrets}")
     write_secret(secrets / "ca.crt", AUTHORITY.chain)
@@ -301,6 +319,20 @@ def test_history_uses_the_nodes_ca_file_but_a_write_does_not_need_it(network, tm
     local = network.host("10.0.0.2/24").start(*options)
     write_config(local.host, "unum", f"SECRETS_DIR={secrets}", "HTTPS_ADDR=:8443")
     until(lambda: remote.is_ready() and local.is_ready())
+    return local, remote, secrets
+
+
+def test_a_node_that_needs_tls_is_answered_with_a_command_that_works(tls_nodes):
+    local, _, _ = tls_nodes
+
+    refused = unum("get --cluster unum 10.0.0.1", wrapper=local.host.nsenter)
+
+    (advised_command,) = re.findall('Run "unum (.*)"', refused.stderr)
+    assert unum(advised_command, wrapper=local.host.nsenter).stdout == "42\n"
+
+
+def test_history_uses_the_nodes_ca_file_but_a_write_does_not_need_it(tls_nodes):
+    local, remote, secrets = tls_nodes
 
     # Only the remote node knows the writer, so `history` has to ask that node over HTTPS.
     remote.host.run(f"{PROGRAM} set 5 --secrets-dir {secrets}")
