@@ -112,6 +112,7 @@ package struct Node: Equatable, Sendable {
       outbox.counters.stalls += 1
       outbox.report(.stalled(stall))
       detector.processStalled(for: stall, context.settings)
+      replica.processStalled(from: lastEventAt, until: realTime.monotonic, context.settings)
       // After a stall this long, the others have declared us dead and then forgotten us.
       if stall > context.settings.tombstoneLifetime { rejoin() }
     }

@@ -85,7 +85,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
 
     /// No timed write ends before the fastest clock has counted its duration, from its first acceptance or its commit.
     case timersAreNeverEarly
-    /// Without voters, a node ends a timed write when its countdown runs out or, if it is paused then, when it resumes.
+    /// Without voters, a node ends a timed write when its countdown runs out, or within a second after a stall.
     /// So a running node is late by at most the time that the stamp took to reach it.
     case timersEndOnTime
     /// No node overstates the time left of a timer, in a datagram or on its disk (see `CountdownRules`). So no stall,

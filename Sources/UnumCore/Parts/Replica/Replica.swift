@@ -22,6 +22,8 @@ package struct Replica: Equatable, Sendable {
   private var differingMember: Address?
   /// Nil unless the stamp that we hold is timed.
   private var countdown: TimedWriteCountdown?
+  /// No timer ends before this instant of `Context.uptime` (see `processStalled`).
+  private var earliestExpiry: Instant
   private let processStart: Instant
   /// On a voter, `Consensus` owns the disk, and stores our stamp together with its votes.
   private let isVoter: Bool
@@ -33,6 +35,7 @@ package struct Replica: Equatable, Sendable {
     writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
     skew = SkewReporter(at: now)
     processStart = now
+    earliestExpiry = now
     if let timer = restored.stamp.timer {
       countdown = TimedWriteCountdown(timeLeft ?? timer.duration, at: now, processStart: now)
     }
@@ -349,7 +352,16 @@ package struct Replica: Equatable, Sendable {
   func timedWriteDeadline(_ context: Context) -> Instant {
     guard let countdown else { return .distantFuture }
     // Convert from the countdown's clock, which includes stalls, to `Context.time`, which does not.
-    return countdown.deadline - context.stalled
+    return countdown.deadline(earliestExpiry: earliestExpiry) - context.stalled
+  }
+
+  /// Postpones the end of a timer after a stall, because its renewal may be waiting in the socket.
+  mutating func processStalled(from start: Instant, until end: Instant, _ settings: Settings) {
+    // Voters need no delay: they agree on an end only if the timed stamp is still the latest.
+    guard settings.voters == nil else { return }
+    // Postpone each end only once, or a node that keeps stalling would never end the timer.
+    let wasAlreadyPostponed = timeLeft(at: start) == .zero
+    if !wasAlreadyPostponed { earliestExpiry = end + TimedWriteCountdown.graceAfterStall }
   }
 
   /// Starts the countdown of a new stamp, if it is timed, and cancels that of the last one.
@@ -361,14 +373,14 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
-  /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall
-  /// nothing is built on a value that has ended.
+  /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that nothing is
+  /// built on a value that has ended.
   ///
   /// Without voters, every node derives the same end stamp, even across a partition. So we merge that stamp as if a
   /// member had sent it: it does not wait for the disk, and does not count as our own write.
   @inline(__always)
   mutating func advanceTimedWrite(_ context: Context, into outbox: inout Outbox) {
-    let hasExpired = countdown?.takeExpiry(at: context.uptime) ?? false
+    let hasExpired = countdown?.takeExpiry(at: context.uptime, earliestExpiry: earliestExpiry) ?? false
     if hasExpired, let end = register.current.end {
       if context.settings.voters == nil {
         merge(end, from: "timer", because: .stamp, context, into: &outbox)

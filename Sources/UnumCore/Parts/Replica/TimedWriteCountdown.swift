@@ -22,7 +22,7 @@ struct TimedWriteCountdown: Equatable, Sendable {
     storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
   }
 
-  var deadline: Instant { min(nextExpiryAt, storeAt) }
+  func deadline(earliestExpiry: Instant) -> Instant { min(max(nextExpiryAt, earliestExpiry), storeAt) }
 
   func timeLeft(at now: Instant) -> Duration { max(end - now, .zero) }
 
@@ -34,8 +34,8 @@ struct TimedWriteCountdown: Equatable, Sendable {
   }
 
   /// Whether the time is up. It is true again after each `retryInterval`, for voters that could not agree at once.
-  mutating func takeExpiry(at now: Instant) -> Bool {
-    guard nextExpiryAt <= now else { return false }
+  mutating func takeExpiry(at now: Instant, earliestExpiry: Instant) -> Bool {
+    guard max(nextExpiryAt, earliestExpiry) <= now else { return false }
     nextExpiryAt = now + TimedWriteCountdown.retryInterval
     return true
   }
@@ -58,6 +58,9 @@ struct TimedWriteCountdown: Equatable, Sendable {
   /// Makes the next store of the time left due at once.
   mutating func requestStore(at now: Instant) { storeAt = now }
 
+  /// How long after a stall no timer ends. Reading the socket takes much less, but a long backlog is dropped unread
+  /// (see `LoadShedder`), so this also covers the next probe. The guide promises a delay of a second at most.
+  static let graceAfterStall: Duration = .milliseconds(900)
   /// How often to store the time left. If all nodes crash, a timer is late by this much at most, plus the downtime.
   /// Storing more often would keep disks busy for the thirty days that a timer may run.
   private static let storeInterval: Duration = .seconds(60)

@@ -17,6 +17,8 @@ struct CountdownRules {
   private var countdown: (stamp: Stamp, end: Instant)?
   /// The time from which nothing delays the process's wake-ups; the distant future while its host is unhealthy.
   private var punctualFrom = Instant.distantFuture
+  /// Until when the process may postpone the end of a timer, because it has stalled.
+  private var graceEnd = Instant(microseconds: 0)
 
   init(_ settings: Settings = Settings(), clock: HostClock = HostClock(origin: 0)) {
     cluster = Hash.of(settings.clusterIdentity)
@@ -60,13 +62,17 @@ struct CountdownRules {
     checkSent(step, &findings)
   }
 
-  /// Checks that a timed write ends on time, or in the first step of a process that was held up.
-  private func checkEnd(_ step: Step, _ findings: inout ViolationCollector) {
-    guard let (stamp, end) = countdown, step.time > end + CountdownRules.tolerance else { return }
-    // The countdown ran out before this step. That is allowed only if the process was delayed, and ends the write now.
-    let stillHoldsStamp = step.shownStamp == stamp
-    let couldHaveEndedOnTime = step.time > punctualFrom && end > punctualFrom
-    guard stillHoldsStamp || couldHaveEndedOnTime else { return }
+  /// Checks that a timed write ends on time, or soon after its process was held up.
+  private mutating func checkEnd(_ step: Step, _ findings: inout ViolationCollector) {
+    let earlierGraceEnd = graceEnd
+    for case .report(.stalled) in step.effects { graceEnd = step.time + CountdownRules.graceAfterStall }
+    guard let (stamp, end) = countdown else { return }
+    let dueAt = max(end, earlierGraceEnd)
+    guard step.time > dueAt + CountdownRules.tolerance else { return }
+    // The end was due before this step. That is allowed only if the process was delayed.
+    let holdsStampTooLong = step.shownStamp == stamp && step.time > graceEnd
+    let couldHaveEndedOnTime = step.time > punctualFrom && dueAt > punctualFrom
+    guard holdsStampTooLong || couldHaveEndedOnTime else { return }
     findings.broken(.timersEndOnTime, "holds \(stamp.description) \((step.time - end).formatted) after its end")
   }
 
@@ -115,6 +121,8 @@ struct CountdownRules {
 
   /// The tolerance: the time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
   private static let tolerance: Duration = .microseconds(1100)
+  /// The time after a stall in which a process may look for a timer's renewal.
+  private static let graceAfterStall: Duration = .seconds(1)
   /// The maximum time by which a busy host delays an event that is due.
   private static let maximumLateness: Duration = .milliseconds(400)
 }

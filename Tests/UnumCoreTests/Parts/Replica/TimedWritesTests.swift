@@ -109,10 +109,66 @@ struct TimedWritesTests {
     #expect(acks.map(\.message.timeLeft) == [.milliseconds(7_999)])
   }
 
-  @Test func `after a stall an expired timer ends before the next write`() {
+  @Test func `after a stall a node reads the renewal before it ends a timer`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.receiveGossip(timedStamp, secondsLeft: 10)
+    fixture.skipTime(.seconds(60))
+    let renewal = Stamp.timed(generation: 3, value: 5, seconds: 10, then: 9)
+
+    var effects = fixture.handle(.timePassed)
+    effects += fixture.receiveGossip(timedStamp, secondsLeft: 1)
+    effects += fixture.receiveGossip(renewal, secondsLeft: 10)
+    effects += fixture.advance(by: .seconds(2))
+
+    #expect(effects.published == [renewal])
+  }
+
+  @Test func `a timer that was not renewed ends within a second after a stall`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.receiveGossip(timedStamp, secondsLeft: 10)
+    fixture.skipTime(.seconds(60))
+
+    let effects = fixture.advance(by: .seconds(1))
+
+    #expect(effects.published.map(\.value) == [9])
+  }
+
+  @Test func `a second stall does not postpone the end again`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.receiveGossip(timedStamp, secondsLeft: 10)
+    fixture.skipTime(.seconds(60))
+    _ = fixture.handle(.timePassed)
+    fixture.skipTime(.seconds(2))
+
+    let effects = fixture.handle(.timePassed)
+
+    #expect(effects.published.map(\.value) == [9])
+  }
+
+  @Test func `a voter that wakes from a stall cannot end a timer that was renewed`() {
+    var harness = Harness()
+    harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.startCluster(["a", "b", "c"])
+    harness.run(.seconds(5))
+    let timedWrite = Write.Change.setTimed(5, for: .seconds(10), then: 9)
+    harness.handle("a", .writeRequested(timedWrite, RequestID(1)))
+    harness.run(.seconds(5))
+    harness.pause("c")
+    harness.handle("a", .writeRequested(timedWrite, RequestID(2)))
+    harness.run(.seconds(6))
+
+    harness.resume("c")
+    harness.run(.seconds(2))
+
+    let values = harness.effects(since: 0).published.map(\.value)
+    #expect(Set(values) == [5])
+  }
+
+  @Test func `an expired timer ends before the next write`() {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 8))
-    fixture.skipTime(.seconds(60))
+    fixture.advance(by: .milliseconds(9_999))
+    fixture.skipTime(.milliseconds(1))
 
     let effects = fixture.write(.setBit(0, to: true))
 
