@@ -3,6 +3,8 @@
 // If a firewall blocks UDP, all members behind it are soon listed as dead, and the ticker no longer chooses them. But
 // HTTP is then the only way for a write to reach them. So some ticks also post to one dead member. A dead member that
 // accepts these notifies is *blocked*, which raises the alarm `gossip_blocked`.
+//
+// A member that has been replaced gets no posts, because its old address may lead to any node by now.
 
 struct DeadMemberNotifier: Equatable, Sendable {
   private var ticks = 0
@@ -47,6 +49,8 @@ struct DeadMemberNotifier: Equatable, Sendable {
     let members = context.members
     guard members.tombstoneCount > 0 else { return nil }
     var candidates = (0..<members.count).filter { members[$0].state == .dead && members[$0].mayBeDialled }
+    let namesakes = Namesakes(in: members)
+    candidates.removeAll { namesakes.haveReplaced(members[$0]) }
 
     // Post to the responder again before its alarm expires. Among many dead members, a random choice might miss it.
     let expiresSoon = responderExpiry - context.time < Self.retention / 2
@@ -97,11 +101,11 @@ struct DeadMemberNotifier: Equatable, Sendable {
     if currentKeyMismatch(context) == nil { keyMismatch = nil }
   }
 
-  /// The responder, unless it has expired or is no longer dead.
+  /// The responder, unless it has expired, is no longer dead, or has been replaced.
   private func currentResponder(_ context: Context) -> MemberEntry? {
     guard let responder, context.time < responderExpiry else { return nil }
     guard let member = context.members[responder], member.state == .dead else { return nil }
-    return member
+    return Namesakes(in: context.members).haveReplaced(member) ? nil : member
   }
 
   /// The key mismatch, unless it has expired or its member is not dead.

@@ -103,6 +103,20 @@ struct DeadMemberNotifierTests {
     #expect(fixture.node.health.blockedMember == nil)
   }
 
+  @Test func `a member that has been replaced raises no alarm, and gets no posts`() {
+    var fixture = Self.withDeadPeer(peers: 2)
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    var successor = Peer(7).inNextIncarnation
+    successor.name = Peer(1).name
+
+    fixture.join([successor])
+    let effects = fixture.advance(by: .seconds(16))  // Eight rounds.
+
+    #expect(fixture.node.health.blockedMember == nil)
+    #expect(!fixture.node.needsToReach(Peer(1).address))
+    #expect(Self.posts(to: Peer(1), in: effects) == 0)
+  }
+
   @Test func `a blocked member stays so among many that are really dead`() {
     var fixture = NodeFixture.settled(peers: 10)
 
