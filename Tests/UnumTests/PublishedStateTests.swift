@@ -45,14 +45,14 @@ struct PublishedStateTests {
     #expect(published { $0.dataDirectory = "data" }.current == nil)
   }
 
-  @Test func `the initial value is current once the node has been ready, not when its wait ends`() {
+  @Test func `the initial value is current once the node trusts it, not when its wait ends`() {
     var state = published { $0.size = 3 }
     var node = NodeState()
     node.waitReason = nil
     state.show(node)
     #expect(state.current == nil)
 
-    node.hasBeenReady = true
+    node.trustsInitialValue = true
     state.show(node)
     #expect(state.current == .initial)
   }

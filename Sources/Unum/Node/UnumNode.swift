@@ -138,8 +138,8 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while the node has only its initial value, has never been ready, and may still learn another value from
-  /// its disk, its seeds or the other nodes of its size.
+  /// It is nil while the node has only its initial value, and still waits to learn another from its disk, its seeds or
+  /// the other nodes of its size. It is also nil while its address is refused, if no member has ever told it the value.
   ///
   /// Unless ``readiness`` is `ready`, the value may be out of date, for example because it comes from the disk.
   public var current: Stamp? { published.current }

@@ -322,7 +322,7 @@ extension NodeState {
   static func ready(_ connectivity: Connectivity) -> NodeState {
     var state = NodeState()
     state.waitReason = nil
-    state.hasBeenReady = true
+    state.trustsInitialValue = true
     state.connectivity = connectivity
     return state
   }

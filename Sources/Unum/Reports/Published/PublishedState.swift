@@ -27,7 +27,7 @@ struct PublishedState {
   var current: Stamp? {
     let isWritten = stamp.generation > initialGeneration
     if isWritten { return stamp }
-    let isPlaceholder = mayLearnValue && !node.hasBeenReady
+    let isPlaceholder = mayLearnValue && !node.trustsInitialValue
     return isPlaceholder ? nil : stamp
   }
 

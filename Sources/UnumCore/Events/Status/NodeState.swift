@@ -2,15 +2,15 @@
 //
 // Clients ask three different questions:
 //
-// - May I read? Yes, if the node has a value: a written one, or its initial one once it `hasBeenReady`.
+// - May I read? Yes, if the node has a value: a written one, or its initial one if it `trustsInitialValue`.
 // - How far can I trust that value? See `valueState`, which is the header `Unum-State`.
 // - Should I send traffic and writes here? Yes, unless there is an `unreadyReason`. This is `/readyz`.
 
 package struct NodeState: Equatable, Sendable {
   /// Why the node still waits for the cluster's value; nil if it does not (see `ReadinessGate`).
   package var waitReason: UnreadyReason? = .starting
-  /// Whether `valueState` has ever been `ready` or `alone`. Until then, the node's initial value is only a placeholder.
-  package var hasBeenReady = false
+  /// Whether the node's initial value counts as the cluster's value. Otherwise it is only a placeholder.
+  package var trustsInitialValue = false
   package var connectivity = Connectivity.alone
   /// What members say is wrong with our advertised address.
   package var addressComplaint: AddressComplaint?

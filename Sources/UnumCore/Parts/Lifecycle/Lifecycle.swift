@@ -74,11 +74,21 @@ struct Lifecycle: Equatable, Sendable {
     newState.diskFailure = diskFailure
     newState.awaitsSeat = awaitsSeat
     newState.isLeaving = isLeaving
-    newState.hasBeenReady = state.hasBeenReady || newState.valueState != .unready
+    newState.trustsInitialValue = trustsInitialValue(in: newState, context.settings)
     guard newState != state else { return }
     state = newState
     if state.unreadyReason == nil, !hasLoggedReady { becameReady(context, into: &outbox) }
     outbox.emit(.publishState(state))
+  }
+
+  private func trustsInitialValue(in newState: NodeState, _ settings: Settings) -> Bool {
+    if newState.addressComplaint != nil, !gate.wasToldValue {
+      // The node that refuses our address may hold a value that cannot reach us.
+      let expectsPeers = !settings.seeds.isEmpty || (settings.size ?? 1) > 1
+      if expectsPeers { return false }
+    }
+    let hasFinishedWaiting = newState.waitReason == nil && !newState.isLeaving
+    return hasFinishedWaiting || state.trustsInitialValue
   }
 
   private mutating func becameReady(_ context: Context, into outbox: inout Outbox) {
@@ -112,11 +122,11 @@ struct Lifecycle: Equatable, Sendable {
   /// Learns from a member's datagram whether we know the value now, who has acked a `join`, and who can reach us.
   mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if !gate.isAuthoritative {
+    if !gate.wasToldValue {
       let bringsClusterValue = sender.isAuthoritative && incoming.isStampAccepted(context)
       if bringsClusterValue {
-        gate.endWait()
-      } else if let senderIndex = incoming.senderIndex {
+        gate.valueReceived()
+      } else if !gate.isAuthoritative, let senderIndex = incoming.senderIndex {
         gate.datagramReceived(
           from: context.members[senderIndex], withholdsStamp: incoming.message.withholdsStamp, context)
       }

@@ -40,6 +40,8 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Whether the wait is over. From then on the node takes writes, and newcomers may start from its stamp.
   private(set) var isAuthoritative = false
+  /// Whether an authoritative member has ever sent us the value, during the wait or after it.
+  private(set) var wasToldValue = false
   private let condition: Condition
   /// The usual timeout, at which the wait ends if `condition` allows; nil once it has passed.
   private var timeoutAt: Instant?
@@ -146,6 +148,12 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   // MARK: Events
+
+  /// Records that we have merged an authoritative member's stamp.
+  mutating func valueReceived() {
+    wasToldValue = true
+    endWait()
+  }
 
   /// Ends the wait: we have merged an authoritative member's stamp, accepted a forced write, or waited long enough.
   mutating func endWait() {

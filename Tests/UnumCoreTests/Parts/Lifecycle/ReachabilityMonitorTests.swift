@@ -310,23 +310,38 @@ struct ReachabilityMonitorTests {
     #expect((5...14).contains(joinTimes.count), "\(joinTimes)")
   }
 
-  @Test func `a node whose address is refused throughout its wait has not been ready`() {
+  @Test func `a node whose address is refused throughout its wait does not trust its initial value`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    fixture.resolveSeed(to: [Peer(1).address])
 
-    Self.refuseJoins(&fixture, for: .seconds(120), as: .taken)
+    for _ in 0..<12 {
+      let nonce = Self.sendJoin(to: Peer(1), from: &fixture)
+      fixture.receive(.notice(.taken), from: Peer(0), source: Peer(1).address, nonce: nonce)
+      fixture.advance(by: .seconds(10))
+    }
 
     #expect(fixture.node.state.waitReason == nil, "the wait for the value is over")
-    #expect(!fixture.node.state.hasBeenReady)
+    #expect(!fixture.node.state.trustsInitialValue)
   }
 
-  @Test func `a node whose address is refused later has still been ready`() {
+  @Test func `a node that went on alone stops trusting its initial value when its seed refuses its address`() {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    fixture.resolveSeed(to: [Peer(1).address])
+    fixture.advance(by: .seconds(4))
+    #expect(fixture.node.state.trustsInitialValue)
+
+    let nonce = Self.sendJoin(to: Peer(1), from: &fixture)
+    fixture.receive(.notice(.taken), from: Peer(0), source: Peer(1).address, nonce: nonce)
+
+    #expect(!fixture.node.state.trustsInitialValue)
+  }
+
+  @Test func `a node that a member has told the value keeps it when its address is refused`() {
     var fixture = Self.fixture()
 
     Self.refuseJoins(&fixture, for: .seconds(10))
 
     #expect(fixture.node.state.valueState == .unready)
-    #expect(fixture.node.state.hasBeenReady)
+    #expect(fixture.node.state.trustsInitialValue)
   }
 
   @Test func `readiness is published at each change, and only then`() {
