@@ -147,7 +147,8 @@ struct AlarmFormatterTests {
   @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {
     var member = HealthSnapshot.BlockedMember(name: "n2", address: address)
     expectAlarm(
-      faults { $0.blockedMember = member }, .gossipBlocked, containing: "n2 at 10.0.0.1:7946 over TCP but not UDP")
+      faults { $0.blockedMember = member }, .gossipBlocked,
+      containing: "n2 runs, but n3 gets no answer over UDP from 10.0.0.1:7946. Open that UDP port")
 
     member.unreadable = IncompatiblePeer(.otherKey, address)
     expectAlarm(
@@ -162,6 +163,24 @@ struct AlarmFormatterTests {
 
     let taken = faults { $0.state.addressComplaint = AddressComplaint(problem: .taken, reporter: address) }
     expectAlarm(taken, .addressUnreachable, containing: "find another process")
+  }
+
+  @Test func `a refused node that gets no acks either blames its port, and not its address`() {
+    let raised = faults {
+      $0.state.addressComplaint = AddressComplaint(problem: .unreachable, reporter: address)
+      $0.isIsolated = true
+    }
+    expectAlarm(raised, .addressUnreachable, containing: "no datagram reaches it at 10.0.0.1:7946. Open that UDP port")
+  }
+
+  @Test func `a node that is cut off from a running member does not advise to start it`() {
+    let raised = faults {
+      $0.state.connectivity = .alone
+      $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: address)
+      $0.isIsolated = true
+    }
+    #expect(
+      raised.map(\.remedy) == ["Fix the alarm gossip_blocked first", "Let UDP pass between them, in both directions"])
   }
 
   @Test func `a wrong address raises no alarms for its consequences`() {

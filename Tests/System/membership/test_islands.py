@@ -60,8 +60,7 @@ def test_if_udp_is_blocked_writes_spread_over_tcp_and_an_alarm_is_raised(network
 
     until(lambda: blocked.value() == "7")
     detail = alarms.await_raised(one, "gossip_blocked", seen_by=two)
-    assert f"reaches {blocked.name} at " in detail
-    assert "over TCP but not UDP" in detail
+    assert f"{blocked.name} runs, but {one.name} gets no answer over UDP" in detail
 
     network.heal()
     alarms.await_ended(one, "gossip_blocked", seen_by=two)

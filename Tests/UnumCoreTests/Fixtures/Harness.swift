@@ -56,6 +56,9 @@ struct Harness {
   /// The one-way delay of a datagram, in microseconds.
   private static let latency: Int64 = 1000
 
+  /// The port that stands for a real node's short-lived sockets.
+  private static let shortLivedPort: UInt16 = 50_000
+
   private(set) var hosts: [Host] = []
   /// Microseconds since the start.
   private(set) var time: Int64 = 0
@@ -66,6 +69,10 @@ struct Harness {
   private var livelock = LivelockDetector(maximumEvents: 10_000)
   /// Changes the settings of nodes that start from now on.
   var configure: (inout Settings) -> Void = { _ in }
+  /// The nodes whose firewall drops what arrives at the gossip port. Their joins leave from a short-lived port.
+  var closedPorts: Set<String> = []
+  /// For each name of a load balancer, the node that it leads to.
+  var balancers: [String: String] = [:]
 
   private func now(clockError: Int64) -> Now {
     let wall = Int64(NodeFixture.wall) + time + clockError
@@ -186,7 +193,7 @@ struct Harness {
       log.append(LogEntry(at: time, name: hosts[index].name, effect: effect))
       switch effect {
       case .send(let bytes, let destination):
-        send(bytes, from: hosts[index].address, to: destination)
+        send(bytes, from: source(of: bytes, from: hosts[index], to: destination), to: destination)
       case .resolve(let seedIndex):
         let address = Harness.address(hosts[index].seeds[seedIndex])
         handle(index, .resolved(seed: seedIndex, [address], failure: nil))
@@ -201,6 +208,12 @@ struct Harness {
       }
     }
     if didStore { handle(index, .stored) }
+  }
+
+  private func source(of bytes: [UInt8], from host: Host, to destination: Address) -> Address {
+    guard closedPorts.contains(host.name), DatagramPreview(bytes)?.kind == .join else { return host.address }
+    if host.node.context.isActive(destination) { return host.address }
+    return host.address.with(port: Harness.shortLivedPort)
   }
 
   private mutating func send(_ bytes: [UInt8], from source: Address, to destination: Address) {
@@ -262,8 +275,17 @@ struct Harness {
     return true
   }
 
+  /// The index of the host that receives datagrams to this address; nil if they are lost.
+  private func receiver(at address: Address) -> Int? {
+    if let balancer = balancers.first(where: { Harness.address($0.key) == address }) { return index(balancer.value) }
+    return hosts.firstIndex { host in
+      if host.address == address { return !closedPorts.contains(host.name) }
+      return host.address.with(port: Harness.shortLivedPort) == address
+    }
+  }
+
   private mutating func deliver(_ datagram: Datagram) {
-    guard let target = hosts.firstIndex(where: { $0.address == datagram.to }), hosts[target].isRunning else { return }
+    guard let target = receiver(at: datagram.to), hosts[target].isRunning else { return }
     let sender = hosts.first { $0.address == datagram.from }
     if let sender, cutLinks.contains(Link(from: sender.name, to: hosts[target].name)) { return }
 

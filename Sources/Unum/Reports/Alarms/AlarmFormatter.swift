@@ -22,7 +22,7 @@ struct AlarmFormatter {
     let isReachable = health.state.addressComplaint == nil
     return [
       health.state.diskFailure.map(diskFault),
-      health.state.addressComplaint.map(addressFault),
+      health.state.addressComplaint.map { addressFault($0, isIsolated: health.isIsolated) },
       consensusFault(health),
       isReachable ? cutOffFault(health) : nil,
       incompatibleSeed(health, hasKeys: keys != nil),
@@ -30,7 +30,7 @@ struct AlarmFormatter {
       keys.flatMap(unfinishedKeyChange),
       duplicateVoter(health),
       differingInitialValues(health),
-      isReachable ? health.blockedMember.map(gossipBlocked) : nil,
+      isReachable ? health.blockedMember.map { gossipBlocked($0, isIsolated: health.isIsolated) } : nil,
     ].compactMap(\.self)
   }
 
@@ -59,6 +59,9 @@ struct AlarmFormatter {
   private func remedyOfRootCause(_ health: HealthSnapshot) -> String? {
     if health.state.addressComplaint != nil { return "Fix the alarm \(Alarm.Kind.addressUnreachable.name) first" }
     if health.incompatiblePeer != nil { return "Fix the alarm \(Alarm.Kind.seedIncompatible.name) first" }
+    if health.state.isCutOff, health.blockedMember != nil {
+      return "Fix the alarm \(Alarm.Kind.gossipBlocked.name) first"
+    }
     return nil
   }
 
@@ -80,12 +83,17 @@ struct AlarmFormatter {
     return "Run only one node with the name \(UntrustedText.name(duplicate))"
   }
 
-  private func addressFault(_ complaint: AddressComplaint) -> Alarm {
+  private func addressFault(_ complaint: AddressComplaint, isIsolated: Bool) -> Alarm {
     let address = advertised.map { " \($0.address) (\($0.source.description))" } ?? ""
     let remedy = "Set \(setting(.advertise)) to an address that leads to \(name)"
     if complaint.problem == .taken {
       let detail = "members find another process at \(name)'s advertised address\(address)"
       return Alarm(.addressUnreachable, detail, remedy: remedy)
+    }
+    // A node with a wrong address still gets the acks of its own pings. If those are lost too, its port is closed.
+    if isIsolated, let advertised {
+      let detail = "\(name) runs, but no datagram reaches it at \(advertised.address)"
+      return Alarm(.addressUnreachable, detail, remedy: "Open that UDP port")
     }
     return Alarm(
       .addressUnreachable, "members cannot reach \(name) at its advertised address\(address)",
@@ -107,14 +115,15 @@ struct AlarmFormatter {
     return Alarm(.initialValuesDiffer, detail, remedy: remedy)
   }
 
-  private func gossipBlocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
+  private func gossipBlocked(_ member: HealthSnapshot.BlockedMember, isIsolated: Bool) -> Alarm {
     if let peer = member.unreadable {
       return Alarm(.gossipBlocked, peer.description(as: "member", of: name), remedy: "Give all nodes the same keys")
     }
     let other = UntrustedText.name(member.name)
-    let detail =
-      "\(name) reaches \(other) at \(member.address) over TCP but not UDP, so writes need seconds to get there"
-    let remedy = "Let UDP pass between them, in both directions. If it does, run unum status on \(other)"
+    let detail = "\(other) runs, but \(name) gets no answer over UDP from \(member.address)"
+    // A node that hears nobody cannot tell whose port is closed.
+    if isIsolated { return Alarm(.gossipBlocked, detail, remedy: "Let UDP pass between them, in both directions") }
+    let remedy = "Open that UDP port. If it is open, run unum status on \(other)"
     return Alarm(.gossipBlocked, detail, remedy: remedy)
   }
 

@@ -29,6 +29,8 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var duplicateVoters: [Address] = []
   package var otherInitialValue: InitialValue?
   package var blockedMember: BlockedMember?
+  /// Whether nothing arrives at the gossip port, not even the acks of our own pings.
+  package var isIsolated = false
 
   /// An active member's initial value, which differs from ours. It matters only until the first write.
   package struct InitialValue: Equatable, Sendable {

@@ -7,8 +7,8 @@ package enum UnreadyReason: Equatable, Sendable {
   case blockedByPeer(IncompatiblePeer)
   /// The node has met too few nodes, so a node that it has not met may hold a later value.
   case withoutMajority(met: Int, needed: Int)
-  /// A member says that our advertised address does not lead to us. We refuse writes, because members do not list us
-  /// and would ignore our datagrams.
+  /// A member says that our advertised address does not lead to us. We refuse plain writes, because members do not
+  /// list us and would ignore our datagrams.
   case unreachable(AdvertisedAddressProblem, by: Address)
   /// The node is a voter whose disk has no seat yet.
   case withoutSeat

@@ -140,6 +140,10 @@ struct FailureDetector: Equatable, Sendable {
   mutating func receive(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (corrections: [Record], listChanged: Bool) {
+    if incoming.request?.purpose == .join, context.members.contains(incoming.sender) {
+      joinAnswered(byListedMember: &incoming, &context, into: &outbox)
+      return (corrections: [], listChanged: false)
+    }
     let (corrections, listChanged) = merge(&incoming, &context, using: &generator, into: &outbox)
     updateIdentity(from: incoming, &context, into: &outbox)
     updateMemberStamp(from: &incoming, &context)
@@ -156,6 +160,19 @@ struct FailureDetector: Equatable, Sendable {
       if let dropReason { outbox.counters.drop(dropReason) }
     }
     return (corrections, listChanged)
+  }
+
+  /// Handles a listed member's response to our `join`. It changes nobody's state, and we refute nothing in it.
+  ///
+  /// A `join` may leave from a short-lived port, so its response arrives even if a firewall has closed our gossip port.
+  /// If that brought either node back to life, it would fail its next probe, and die again every few seconds. Instead,
+  /// `Admission` pings a dead member that has responded, and the ack of that ping brings both nodes back.
+  private func joinAnswered(
+    byListedMember incoming: inout Incoming, _ context: inout Context, into outbox: inout Outbox
+  ) {
+    incoming.locate(in: context)
+    updateIdentity(from: incoming, &context, into: &outbox)
+    updateMemberStamp(from: &incoming, &context)
   }
 
   private mutating func responseReceived(

@@ -81,7 +81,9 @@ struct ReachabilityMonitor: Equatable, Sendable {
     if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return }
     if problem == .unreachable, hasRecentPing(from: member, at: now) { return }
     lastNoticeAt = now
-    if complaint != nil || isConclusive(problem, from: member, among: others) {
+    let isBelieved = complaint != nil || isConclusive(problem, from: member, among: others)
+    // Keep the reporter while the problem stays the same, or each notice would publish a new state.
+    if isBelieved, complaint?.problem != problem {
       complaint = AddressComplaint(problem: problem, reporter: member)
     }
     if firstReporter == nil { firstReporter = member }

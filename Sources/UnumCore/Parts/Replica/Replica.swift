@@ -59,22 +59,43 @@ package struct Replica: Equatable, Sendable {
     _ change: Write, _ request: RequestID, state: NodeState, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
-    // A forced write that needs nothing from the other nodes does not wait for a majority of them.
-    var skipsWait = false
-    if case .withoutMajority = state.unreadyReason {
-      skipsWait = ForcedWrite.isSelfContained(change, onTopOf: register.latest.stamp, context)
-    }
-    if let reason = state.unreadyReason, reason.refusesWrites, !skipsWait {
+    let overridesRefusal =
+      change.isForced && mayForceWhileUnready(change, state, isAuthoritative: isAuthoritative, context)
+    if let reason = state.unreadyReason, reason.refusesWrites, !overridesRefusal {
       return outbox.emit(.complete(request, .notReady(reason)))
     }
     if let failure = writes.failure { return outbox.emit(.complete(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else {
       return outbox.emit(.complete(request, .overloaded))
     }
-    if isAuthoritative || skipsWait {
+    if isAuthoritative || overridesRefusal {
       write(change, request, context, into: &outbox)
     } else {
       writes.addEarly(change, request, at: context.time)
+    }
+  }
+
+  private func mayForceWhileUnready(_ write: Write, _ state: NodeState, isAuthoritative: Bool, _ context: Context)
+    -> Bool
+  {
+    switch state.unreadyReason {
+    case .withoutMajority:
+      // A write that needs nothing from the other nodes does not wait for a majority of them.
+      return ForcedWrite.isSelfContained(write, onTopOf: register.latest.stamp, context)
+    case .unreachable:
+      // Members may ignore our datagrams, but notifies still bring them the write.
+      let knowsClusterValue = isAuthoritative && state.trustsInitialValue
+      return knowsClusterValue && Replica.canNotifyPeer(context)
+    case .starting, .blockedByPeer, .withoutSeat, .notStoring, .leaving, nil: return false
+    }
+  }
+
+  /// Whether we list another member, even a dead one, to which we post our stamp over HTTP.
+  private static func canNotifyPeer(_ context: Context) -> Bool {
+    (0..<context.members.count).contains { index in
+      let member = context.members[index]
+      guard member.address != context.localAddress, member.state != .left else { return false }
+      return member.mayBeDialled
     }
   }
 

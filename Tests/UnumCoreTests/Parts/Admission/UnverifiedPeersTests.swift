@@ -280,7 +280,7 @@ struct UnverifiedPeersTests {
     }
     let join = fixture.resolveSeed(to: [Peer(9).address]).sent(.join)[0]
     let elsewhere = Address(text: "203.0.113.1:40000")!
-    let impostor = peers[0].withUnknownCookie
+    let impostor = Peer(99)
     let response = impostor.message(.ack, nonce: join.message.nonce, rumours: claims)
     let size = Wire.encode(response, cluster: NodeFixture.cluster).count
     let effects = fixture.receive(
