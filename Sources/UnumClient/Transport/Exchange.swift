@@ -227,16 +227,16 @@ final class Exchange: HTTPClientResponseDelegate {
     // The body of an error is collected whole, not split into lines.
     let isErrorBody = state.refusal != nil
     var lines: [String] = []
-    for byte in buffer.readableBytesView {
-      state.size += 1
-      guard byte == UInt8(ascii: "\n"), !isErrorBody else {
-        state.pendingBytes.append(byte)
-        continue
-      }
+    var rest = buffer.readableBytesView
+    state.size += rest.count
+    while !isErrorBody, let lineEnd = rest.firstIndex(of: UInt8(ascii: "\n")) {
+      state.pendingBytes += rest[..<lineEnd]
+      rest = rest[(lineEnd + 1)...]
       lines.append(String(decoding: state.pendingBytes, as: UTF8.self))
       state.pendingBytes.removeAll(keepingCapacity: true)
-      if request.isStream { state.size = 0 }
+      if request.isStream { state.size = rest.count }
     }
+    state.pendingBytes += rest
     guard state.size <= request.limit else { throw NodeError(node, .broken("the answer is too long")) }
     if request.isStream, !isErrorBody { state.timeoutStart = .now() }
     return lines
