@@ -140,8 +140,9 @@ struct FailureDetector: Equatable, Sendable {
   mutating func receive(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (corrections: [Record], listChanged: Bool) {
-    if incoming.request?.purpose == .join, context.members.contains(incoming.sender) {
-      joinAnswered(byListedMember: &incoming, &context, into: &outbox)
+    if FailureDetector.mayHaveBypassedGossipPort(incoming), context.members.contains(incoming.sender) {
+      incoming.locate(in: context)
+      updateMemberStamp(from: &incoming, &context)
       return (corrections: [], listChanged: false)
     }
     let (corrections, listChanged) = merge(&incoming, &context, using: &generator, into: &outbox)
@@ -162,17 +163,14 @@ struct FailureDetector: Equatable, Sendable {
     return (corrections, listChanged)
   }
 
-  /// Handles a listed member's response to our `join`. It changes nobody's state, and we refute nothing in it.
+  /// Whether this response may have arrived at the short-lived port of a `join`. A cookie depends on the destination,
+  /// so a response with the member's usual cookie was sent to our gossip port.
   ///
-  /// A `join` may leave from a short-lived port, so its response arrives even if a firewall has closed our gossip port.
-  /// If that brought either node back to life, it would fail its next probe, and die again every few seconds. Instead,
+  /// Short-lived ports work even if a firewall has closed our gossip port. If such a response brought either node back
+  /// to life, that node would fail its next probe, and die again every few seconds. So we ignore its claims.
   /// `Admission` pings a dead member that has responded, and the ack of that ping brings both nodes back.
-  private func joinAnswered(
-    byListedMember incoming: inout Incoming, _ context: inout Context, into outbox: inout Outbox
-  ) {
-    incoming.locate(in: context)
-    updateIdentity(from: incoming, &context, into: &outbox)
-    updateMemberStamp(from: &incoming, &context)
+  private static func mayHaveBypassedGossipPort(_ incoming: Incoming) -> Bool {
+    incoming.request?.purpose == .join && !incoming.hasCookie
   }
 
   private mutating func responseReceived(
