@@ -261,6 +261,25 @@ extension Disk {
     #expect(reopened.expectedMembers == (forgetsMembers ? [] : named))
   }
 
+  @Test func `unchanged names are stored again after a failure, which ends the fault`() async throws {
+    let named = [NamedMember(name: "n2", address: members[0].address)]
+    let disk = try open()
+    let temporaryPath = directory + "/names.new"
+    try block(temporaryPath)
+    disk.storeNames(named)
+    // The disk works in order, so the attempt is over when this write is.
+    try await disk.storeAndWait(stamp)
+    #expect(disk.takeFault(of: "n1")?.kind == .diskDegraded)
+    try files.removeItem(atPath: temporaryPath)
+
+    disk.storeNames(named)
+    await disk.close()
+
+    #expect(disk.takeFault(of: "n1") == nil)
+    let reopened = try await openAndClose()
+    #expect(reopened.expectedMembers == named)
+  }
+
   @Test func `a list of members that cannot be stored is a fault until a later attempt succeeds`() async throws {
     let disk = try open()
     let temporaryPath = membersPath + ".new"

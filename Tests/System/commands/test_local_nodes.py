@@ -331,6 +331,15 @@ def test_a_node_that_needs_tls_is_answered_with_a_command_that_works(tls_nodes):
     assert unum(advised_command, wrapper=local.host.nsenter).stdout == "42\n"
 
 
+def test_advice_about_tls_does_not_repeat_the_command_of_a_lock(tls_nodes):
+    local, _, _ = tls_nodes
+
+    refused = unum("lock --no-wait --cluster unum 10.0.0.1 -- backup --password=private", wrapper=local.host.nsenter)
+
+    assert "private" not in refused.stderr
+    assert "Give https://<host>:<port>" in refused.stderr
+
+
 def test_history_uses_the_nodes_ca_file_but_a_write_does_not_need_it(tls_nodes):
     local, remote, secrets = tls_nodes
 

@@ -62,6 +62,17 @@ struct MissingMembersTests {
     #expect(missing.names == ["p1"])
   }
 
+  @Test mutating func `a retired member stays retired when its tombstone gets a later incarnation`() {
+    let retired = Peer(2)
+    stop(retired)
+    fixture.join([Peer(9)])
+    crash(Peer(1))
+
+    fixture.receive(from: Peer(9), rumours: [retired.record(.left, incarnation: retired.incarnation + 1)])
+
+    #expect(missing.names == ["p1"])
+  }
+
   @Test(arguments: [
     (successorName: "p2", text: "p1"),
     (successorName: "p9", text: "some of p1, p2"),

@@ -19,10 +19,11 @@ struct ReachabilityMonitorTests {
     return fixture
   }
 
-  /// Advances while peer 1 responds to each join with a notice, 600 ms later.
+  /// Advances while a peer responds to each join with a notice, 600 ms later.
   @discardableResult
   private static func refuseJoins(
-    _ fixture: inout NodeFixture, for duration: Duration, as problem: AdvertisedAddressProblem = .unreachable
+    _ fixture: inout NodeFixture, for duration: Duration, as problem: AdvertisedAddressProblem = .unreachable,
+    by peer: Peer = Peer(1)
   ) -> Timeline {
     var notices: [(at: Int, nonce: UInt64)] = []
     var timeline: Timeline = []
@@ -36,9 +37,9 @@ struct ReachabilityMonitorTests {
       now = next
       while notices.first?.at == now {
         let notice = notices.removeFirst()
-        effects += fixture.receive(.notice(problem), from: Peer(1), nonce: notice.nonce)
+        effects += fixture.receive(.notice(problem), from: peer, nonce: notice.nonce)
       }
-      for join in effects.sent(.join, to: Peer(1).address) {
+      for join in effects.sent(.join, to: peer.address) {
         notices.append((at: now + 600, nonce: join.message.nonce))
       }
       timeline += effects.map { (at: now, effect: $0) }
@@ -342,6 +343,20 @@ struct ReachabilityMonitorTests {
 
     #expect(fixture.node.state.valueState == .unready)
     #expect(fixture.node.state.trustsInitialValue)
+  }
+
+  @Test func `a node whose address is refused takes no forced write before it has been told the value`() {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    fixture.resolveSeed(to: [Peer(2).address])
+    fixture.advance(by: .seconds(4))
+    var startingPeer = Peer(1)
+    startingPeer.isAuthoritative = false
+    fixture.join([startingPeer])
+    Self.refuseJoins(&fixture, for: .seconds(10), by: startingPeer)
+
+    let effects = fixture.handle(.writeRequested(.set(1), RequestID(1), isForced: true))
+
+    #expect(effects.results == [.notReady(.unreachable(.unreachable, by: startingPeer.address))])
   }
 
   @Test func `readiness is published at each change, and only then`() {

@@ -177,6 +177,22 @@ struct CopyWaitsTests {
     #expect(receipt.unableToStore == ["p1"])
   }
 
+  @Test func `a receipt does not blame a disk that has recovered during the wait`() throws {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.responding = []
+    var peer = Peer(1)
+    _ = fixture.writeAndWait(for: .all, within: .milliseconds(100))
+    peer.alarms = AlarmSet(kinds: [.diskFailed])
+    fixture.receive(.ack, from: peer, holding: written, .storing)
+
+    peer.alarms = []
+    fixture.receive(.ack, from: peer, holding: written, .storing)
+
+    let receipt = try #require(fixture.advance(by: .milliseconds(100)).receipts.first)
+    #expect(receipt.behind == ["p1"])
+    #expect(receipt.unableToStore == [])
+  }
+
   /// Two members that ran at the same time are different nodes, so the namesake has not replaced p2.
   @Test func `a wait for all names a dead member that ran beside its namesake`() throws {
     var fixture = NodeFixture.settled(peers: 2) { $0.size = 2 }
