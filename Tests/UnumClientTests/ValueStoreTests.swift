@@ -171,9 +171,7 @@ import UnumHTTP
       #expect(fromNode.node.origin == "written here")
 
       let client = try #require(store as? ClusterClient)
-      var fromClient = try await client.status()
-      // A pause between the two calls changes the local health.
-      fromClient.node.localHealth = fromNode.node.localHealth
+      let fromClient = try await client.status()
       #expect(fromClient == fromNode)
     }
   }

@@ -41,7 +41,6 @@ extension UnumNode {
     status.node.sets = snapshot.sets
     status.node.overwrittenWrites = snapshot.overwrittenWrites
     status.node.unknownWrites = snapshot.unknownWrites
-    status.node.localHealth = snapshot.localHealth
     return status
   }
 

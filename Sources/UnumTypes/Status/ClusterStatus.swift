@@ -16,7 +16,6 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
       case httpsPort = "https_port"
       case overwrittenWrites = "overwritten_writes"
       case unknownWrites = "unknown_writes"
-      case localHealth = "local_health"
     }
 
     /// How the stamp came to the node, as in `brought by n2`. It names no client, because all readers see the text.
@@ -26,8 +25,6 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     package var sets: UInt64 = 0
     package var overwrittenWrites: UInt64 = 0
     package var unknownWrites: UInt64 = 0
-    /// Lifeguard's local health score; 0 is healthy.
-    package var localHealth = 0
   }
 
   /// The cluster's name.
