@@ -128,13 +128,37 @@ import UnumText
     #expect((problem != nil) == isAdded)
   }
 
-  @Test func `a ready node that the cluster lists as dead is a problem`() throws {
-    let answer = try #require(AddressCheck.Answer(Self.report(of: Self.n2), state: .ready))
-    let check = AddressCheck(node: try Endpoint("n2"), outcome: .answered(answer))
+  @Test func `a host that the alarm cut_off names is not named again`() throws {
+    let dead = Member(name: "n2", address: Self.n2.address, status: .dead)
+    let report = Self.report(of: Self.n1, listing: [dead], alarms: [Alarm(.cutOff, "n1 cannot reach n2")])
+    let node = try Endpoint("n2")
+    let check = AddressCheck(node: node, outcome: .unreachable(NodeError(node, .nobodyListens)))
 
-    let problem = try #require(check.problem(besides: Self.reportWithDeadMember))
+    #expect(check.problem(besides: report) == nil)
+  }
 
-    #expect(problem.contains("runs apart from n1"))
+  @Test(arguments: [
+    (state: "ready", problem: "runs apart from n1"), (state: "alone", problem: "is cut off"),
+    (state: "unready", problem: "is not ready"),
+  ])
+  func `a dead member that answers is not called down`(state: String, problem: String) async throws {
+    let reporter = try await FakeNode(Self.reply(Self.reportWithDeadMember))
+    let running = try await FakeNode(Self.reply(Self.report(of: Self.n2), state: state))
+
+    let status = try await client(reporter.address, running.address).status()
+
+    #expect(!status.isHealthy)
+    try #require(status.problems.count == 1)
+    #expect(status.problems[0].contains(problem))
+  }
+
+  @Test func `a stranger that answers does not hide a dead member`() async throws {
+    let reporter = try await FakeNode(Self.reply(Self.reportWithDeadMember))
+    let stranger = try await FakeNode(Self.reply(Self.report(of: Self.stranger)))
+
+    let status = try await client(reporter.address, stranger.address).status()
+
+    #expect(status.problems.contains { $0.hasPrefix("n2 is down") })
   }
 
   enum Behaviour { case answers, closed, stalls }

@@ -86,7 +86,6 @@ struct AddressCheck: Sendable {
       return "\(subject) runs apart from \(report.reporterName). Check its seeds and its advertised address"
     }
     if let member, report.explainsState(of: member) { return nil }
-    if member == nil, report.saysIsAbsent(answer.identity.name) { return nil }
     let fault = answer.state == .alone ? "cut off" : "not ready"
     return "\(subject) is \(fault). To see why, run unum status with only that address"
   }
@@ -170,7 +169,9 @@ extension ClusterStatus {
 
   /// Whether the report is unhealthy, and names this member as down or silent.
   fileprivate func saysIsAbsent(_ name: String) -> Bool {
-    guard !isHealthy, !hasIsolationAlarm, let count else { return false }
+    guard !isHealthy, let count else { return false }
+    // Of the alarms that replace the report's own problems, only `cut_off` names the missing nodes.
+    if hasIsolationAlarm { return hasOwnAlarm(.cutOff) && count.gone.contains(name) }
     return count.gone.contains(name) || count.unheard.contains(name)
   }
 }

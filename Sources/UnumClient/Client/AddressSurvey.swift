@@ -29,16 +29,32 @@ struct AddressSurvey {
   /// The node to ask for the report; the first among equals, and nil if none has answered.
   var bestReporter: (node: Endpoint, answer: AddressCheck.Answer)? {
     let candidates = checks.compactMap { check in check.answer.map { (node: check.node, answer: $0) } }
-    return candidates.max { rank(of: $0.answer) < rank(of: $1.answer) }
+    return candidates.max { rank(of: $0.answer).lexicographicallyPrecedes(rank(of: $1.answer)) }
   }
 
-  /// A node that the others do not list ranks lowest, because its report would blame the sound nodes. Among members, one
-  /// with an alarm ranks highest, because only its own report has the alarm's facts.
-  private func rank(of answer: AddressCheck.Answer) -> (Int, Int, Int, Int, Int) {
-    let listingCount = listings[answer.identity, default: 0]
+  /// A node's scores as a reporter, the most important first. Higher is better.
+  private func rank(of answer: AddressCheck.Answer) -> [Int] {
+    // A node that is apart from the others would blame the sound nodes.
+    let membership = [listings[answer.identity, default: 0], answer.activeCount]
+    // Only a node's own report has the facts of its alarms.
+    let alarms = answer.hasAlarms ? 1 : 0
+    // A node that is not ready may lack the value.
+    let readiness = answer.state == .ready ? 1 : 0
+    // A node with the wrong size would miscount the missing nodes.
     let sameSizeCount = answer.size.flatMap { sizes[$0] } ?? 0
-    let isReady = answer.state == .ready
-    return (listingCount, answer.activeCount, answer.hasAlarms ? 1 : 0, isReady ? 1 : 0, sameSizeCount)
+    return membership + [alarms, readiness, sameSizeCount]
+  }
+
+  /// The report with the problems of the addresses. A node that has answered needs no advice to start it.
+  func status(from report: ClusterStatus) -> ClusterStatus {
+    let members = Set(report.members.filter(\.isActive).map(\.identity))
+    let answers = checks.compactMap(\.answer).filter { $0.cluster == report.cluster }
+    let runningApart = answers.map(\.identity).filter { !members.contains($0) }
+    var status = report
+    // If the node has shortened or escaped the names, its sentence does not match, and stays.
+    status.retractMissingNodes(ifAllAreAmong: Set(runningApart.map(\.name))) { $0.joined(separator: ", ") }
+    for problem in problems(besides: report) { status.add(problem: problem) }
+    return status
   }
 
   /// One sentence for each address that has not answered as a sound member, unless the report already says why.

@@ -27,9 +27,8 @@ extension ClusterClient {
     while !Task.isCancelled, let (node, answer) = survey.bestReporter {
       do throws(NodeError) {
         let request = ClientRequest("status", query: ["cluster": answer.cluster])
-        var status: ClusterStatus = try await ask(node, request, within: timeout + answer.pollTime).decoded()
-        for problem in survey.problems(besides: status) { status.add(problem: problem) }
-        return status
+        let report: ClusterStatus = try await ask(node, request, within: timeout + answer.pollTime).decoded()
+        return survey.status(from: report)
       } catch {
         survey.record(error, of: node)
       }

@@ -124,6 +124,16 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     return "\(fact). \(remedy(for: missing, sizeSetting: sizeSetting))"
   }
 
+  /// Removes the problem that calls nodes down, if all of those are known to run. The verdict stays as it is.
+  package mutating func retractMissingNodes(ifAllAreAmong running: Set<String>, list: ([String]) -> String) {
+    guard let count else { return }
+    let missing = MissingNodes(names: count.gone, size: size, activeCount: activeCount)
+    let areAllNamed = missing.names.count >= missing.count
+    guard areAllNamed, running.isSuperset(of: missing.names) else { return }
+    let fact = description(of: missing, among: count.all, list: list)
+    problems.removeAll { $0.hasPrefix(fact) }
+  }
+
   private func description(of missing: MissingNodes, among total: Int, list: ([String]) -> String) -> String {
     if missing.names.isEmpty {
       let askedNode = list(members.filter(\.isSelf).map(\.name))
