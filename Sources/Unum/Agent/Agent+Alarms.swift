@@ -40,7 +40,8 @@ extension Agent {
       log.write(LogLine(.configuration, text, about: [.seeds]).event("seeds_silent"))
     }
     var faults = formatter.faults(in: health, keys: keys)
-    if let diskFault = disk?.takeFault(of: name) { faults.append(diskFault) }
+    let diskFault = disk?.takeFault(of: name, isHangReported: health.state.diskFailure != nil)
+    if let diskFault { faults.append(diskFault) }
     if let problem = sendingProblem(of: "\(name)'s host") { faults.append(Alarm(.sendRefused, problem)) }
     faults += alarmSources().compactMap { source in source(name) }
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }

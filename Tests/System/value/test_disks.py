@@ -343,10 +343,14 @@ def test_a_failed_probe_a_hung_probe_and_a_hung_file_check_raise_a_temporary_ala
         injecting(hung_probe, "fdatasync", hang, hung_probe.directory / "data/probe"),
         injecting(hung_check, "pread64", hang, hung_check.directory / "data/value"),
     ):
+        await_degraded(hung_check, "has not answered")
+        trigger_disk_write(hung_check)
         await_degraded(read_only, "read-only file system")
         await_degraded(hung_probe, "has not answered")
-        await_degraded(hung_check, "has not answered")
         assert "unum-disk" not in observer.ask("GET /readyz").headers
+
+        # After 30 s the write times out. The hang then has one alarm, not two.
+        until(lambda: alarms.raised(hung_check) == {"disk_failed"}, timeout=60)
 
         # A bad probe alone does not take a node out of service.
         assert read_only.write(5)

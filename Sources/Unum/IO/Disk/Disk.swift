@@ -136,19 +136,20 @@ final class Disk: Sendable {
   var failure: DiskError? { stampFile.failure }
 
   /// The transient fault, if there is one. An error that began and ended between two calls is returned once.
-  func takeFault(of nodeName: String) -> Alarm? {
+  /// - Parameter isHangReported: whether a write has timed out, so that the alarm `disk_failed` covers a hang.
+  func takeFault(of nodeName: String, isHangReported: Bool = false) -> Alarm? {
     let latestError = errors.takeLatest()
     // A final failure has its own alarm.
     guard failure == nil else { return nil }
-    guard let problem = currentFault ?? latestError else { return nil }
+    let currentError = errors[stampFile.path] ?? errors.first
+    let unreportedHang = isHangReported ? nil : hang
+    guard let problem = currentError ?? unreportedHang ?? latestError else { return nil }
     let remedy = problem.remedy ?? "repair that before a write needs the disk"
     let sentence = remedy.prefix(1).uppercased() + remedy.dropFirst()
     return Alarm(.diskDegraded, "\(nodeName) cannot use \(problem.cause)", remedy: sentence)
   }
 
-  private var currentFault: FileProblem? {
-    if let storeError = errors[stampFile.path] { return storeError }
-    if let otherError = errors.first { return otherError }
+  private var hang: FileProblem? {
     guard isHung else { return nil }
     return FileProblem(
       cause: "\(directory.path): its disk has not answered for \(BlockingWorker.hangTimeout.formatted)")
