@@ -3,15 +3,26 @@
 
 import ArgumentParser
 import UnumClient
+import UnumText
 
 extension ClientSetup {
   /// The error in the command line's terms, with its remedy.
   func message(for error: StoreError, trust: TrustOptions) async -> String {
     if let clusterProblem, isWrongCluster(error) { return "Nothing was done: \(clusterProblem)." }
+    if let message = messageForMixedClusters(error) { return message.adding(sentence: origin) }
     let facts = error.explanation?.text { "--\($0)" } ?? error.description
     let relevantOrigin = error.failures.contains(where: \.mayBeWrongNode) ? origin : nil
     let remedy = await remedy(for: error, trust: trust)
     return facts.adding(sentence: relevantOrigin).adding(sentence: remedy)
+  }
+
+  /// Without a cluster's name, the first response has chosen the cluster. The nodes that then refuse may be the right ones.
+  private func messageForMixedClusters(_ error: StoreError) -> String? {
+    guard cluster == nil, let chosen = client.cluster, let outcome = error.explanation?.outcome else { return nil }
+    guard let other = error.failures.first(where: \.isInOtherCluster) else { return nil }
+    return "\(outcome.rawValue): the addresses lead to different clusters. "
+      + "The first node to answer is in \(UntrustedText.name(chosen)), and \(other.address) is in another. "
+      + "Add --cluster with the name of the one that you mean."
   }
 
   /// Whether the failure shows that the default port does not lead to the cluster that the user means.

@@ -143,6 +143,7 @@ public struct NodeRefusal: Equatable, Sendable {
   /// Who refused and why, without a full stop.
   fileprivate func cause(at address: String) -> String {
     if let parts { return parts.cause }
+    if reason == "other_cluster" { return "\(address) does not belong to the cluster that was asked for" }
     if status == 401 { return head.lacksToken ? "\(address) wants a token" : "\(address) refused the token" }
     let text = detail.hasSuffix(".") ? String(detail.dropLast()) : detail
     guard status == 403 else { return "\(address): \(text)" }

@@ -181,3 +181,13 @@ def test_each_command_refuses_a_node_of_another_cluster(node, command):
     assert result.returncode == ExitStatus.FAILURE
     assert "does not belong to the cluster" in result.stderr
     assert node.stamp() == stamp_before
+
+
+def test_a_write_that_fails_among_different_clusters_asks_for_the_name(start, node):
+    stray = start("--cluster", "shpo", "--size", "3", name="stray")
+
+    unnamed = unum(f"set 3 {stray.url} {node.url}")
+
+    assert unnamed.returncode == ExitStatus.FAILURE
+    assert "Not written: the addresses lead to different clusters" in unnamed.stderr
+    assert "Add --cluster" in unnamed.stderr
