@@ -93,6 +93,24 @@ import UnumText
     #expect(status.problems == ["n3 has the cluster size 30, but n1 has 3. Give all nodes the same size"])
   }
 
+  @Test(arguments: [
+    (listedName: "n1", silence: Duration?.some(.seconds(6))), (listedName: "10.0.0.1:7946", silence: nil),
+  ])
+  func `an end of a broken link gives the report`(listedName: String, silence: Duration?) async throws {
+    let n1 = Member(name: "n1", address: Self.n1.address, lastHeard: .zero, convergence: .current)
+    let n2 = Member(name: "n2", address: Self.n2.address, lastHeard: .zero, convergence: .current)
+    let n9 = Member(name: "n9", address: Self.stranger.address, lastHeard: .zero, convergence: .current)
+    let silentN1 = Member(name: listedName, address: n1.address, lastHeard: silence, convergence: .unheard)
+    let namelessN9 = Member(name: "\(n9.address)", address: n9.address, lastHeard: .zero, convergence: .current)
+    let bystander = try await FakeNode(Self.reply(Self.report(of: n2, listing: [n1, n9])))
+    let sender = try await FakeNode(Self.reply(Self.report(of: n1, listing: [n2, namelessN9])))
+    let receiver = try await FakeNode(Self.reply(Self.report(of: n9, listing: [silentN1, n2])))
+
+    let status = try await client(bystander.address, sender.address, receiver.address).status()
+
+    #expect(status.problems == ["\(listedName) did not answer n9. If that lasts, let UDP pass between them"])
+  }
+
   @Test func `the first address decides the client's cluster, whoever reports`() async throws {
     let first = try await FakeNode(Self.reply(Self.report(of: Self.stranger, cluster: "other")))
     let sound = try await soundNode()

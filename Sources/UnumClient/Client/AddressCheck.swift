@@ -20,9 +20,13 @@ struct AddressCheck: Sendable {
     let state: Readiness
     let hasAlarms: Bool
     let activeCount: Int
+    /// The longest time for which the node has heard nothing from an active member.
+    let longestSilence: Duration
     /// How much longer than for other requests the node may need to poll its members.
     let pollTime: Duration
 
+    /// Stands for "never heard", and limits the untrusted times.
+    private static let maximumSilence: Duration = .seconds(3600)
     /// A poll may have to wait for an earlier one. With the default timeout, this covers two polls of a silent member.
     private static let minimumPollTime: Duration = .seconds(2)
     /// Each of the two polls allows 5 ms for each member. The rest is for writing the report.
@@ -41,6 +45,8 @@ struct AddressCheck: Sendable {
       self.state = state
       hasAlarms = !view.alarms.isEmpty
       activeCount = active.count
+      let silences = active.filter { !$0.isSelf }.map { $0.lastHeard ?? Self.maximumSilence }
+      longestSilence = min(silences.max() ?? .zero, Self.maximumSilence)
       // The round trip is untrusted. No usable network is slower than this limit.
       let pingTime = min(roundTrip, .seconds(5)) * Self.pollRoundTrips
       pollTime = Self.minimumPollTime + Self.pollTimePerMember * active.count + pingTime
@@ -80,7 +86,7 @@ struct AddressCheck: Sendable {
   private func problem(with answer: Answer, besides report: ClusterStatus) -> String? {
     guard answer.cluster == report.cluster else { return otherClusterProblem }
     let subject = "\(answer.identity.name) at \(node.name)"
-    let member = report.members.first { $0.isActive && $0.identity == answer.identity }
+    let member = report.members.first { $0.isActive && answer.identity.listedForms.contains($0.identity) }
     if answer.state == .ready {
       if member != nil { return sizeProblem(of: answer, besides: report) }
       return "\(subject) runs apart from \(report.reporterName). Check its seeds and its advertised address"
@@ -153,6 +159,9 @@ extension Member {
   struct Identity: Hashable {
     let name: String
     let address: Address
+
+    /// How other nodes may list this one. A node that has not learnt a member's name uses its address as the name.
+    var listedForms: Set<Identity> { [self, Identity(name: address.description, address: address)] }
   }
 
   var identity: Identity { Identity(name: name, address: address) }

@@ -9,6 +9,9 @@ struct AddressSurvey {
   /// How many connected nodes state each cluster size.
   private var sizes: [Int: Int] = [:]
 
+  /// The members of a small, sound cluster hear each other more often than this, and so rank as equals.
+  private static let silenceStep: Duration = .seconds(5)
+
   init(of nodes: [Endpoint]) {
     var seenNames: Set<String> = []
     names = nodes.map(\.name).filter { seenNames.insert($0).inserted }
@@ -35,21 +38,24 @@ struct AddressSurvey {
   /// A node's scores as a reporter, the most important first. Higher is better.
   private func rank(of answer: AddressCheck.Answer) -> [Int] {
     // A node that is apart from the others would blame the sound nodes.
-    let membership = [listings[answer.identity, default: 0], answer.activeCount]
+    let listingCount = answer.identity.listedForms.compactMap { listings[$0] }.reduce(0, +)
+    let membership = [listingCount, answer.activeCount]
     // Only a node's own report has the facts of its alarms.
     let alarms = answer.hasAlarms ? 1 : 0
     // A node that is not ready may lack the value.
     let readiness = answer.state == .ready ? 1 : 0
     // A node with the wrong size would miscount the missing nodes.
     let sameSizeCount = answer.size.flatMap { sizes[$0] } ?? 0
-    return membership + [alarms, readiness, sameSizeCount]
+    // Only the two ends of a broken link notice it when they poll.
+    let silence = Int(answer.longestSilence / Self.silenceStep)
+    return membership + [alarms, readiness, sameSizeCount, silence]
   }
 
   /// The report with the problems of the addresses. A node that has answered needs no advice to start it.
   func status(from report: ClusterStatus) -> ClusterStatus {
     let members = Set(report.members.filter(\.isActive).map(\.identity))
     let answers = checks.compactMap(\.answer).filter { $0.cluster == report.cluster }
-    let runningApart = answers.map(\.identity).filter { !members.contains($0) }
+    let runningApart = answers.map(\.identity).filter { members.isDisjoint(with: $0.listedForms) }
     var status = report
     // If the node has shortened or escaped the names, its sentence does not match, and stays.
     status.retractMissingNodes(ifAllAreAmong: Set(runningApart.map(\.name))) { $0.joined(separator: ", ") }

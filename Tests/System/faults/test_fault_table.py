@@ -257,6 +257,13 @@ def cut_off(cluster, machine):
     cluster.network.heal()
 
 
+@row()
+def one_member_dropped(cluster, machine):
+    machine.host.drop(f"ip saddr {sound_machines(cluster)[0].address}")
+    yield machine.host.has_blocked_packets
+    machine.host.clear_firewall()
+
+
 @row(by_default=Variant.FRESH_GOSSIP)
 def udp_port_dropped(cluster, machine):
     machine.host.drop("udp dport 7946")
