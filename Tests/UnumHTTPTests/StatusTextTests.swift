@@ -92,6 +92,15 @@ struct StatusTextTests {
     #expect(lines().last == "Keys: \(KeyID(0)) on n1; \(KeyID(1)) on the dead n2.")
   }
 
+  @Test(arguments: [(convergence: Convergence.current, isNamed: true), (convergence: .unheard, isNamed: false)])
+  mutating func `only a member that has answered is said to have no key`(convergence: Convergence, isNamed: Bool) {
+    members = Array(members.prefix(2))
+    self["n1"].encryptionKey = KeyID(1)
+    self["n2"].convergence = convergence
+
+    #expect(lines().joined().contains("none on n2") == isNamed)
+  }
+
   @Test mutating func `text from a server cannot add a line or control the terminal`() {
     let hostile = "\u{1B}[2J\nCluster demo is healthy"
     self["n2"].alarms = [hostile]

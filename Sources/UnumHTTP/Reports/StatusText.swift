@@ -102,9 +102,10 @@ package enum StatusText {
   }
 
   /// Who encrypts with which key; nil if all use the same, or none. Dead members are included, because they may come
-  /// back with an old key.
+  /// back with an old key. An unheard member without a known key is left out, because it may well have one.
   private static func differingKeys(_ listed: [Member]) -> String? {
-    let members = listed.filter { $0.isActive || $0.status == .dead }
+    let known = listed.filter { $0.encryptionKey != nil || $0.convergence != .unheard }
+    let members = known.filter { $0.isActive || $0.status == .dead }
     let firstKey = members.first?.encryptionKey
     if members.allSatisfy({ $0.encryptionKey == firstKey }) { return nil }
     let activeMembers = members.filter(\.isActive)
