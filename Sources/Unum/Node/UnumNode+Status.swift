@@ -18,7 +18,17 @@ extension UnumNode {
     }
     var status = status(from: snapshot, hasValue: hasValue)
     status.judge(sizeSetting: configuration.nameOfSetting(.size), list: UntrustedText.abbreviatedList)
+    if let running = memberSaidToRun(in: status) {
+      status.retractMissingNodes(ifAllAreAmong: [running.name], list: UntrustedText.abbreviatedList)
+    }
     return status
+  }
+
+  /// The dead member of which this node's alarm says that it runs. An alarm about keys does not say that.
+  private func memberSaidToRun(in status: ClusterStatus) -> HealthSnapshot.BlockedMember? {
+    guard status.hasOwnAlarm(.gossipBlocked) else { return nil }
+    let member = agent?.read { $0.node?.health.blockedMember }
+    return member?.unreadable == nil ? member : nil
   }
 
   /// The status from the node's own knowledge; nil before its start. It asks no members, so it has no verdict on the
