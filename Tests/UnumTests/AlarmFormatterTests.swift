@@ -25,6 +25,7 @@ struct AlarmFormatterTests {
   /// The faults of a healthy node after this change.
   private func faults(
     size: Int? = nil, keys: KeyRing<ClusterKey>? = nil, diskError: DiskError? = nil,
+    refusal: UDPTransport.Refusal? = nil, seedsInOtherFamily: Set<Int> = [],
     _ change: (inout HealthSnapshot) -> Void = { _ in }
   ) -> [Alarm] {
     var configuration = UnumNode.Configuration.test()
@@ -33,7 +34,8 @@ struct AlarmFormatterTests {
     change(&health)
     let formatter = AlarmFormatter(
       name: "n3", configuration: configuration, advertised: AdvertisedAddress(address: address, source: .bound),
-      seeds: ["a", "b:8080"], unresolved: [0: "unknown"], diskError: diskError)
+      bound: address, seeds: ["a", "b:8080"], unresolved: [0: "unknown"], seedsInOtherFamily: seedsInOtherFamily,
+      diskError: diskError, refusal: refusal)
     return formatter.faults(in: health, keys: keys)
   }
 
@@ -179,8 +181,34 @@ struct AlarmFormatterTests {
       $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: address)
       $0.isIsolated = true
     }
-    #expect(
-      raised.map(\.remedy) == ["Fix the alarm gossip_blocked first", "Let UDP pass between them, in both directions"])
+    #expect(Set(raised.map(\.remedy)) == ["Let UDP pass between n3 and n2, in both directions"])
+  }
+
+  @Test(arguments: [
+    (target: "10.0.0.2:7946", error: Errno.notPermitted, remedy: "Check the outgoing firewall and the routes on n3"),
+    (target: "[fd00::2]:7946", error: .addressFamilyNotSupported, remedy: "to [::]:7946, which takes IPv4 and IPv6"),
+  ])
+  func `the consequences of a refused datagram share its remedy`(target: String, error: Errno, remedy: String) throws {
+    let target = try #require(Address(text: target))
+
+    let raised = faults(refusal: UDPTransport.Refusal(error: error, target: target)) {
+      $0.state.connectivity = .alone
+      $0.consensus = consensus(.noMajority)
+      $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: target)
+    }
+
+    #expect(raised.map(\.kind) == [.noQuorum, .sendRefused, .cutOff, .gossipBlocked])
+    for alarm in raised { #expect(alarm.remedy.hasSuffix(remedy)) }
+  }
+
+  @Test func `seeds of the other address family have the bind address as their remedy`() {
+    let raised = faults(seedsInOtherFamily: [0]) {
+      $0.state.waitReason = .starting
+      $0.areSeedsSilent = true
+      $0.reachedSeeds = [1]
+    }
+    expectAlarm(raised, .cutOff, containing: "(a has no IPv4 address). Set ")
+    expectAlarm(raised, .cutOff, containing: "bind to [::]:7946")
   }
 
   @Test func `a wrong address raises no alarms for its consequences`() {

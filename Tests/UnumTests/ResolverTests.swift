@@ -90,6 +90,7 @@ import UnumCore
     let result = try await firstResult()
     #expect(result.failure?.contains(seed) == true)
     #expect(result.failure?.contains("bind address [::]:7000") == true)
+    #expect(resolver.seedsInOtherFamily == [0])
   }
 
   @Test func `a seed that is being looked up is not looked up twice`() async throws {

@@ -29,8 +29,9 @@ extension Agent {
     guard let health = read({ $0.node?.health }), !health.state.isLeaving else { return }
     let name = configuration.escapedName
     let formatter = AlarmFormatter(
-      name: name, configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
-      unresolved: workers?.resolver.unresolved ?? [:], diskError: disk?.failure)
+      name: name, configuration: configuration.given, advertised: advertised, bound: configuration.bind,
+      seeds: configuration.seeds, unresolved: workers?.resolver.unresolved ?? [:],
+      seedsInOtherFamily: workers?.resolver.seedsInOtherFamily ?? [], diskError: disk?.failure, refusal: recentRefusal)
     // A node that is a majority by itself needs no seed, so silent seeds raise no alarm. We still warn once, because a
     // seed may be mistyped.
     let isMajorityByItself = health.state.unreadyReason == nil && health.state.connectivity == .first
@@ -42,7 +43,6 @@ extension Agent {
     var faults = formatter.faults(in: health, keys: keys)
     let diskFault = disk?.takeFault(of: name, isHangReported: health.state.diskFailure != nil)
     if let diskFault { faults.append(diskFault) }
-    if let problem = sendingProblem(of: "\(name)'s host") { faults.append(Alarm(.sendRefused, problem)) }
     faults += alarmSources().compactMap { source in source(name) }
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     // A healthy node skips building the list.
@@ -52,14 +52,16 @@ extension Agent {
     handle(.alarmsChanged(AlarmSet(kinds: raised.compactMap(\.kind))))
   }
 
-  /// A clause if this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
+  /// A needed datagram that this machine has refused to send in the last four seconds. A node contacts missing seeds
   /// every second, so a lasting problem always has a refusal within that window. A single refusal leaves the window
   /// before the fault has lasted long enough to raise an alarm.
-  func sendingProblem(of host: @autoclosure () -> String) -> String? {
-    for refusal in datagrams.refusals(within: .seconds(4)) {
-      let isTargetNeeded = read { $0.node?.needsToReach(refusal.target) == true }
-      if isTargetNeeded { return "\(host()) refuses to send datagrams to \(refusal.target) (\(refusal.error))" }
+  var recentRefusal: UDPTransport.Refusal? {
+    datagrams.refusals(within: .seconds(4)).first { refusal in
+      read { $0.node?.needsToReach(refusal.target) == true }
     }
-    return nil
   }
+}
+
+extension UDPTransport.Refusal {
+  func description(host: String) -> String { "\(host) refuses to send datagrams to \(target) (\(error))" }
 }

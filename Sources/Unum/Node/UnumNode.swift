@@ -264,7 +264,7 @@ extension UnumNode {
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
   /// Anybody may read it, so it does not name the node.
-  package var sendingProblem: String? { agent?.sendingProblem(of: "its host") }
+  package var sendingProblem: String? { agent?.recentRefusal?.description(host: "its host") }
 
   /// Whether the node's disk would probably fail or hold up a write.
   package var hasDegradedDisk: Bool { agent?.disk?.isDegraded == true }

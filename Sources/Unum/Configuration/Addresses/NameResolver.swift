@@ -25,6 +25,7 @@ package final class NameResolver: Sendable {
     var addresses: [[Address]]
     var failures: UInt64 = 0
     var unresolved: [Int: String] = [:]
+    var seedsInOtherFamily: Set<Int> = []
   }
 
   /// The limit for one name: as many addresses as a 64 KB response over TCP holds. The node gets them all and chooses
@@ -50,6 +51,9 @@ package final class NameResolver: Sendable {
   /// Why each seed's last look-up gave no address, by seed number.
   package var unresolved: [Int: String] { state.withLockedValue { $0.unresolved } }
 
+  /// The seeds whose last look-up gave only addresses of a family that the socket does not take.
+  package var seedsInOtherFamily: Set<Int> { state.withLockedValue { $0.seedsInOtherFamily } }
+
   /// Each seed's addresses, from its last successful look-up.
   package var addresses: [[Address]] { state.withLockedValue { $0.addresses } }
 
@@ -70,6 +74,7 @@ package final class NameResolver: Sendable {
   /// Calls the receiver, always from the loop and never from within `resolve`, so that the caller is not re-entered.
   private func deliver(_ seed: Int, _ result: Result<[Address], LookupError>) {
     loop.execute { [self] in
+      recordFamily(of: seed, addresses: (try? result.get()) ?? [])
       switch result.flatMap(usable) {
       case .success(let addresses):
         state.withLockedValue {
@@ -84,6 +89,15 @@ package final class NameResolver: Sendable {
         }
         receiver(seed, [], failure.reason)
       }
+    }
+  }
+
+  private func recordFamily(of seed: Int, addresses: [Address]) {
+    let destinations = addresses.filter(\.isValidDestination)
+    let isInOtherFamily = !destinations.isEmpty && !destinations.contains(where: bound.canSend)
+    state.withLockedValue { state in
+      state.seedsInOtherFamily.remove(seed)
+      if isInOtherFamily { state.seedsInOtherFamily.insert(seed) }
     }
   }
 

@@ -10,12 +10,18 @@ struct AlarmFormatter {
   let configuration: NodeConfiguration
   /// The node's address, if it is known. The alarm about a wrong address says where it came from.
   let advertised: AdvertisedAddress?
+  /// The bind address of the UDP socket.
+  let bound: Address
   /// The configured seeds, without duplicates.
   var seeds: [String] = []
   /// Why a seed's name does not resolve, by its index in `seeds`.
   var unresolved: [Int: String] = [:]
+  /// Those of `unresolved` that have addresses, but none in the family of `bound`.
+  var seedsInOtherFamily: Set<Int> = []
   /// The final failure of the node's disk; nil if the disk works, or only hangs.
   var diskError: DiskError?
+  /// A datagram that the host has just refused to send.
+  var refusal: UDPTransport.Refusal?
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
     // A wrong address also cuts the node off and blocks its gossip. The remedies of those alarms would mislead.
@@ -24,6 +30,7 @@ struct AlarmFormatter {
       health.state.diskFailure.map(diskFault),
       health.state.addressComplaint.map { addressFault($0, isIsolated: health.isIsolated) },
       consensusFault(health),
+      refusal.map { Alarm(.sendRefused, $0.description(host: "\(name)'s host"), remedy: remedy(for: $0)) },
       isReachable ? cutOffFault(health) : nil,
       incompatibleSeed(health, hasKeys: keys != nil),
       cannotForce(health),
@@ -51,18 +58,30 @@ struct AlarmFormatter {
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
     let detail = "writes to \(name) fail, because \(problem.description(listing: status.voters))"
+    let rootRemedy = remedyOfRootCause(health) ?? (health.state.isCutOff ? sendingRemedy : nil)
     let kind: Alarm.Kind = problem == .noSeat ? .noSeat : .noQuorum
-    return Alarm(kind, detail, remedy: remedyOfRootCause(health) ?? remedy(for: problem, in: status))
+    return Alarm(kind, detail, remedy: rootRemedy ?? remedy(for: problem, in: status))
   }
 
-  /// Refers to an alarm that explains why this node reaches too few others, which may well have a quorum without it.
+  /// The remedy for what keeps this node from the others, which may well have a quorum without it. It refers only to
+  /// alarms that have no delay, because any other may not be listed yet.
   private func remedyOfRootCause(_ health: HealthSnapshot) -> String? {
     if health.state.addressComplaint != nil { return "Fix the alarm \(Alarm.Kind.addressUnreachable.name) first" }
     if health.incompatiblePeer != nil { return "Fix the alarm \(Alarm.Kind.seedIncompatible.name) first" }
-    if health.state.isCutOff, health.blockedMember != nil {
-      return "Fix the alarm \(Alarm.Kind.gossipBlocked.name) first"
-    }
-    return nil
+    guard health.state.isCutOff else { return nil }
+    return health.blockedMember.map { gossipBlocked($0, isIsolated: true).remedy }
+  }
+
+  private func remedy(for refusal: UDPTransport.Refusal) -> String {
+    bound.canSend(to: refusal.target) ? "Check the outgoing firewall and the routes on \(name)" : bindRemedy
+  }
+
+  private var bindRemedy: String { "Set \(setting(.bind)) to [::]:\(bound.port), which takes IPv4 and IPv6" }
+
+  /// The remedy if this node cannot even send to the others. Advice about their hosts would then mislead.
+  private var sendingRemedy: String? {
+    if let refusal { return remedy(for: refusal) }
+    return seedsInOtherFamily.isEmpty ? nil : bindRemedy
   }
 
   private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
@@ -121,8 +140,11 @@ struct AlarmFormatter {
     }
     let other = UntrustedText.name(member.name)
     let detail = "\(other) runs, but \(name) gets no answer over UDP from \(member.address)"
+    if let refusal { return Alarm(.gossipBlocked, detail, remedy: remedy(for: refusal)) }
     // A node that hears nobody cannot tell whose port is closed.
-    if isIsolated { return Alarm(.gossipBlocked, detail, remedy: "Let UDP pass between them, in both directions") }
+    if isIsolated {
+      return Alarm(.gossipBlocked, detail, remedy: "Let UDP pass between \(name) and \(other), in both directions")
+    }
     let remedy = "Open that UDP port. If it is open, run unum status on \(other)"
     return Alarm(.gossipBlocked, detail, remedy: remedy)
   }
@@ -138,9 +160,11 @@ struct AlarmFormatter {
     // A node that knows who is missing has been a member before, so its seeds are not the likely cause.
     guard health.missing.names.isEmpty else {
       let start = health.missing.mayIncludeRetired ? MissingNodes.startUnlessRetired : "Start the missing nodes"
-      return Alarm(.cutOff, detail, remedy: "\(start). If they are running, let UDP pass between them and \(name)")
+      let remedy = "\(start). If they are running, let UDP pass between them and \(name)"
+      return Alarm(.cutOff, detail, remedy: sendingRemedy ?? remedy)
     }
-    let remedy = "Start the other nodes. If they are running, check \(setting(.seeds)) and the firewall for UDP"
+    let remedy =
+      sendingRemedy ?? "Start the other nodes. If they are running, check \(setting(.seeds)) and the firewall for UDP"
     guard health.areSeedsSilent else { return Alarm(.cutOff, detail, remedy: remedy) }
     return Alarm(.cutOff, "\(detail); \(silentSeeds(in: health))", remedy: remedy)
   }
@@ -167,6 +191,7 @@ struct AlarmFormatter {
     guard !silent.isEmpty else { return "its seeds lead only to itself" }
     let list = silent.map { index, seed -> String in
       let name = UntrustedText.host(seed)
+      if seedsInOtherFamily.contains(index) { return "\(name) has no \(bound.familyName) address" }
       if let failure = unresolved[index] { return "\(name) does not resolve: \(UntrustedText.host(failure))" }
       // A seed without a port is contacted at the default port, not at this node's own. So name that port.
       let lacksPort = HostPort(seed, defaultPort: 0)?.port == 0
