@@ -80,10 +80,11 @@ extension SystemdNotifier {
     let count = status.count ?? ValueCount(of: status.members, size: status.size)
     var summary = "No value yet"
     if let stamp = status.stamp { summary = "Value \(stamp.value), generation \(stamp.generation)" }
-    summary += "; \(status.members.count(where: \.isActive)) of \(count.all) members active"
-    let lost = count.gone.isEmpty ? count.dead : count.gone
-    if !lost.isEmpty, !status.hasIsolationAlarm {
-      summary += "; down or unreachable: \(UntrustedText.abbreviatedList(lost))"
+    let activeCount = status.members.count(where: \.isActive)
+    summary += "; \(activeCount) of \(count.all) members active"
+    let missing = MissingNodes(names: count.gone + count.dead, size: status.size, activeCount: activeCount)
+    if !missing.names.isEmpty, !status.hasIsolationAlarm {
+      summary += "; down or unreachable: \(missing.description(list: UntrustedText.abbreviatedList))"
     }
     let sentences = [summary] + status.problems + status.alarms.map(\.headline) + status.notes
     let text = StatusText.printable(sentences.joined(separator: ". "))

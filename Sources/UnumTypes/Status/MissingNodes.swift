@@ -31,7 +31,7 @@ package struct MissingNodes: Equatable, Sendable {
 
   /// The names in a sentence: `n1, n2`, or `some of n1, n2`. `list` escapes and joins names.
   package func description(list: ([String]) -> String) -> String {
-    let isChoice = mayIncludeRetired && names.count > 1
+    let isChoice = mayIncludeRetired && count > 0
     return isChoice ? "some of \(list(names))" : list(names)
   }
 }
