@@ -155,11 +155,17 @@ def await_healthy(hosts):
         poll(lambda: "is healthy" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
 
 
-def await_alarm(hosts, name):
-    """Waits until each host raises the alarm itself, with a remedy that refers to the runbooks."""
-    pattern = rf"Alarm {name}: .*Runbooks.md"
+def await_alarm(hosts, name, remedy="Runbooks.md"):
+    """Waits until each host raises the alarm itself, with these words in its remedy."""
+    pattern = rf"Alarm {name}: .*{remedy}"
     for host in hosts:
         poll(lambda: re.search(pattern, host.output("unum status --cluster $cluster")), SETTLE_TIMEOUT)
+
+
+def await_alarms_of_two_clusters(new, old):
+    """The new cluster refers to the runbooks. The old one sees only that a member has another key."""
+    await_alarm(new, "seed_incompatible")
+    await_alarm(old, "seed_incompatible", remedy="key file")
 
 
 def create_new_cluster(hosts, name="shop2", prepare=PREPARE, **values):
@@ -228,7 +234,7 @@ def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_token
 
     # The old voters form their own quorum, but issue lower fencing tokens, and refuse the new secrets.
     boot(*lost)
-    await_alarm([survivor, *lost], "seed_incompatible")
+    await_alarms_of_two_clusters(new=[survivor], old=lost)
     assert lost[0].take_fencing_token() < first_new_token
     assert "refused the token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
 
@@ -249,7 +255,7 @@ def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(
 
     # node3 returns in the old cluster, so a client that tries it first must move on to node1.
     boot(absent)
-    await_alarm(hosts, "seed_incompatible")
+    await_alarms_of_two_clusters(new=[first, second], old=[absent])
     assert first.run("unum add 1 --cluster shop2 --secrets-dir /etc/$unit node3 node1") == "1001"
 
     # With three voters again, the cluster no longer depends on node2.
@@ -306,7 +312,7 @@ def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cl
         create_new_cluster([first, second], name)
         tokens.append(second.take_fencing_token())
     boot(absent)
-    await_alarm([first, second, absent], "seed_incompatible")
+    await_alarms_of_two_clusters(new=[first, second], old=[absent])
     tokens.append(second.take_fencing_token())
 
     for earlier, later in itertools.pairwise(tokens):
@@ -338,7 +344,7 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     first.follow("Restore a backup")
     first.type(MOVE_CLIENTS)
     boot(absent)
-    await_alarm(hosts, "seed_incompatible")
+    await_alarms_of_two_clusters(new=[first, second], old=[absent])
     rejoin([absent], members=[first, second])
 
     # The value has survived, and a forced write works again.
