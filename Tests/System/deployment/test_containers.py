@@ -150,37 +150,54 @@ def test_the_commands_of_the_original_tutorial_form_a_cluster(empty_bridge, star
 @pytest.fixture
 def swarm():
     """Makes the engine a swarm of one machine, and removes what the guide's service leaves behind."""
-    volumes = {"unum-1", "unum-2", "unum-3"}
-    existing_volumes = run("docker volume ls --quiet").split()
-    has_guide_volumes = not volumes.isdisjoint(existing_volumes)
+    has_guide_volume = "unum" in run("docker volume ls --quiet").split()
     is_in_swarm = run("docker info --format '{{.Swarm.LocalNodeState}}'") != "inactive"
-    if is_in_swarm or has_guide_volumes:
-        pytest.skip("the engine is in a swarm already, or has volumes of the guide's service")
+    if is_in_swarm or has_guide_volume:
+        pytest.skip("the engine is in a swarm already, or has the volume of the guide's service")
     (port,) = free_ports(1)
     run(f"docker swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:{port}")
     yield
     print(try_run("timeout", "10", "docker", "service", "logs", "--tail", "40", "unum").stdout)
     run("docker swarm leave --force")
-    until(lambda: try_run("docker", "volume", "rm", "--force", *volumes).returncode == 0)
+    until(lambda: try_run("docker", "volume", "rm", "--force", "unum").returncode == 0)
     try_run("docker", "network", "rm", "docker_gwbridge")
 
 
-def test_the_guides_swarm_keeps_the_value_when_all_tasks_are_replaced(swarm, image):
-    def run_client(arguments):
-        return try_run("docker", "run", "--rm", "--network", "unum", image, *arguments.split(), "unum:8080")
+def run_swarm_client(arguments):
+    return try_run("docker", "run", "--rm", "--network", "unum", "unum", *arguments.split(), "unum:8080")
 
+
+def swarm_tasks():
+    return run("docker ps --all --quiet --filter label=com.docker.swarm.service.name=unum").split()
+
+
+def test_the_guides_swarm_keeps_the_value_when_all_tasks_are_replaced(swarm, start_container):
     (commands,) = blocks(ROOT / "deploy/README.md", "Docker Swarm")
-    for command in commands:
-        run(command.line, timeout=180)
-    until(lambda: run_client("status").returncode == 0, timeout=60)
-    assert run_client("set 7 --wait all").stdout == "7\n"
+    label_hosts, create_network, create_service = [command.line for command in commands]
 
-    run("docker service scale --detach unum=0")
-    until(lambda: run("docker ps --all --quiet --filter label=com.docker.swarm.service.name=unum") == "", timeout=60)
-    run("docker service scale --detach unum=3")
+    def start_cluster():
+        """Starts the service. Returns two containers without disks, which stand in for the other hosts' tasks."""
+        run(create_service, timeout=180)
+        variables = " ".join(re.findall(r"-e \S+", create_service))
+        stand_ins = [start_container(f"--network unum {variables} -e DATA_DIR=") for _ in range(2)]
+        until(lambda: run_swarm_client("status").returncode == 0, timeout=90)
+        return stand_ins
 
-    until(lambda: run_client("status").returncode == 0, timeout=90)
-    assert run_client("get").stdout == "7\n"
+    this_host = run("docker node ls --quiet")
+    run(label_hosts.replace("node1 node2 node3", this_host))
+    run(create_network)
+    stand_ins = start_cluster()
+    assert run_swarm_client("set 7 --wait all").stdout == "7\n"
+
+    run(["docker", "kill", *stand_ins])
+    run("docker service rm unum")
+    until(lambda: swarm_tasks() == [], timeout=60)
+    start_cluster()
+
+    assert run_swarm_client("get").stdout == "7\n"
+    # On one host, replicas would find their volumes too. On several, each host needs one task and one fixed volume.
+    (task,) = swarm_tasks()
+    assert [mount["Name"] for mount in inspect(task)["Mounts"]] == ["unum"]
 
 
 # Compose

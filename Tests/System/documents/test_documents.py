@@ -41,7 +41,7 @@ RUN_ELSEWHERE = {
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "`.ci/run nightly`",
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
-    r"docker (build|network|run|compose|service)": "test_containers.py",
+    r"docker (build|network|run|compose|service)|.* docker node update": "test_containers.py",
     r"kubectl|.* deploy/kubernetes/encrypted/keys|\.ci/kubernetes": "test_kubernetes.py and its CI step",
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock_recipes.py",
     r"deploy/chaos": "test_readme.py",
