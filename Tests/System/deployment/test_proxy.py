@@ -1,6 +1,7 @@
 """The guide's HAProxy configuration, in front of three nodes with TLS, tokens and disks."""
 
 import concurrent.futures
+import contextlib
 import re
 import ssl
 
@@ -8,11 +9,11 @@ import httpx
 import httpx_sse
 import pytest
 
-from unum_harness import alarms
 from unum_harness.commands import require_tool, run
 from unum_harness.documents import code_samples
 from unum_harness.project import ROOT
 from unum_harness.stamp import Stamp
+from unum_harness.tools.strace import FOREVER, syncs_take
 from unum_harness.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -46,12 +47,18 @@ def nodes(network, tmp_path):
 
 
 @pytest.fixture
-def client(network, nodes, tmp_path):
+def resolvable_hosts():
+    """The numbers of the hosts whose names the proxy can look up."""
+    return [1, 2, 3]
+
+
+@pytest.fixture
+def client(network, nodes, resolvable_hosts, tmp_path):
     """Starts HAProxy, and returns a client of it that sends the token."""
     (recipe,) = code_samples(ROOT / "deploy/README.md", "haproxy")
     (tmp_path / "haproxy.cfg").write_text(recipe.replace("/etc/haproxy", str(tmp_path)))
     host = network.join("10.0.0.100/24")
-    host.set_names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+    host.set_names({f"node{number}": [f"10.0.0.{number}"] for number in resolvable_hosts})
     host.spawn([require_tool("haproxy"), "-db", "-f", tmp_path / "haproxy.cfg"], log=tmp_path / "haproxy.log")
     until(lambda: ":443 " in host.run("ss -tln"))
     with httpx.Client(
@@ -81,6 +88,20 @@ def backend_of(client, nodes):
     members = client.get("/members?format=json").json()["members"]
     (name,) = [member["name"] for member in members if member["self"]]
     return nodes[name]
+
+
+@contextlib.contextmanager
+def watching(client):
+    """Opens an event stream, and yields an iterator of its values."""
+    with httpx_sse.connect_sse(client, "GET", "/watch") as stream:
+        yield (event.json()["text"] for event in stream.iter_sse() if event.data)
+
+
+def await_broken(stream):
+    """Waits until the proxy has closed this streaming response. Each try reads a line, such as a heartbeat."""
+    lines = stream.iter_lines()
+    with pytest.raises((httpx.RemoteProtocolError, httpx.ReadError)):
+        until(lambda: next(lines, None) is None, timeout=40)
 
 
 def is_from_node(response):
@@ -146,8 +167,7 @@ def test_every_route_reaches_a_node_unless_it_is_blocked_on_purpose(client, node
 
 
 def test_an_event_stream_passes_through_the_proxy(client):
-    with httpx_sse.connect_sse(client, "GET", "/watch") as stream:
-        values = (event.json()["text"] for event in stream.iter_sse() if event.data)
+    with watching(client) as values:
         assert next(values) == "0"
         client.post("/set/9")
         assert next(values) == "9"
@@ -185,21 +205,64 @@ def test_the_proxy_does_not_retry_a_write_that_has_reached_a_node(client, nodes)
     assert witness.stamp() == after_one_write
 
 
-def test_a_client_stays_on_a_node_that_is_cut_off_but_leaves_one_that_is_not_ready(network, client, nodes):
+def test_a_client_and_its_stream_leave_a_node_that_is_cut_off(network, client, nodes):
     node = backend_of(client, nodes)
     others = [other for other in nodes if other is not node]
 
-    network.partition([node], others)
-    alarms.await_raised(node, "cut_off")
-    assert node.is_ready()
-    assert backend_of(client, nodes) is node
+    with client.stream("GET", "/watch") as stream:
+        network.partition([node], others)
+        assert others[0].ask("POST /set/3?wait=2", ADMIN).status == 200
+        await_broken(stream)
 
-    # Restart the node while it is still cut off.
-    node.start()
-    assert not node.is_ready()
-    until(lambda: client.post("/set/3").status_code == 200)
-    # So the proxy has sent the write to another node.
-    assert node.value() != "3"
+    assert_value(client.get("/get"), 3)
+    with watching(client) as values:
+        assert next(values) == "3"
+
+
+@pytest.mark.release
+def test_a_stream_leaves_a_backup_that_is_cut_off_once_the_others_are_back(network, client, nodes, tmp_path):
+    first_backup, *others = nodes
+    network.partition([first_backup], others)
+    for node in others:
+        node.kill()
+    until(lambda: "Running on backup" in (tmp_path / "haproxy.log").read_text(), timeout=60)
+
+    with client.stream("GET", "/watch") as stream:
+        assert stream.headers["Unum-State"] == "alone"
+        for node in others:
+            node.start()
+        await_broken(stream)
+
+    assert backend_of(client, nodes) in others
+
+
+@pytest.mark.release
+def test_a_client_leaves_a_node_that_drains(client, nodes):
+    node = backend_of(client, nodes)
+    node.start(DRAIN_SECONDS=60)
+    until(node.is_ready)
+    until(lambda: backend_of(client, nodes) is node)
+
+    node.process.terminate()
+
+    until(lambda: backend_of(client, nodes) is not node, interval=1)
+    assert node.is_running()
+
+
+@pytest.mark.release
+def test_a_client_leaves_a_node_whose_disk_hangs(client, nodes):
+    node = backend_of(client, nodes)
+
+    with syncs_take(FOREVER, [node]):
+        # The node probes its disk every 30 s, and reports a probe that has hung for 10 s.
+        until(lambda: backend_of(client, nodes) is not node, timeout=90, interval=1)
+
+        assert_value(client.post("/set/1?force"), 1)
+
+
+@pytest.mark.parametrize("resolvable_hosts", [[2]])
+def test_the_proxy_starts_while_names_do_not_resolve(client, nodes):
+    assert backend_of(client, nodes).address == "10.0.0.2"
 
 
 def test_a_forced_write_reaches_the_first_host_that_returns_after_a_power_cut(client, nodes, tmp_path):
