@@ -13,7 +13,7 @@ import re
 import pytest
 
 from unum_harness.commands import require_tool
-from unum_harness.documents import GUIDE, blocks
+from unum_harness.documents import GUIDE, Command, blocks
 from unum_harness.hosts.systemd import booted
 from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
@@ -25,6 +25,8 @@ ALL_HOSTS = "node1,node2,node3"
 # The steps of the recovery, which other runbooks refer to.
 SAVE_STAMP, PREPARE, STOP, START, CHECK_STATUS, MOVE_CLIENTS = blocks(RUNBOOKS, "Recover from a lost quorum")
 TURN_TLS_ON, CHECK_TLS = blocks(RUNBOOKS, "Turn TLS on")
+(PREPARE_ONCE,) = blocks(GUIDE / "Production.md", "Prepare once")
+MAKE_CA, MAKE_CERTIFICATE = [command for command in PREPARE_ONCE if command.line.startswith("openssl")]
 # How many seconds a cluster may take to settle after a step.
 SETTLE_TIMEOUT = 40
 
@@ -424,12 +426,11 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
         assert host.run("unum get --cluster $cluster") == "5"
 
 
-def make_certificates(hosts):
-    """Makes a new CA and a certificate as the guide does, and puts them into `setup` on each host."""
+def make_certificates(hosts, commands=(MAKE_CA, MAKE_CERTIFICATE)):
+    """Runs the commands, by default those of the guide, on the first host, and copies its `setup` to the others."""
     first, *others = hosts
-    (prepare,) = blocks(GUIDE / "Production.md", "Prepare once")
     first.run("mkdir -p setup/secrets")
-    first.type([command for command in prepare if command.line.startswith("openssl")])
+    first.type(commands)
     for host in others:
         first.copy("setup", to=host)
 
@@ -489,6 +490,30 @@ def test_the_check_of_a_revocation_finds_the_host_that_was_off(tls_hosts):
 
     absent.type(revoke)
     poll(lambda: first.prints_as_shown(check))
+
+
+@pytest.mark.release
+@each_unit
+def test_the_check_of_a_renewal_passes_only_when_no_host_has_the_expired_certificate(start_cluster):
+    hosts = start_cluster()
+    first, second, last = hosts
+    install, check = blocks(RUNBOOKS, "Renew the certificate")
+    make_expired_certificate = Command(
+        "openssl req -newkey rsa:2048 -nodes -subj /CN=unum -keyout setup/secrets/tls.key"
+        " | openssl x509 -req -days 0 -CA setup/secrets/ca.crt -CAkey ca.key -out setup/secrets/tls.crt"
+    )
+    make_certificates(hosts, [MAKE_CA, make_expired_certificate])
+    for host in hosts:
+        host.type(TURN_TLS_ON)
+
+    make_certificates(hosts, [MAKE_CERTIFICATE])
+    first.type(install)
+    second.type(install)
+    poll(lambda: "certificate_expiring on node3" in first.output(line_of(check)), SETTLE_TIMEOUT)
+    assert not first.passes(check)
+
+    last.type(install)
+    poll(lambda: first.passes(check), SETTLE_TIMEOUT)
 
 
 @pytest.mark.release
