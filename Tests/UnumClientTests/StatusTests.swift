@@ -139,7 +139,7 @@ import UnumText
   ])
   func `a host that the report calls down is not named again`(address: String, isAdded: Bool) throws {
     let node = try Endpoint(address)
-    let check = AddressCheck(node: node, outcome: .unreachable(NodeError(node, .nobodyListens)))
+    let check = AddressCheck(node: node, outcome: .failed(refused))
 
     let problem = check.problem(besides: Self.reportWithDeadMember)
 
@@ -150,7 +150,7 @@ import UnumText
     let dead = Member(name: "n2", address: Self.n2.address, status: .dead)
     let report = Self.report(of: Self.n1, listing: [dead], alarms: [Alarm(.cutOff, "n1 cannot reach n2")])
     let node = try Endpoint("n2")
-    let check = AddressCheck(node: node, outcome: .unreachable(NodeError(node, .nobodyListens)))
+    let check = AddressCheck(node: node, outcome: .failed(refused))
 
     #expect(check.problem(besides: report) == nil)
   }
@@ -197,10 +197,12 @@ import UnumText
     let answer = try #require(AddressCheck.Answer(report, state: .ready))
     let checks = try addresses.map { ip, behaviour in
       let node = try Endpoint("nodes").pinned(to: ip, with: ConnectionPool(.init(), on: FakeNode.loop))
+      var refused = NodeError(node, .nobodyListens)
+      refused.step = .connection
       let outcome: AddressCheck.Outcome =
         switch behaviour {
         case .answers: .answered(answer)
-        case .closed: .unreachable(NodeError(node, .nobodyListens))
+        case .closed: .failed(refused)
         case .stalls: .failed(NodeError(node, .silence(.seconds(5))))
         }
       return AddressCheck(node: node, outcome: outcome)

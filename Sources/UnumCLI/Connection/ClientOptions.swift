@@ -151,16 +151,20 @@ extension TrustOptions {
 }
 
 extension [NodeError] {
-  /// The remedy for a failed DNS lookup or a rejected certificate; nil for other failures.
-  var remedy: String? {
-    let remedies: KeyValuePairs = [
-      "cannot look up": "Check the name, and this machine's name servers",
-      "not trusted": "Name its authority's certificate with --ca-file",
-      "for another name": "Use a host name from its subjectAltName",
-    ]
-    for (cause, remedy) in remedies {
-      if contains(where: { $0.description.contains(cause) }) { return remedy }
+  /// The remedy for a failed DNS lookup, a stalled handshake or a rejected certificate; nil for other failures.
+  var remedy: String? { compactMap(\.remedy).first }
+}
+
+extension NodeError {
+  fileprivate var remedy: String? {
+    if case .unresolved = cause { return "Check the name, and this machine's name servers" }
+    if isTimeout, step == .handshake { return "If the node runs, check whether the path loses large packets (MTU)" }
+    guard case .certificate(let fault) = cause else { return nil }
+    return switch fault {
+    case .expired: "Until the renewal, run this command on a node's host, without an address"
+    case .notYetValid: "Check this machine's clock"
+    case .untrusted, .unverified: "Give --ca-file a file that holds the CA's current root certificate"
+    case .otherName: "Use a host name from the subjectAltName"
     }
-    return nil
   }
 }

@@ -6,9 +6,6 @@
 struct AddressCheck: Sendable {
   enum Outcome {
     case answered(Answer)
-    /// No connection has opened.
-    case unreachable(NodeError)
-    /// The handshake or the request has failed.
     case failed(NodeError)
   }
 
@@ -64,20 +61,17 @@ struct AddressCheck: Sendable {
   var failure: NodeError? {
     switch outcome {
     case .answered: nil
-    case .unreachable(let failure), .failed(let failure): failure
+    case .failed(let failure): failure
     }
   }
 
-  var isUnreachable: Bool {
-    guard case .unreachable = outcome else { return false }
-    return true
-  }
+  var isUnreachable: Bool { failure?.step == .connection }
 
   /// The fault and its remedy; nil if the address passes, or if the report already has its fault.
   func problem(besides report: ClusterStatus) -> String? {
     switch outcome {
     case .answered(let answer): problem(with: answer, besides: report)
-    case .unreachable(let failure), .failed(let failure): problem(with: failure, besides: report)
+    case .failed(let failure): problem(with: failure, besides: report)
     }
   }
 
@@ -132,14 +126,14 @@ struct AddressCheck: Sendable {
     switch failure.cause {
     case .silence where isUnreachable: return ("no connection to \(node.name) opens", checkFirewall)
     case .silence:
-      let step = failure.wasSent ? "the response from" : "the TLS handshake with"
-      return ("\(step) \(node.name) stalls", "If the node runs, check whether the path loses large packets (MTU)")
+      return ("\(failure.stepDescription) stalls", "If the node runs, check whether the path loses large packets (MTU)")
     case .unresolved: return (failure.description, "Check the name, and this machine's name servers")
     case .nobodyListens: return (failure.description, "Check the port, and that no firewall rejects it")
-    case .broken(let fault):
-      let cause = "requests to \(node.name) fail: \(fault)"
-      if failure.isTLSFault { return (cause, "Compare its TLS files and port with the other nodes'") }
-      return (cause, checkFirewall)
+    case .certificate(.expired): return (failure.description, "Renew the certificate")
+    case .certificate(.notYetValid): return (failure.description, "Check this machine's clock")
+    case .certificate: return (failure.description, "Compare its TLS files with the other nodes'")
+    case .broken where failure.step == .handshake: return (failure.description, "Check the port")
+    case .broken(let fault): return ("requests to \(node.name) fail: \(fault)", checkFirewall)
     case .notANode, .unready, .refused: return (failure.description, "Check the address")
     }
   }

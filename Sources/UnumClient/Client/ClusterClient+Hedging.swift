@@ -109,7 +109,7 @@ extension ClusterClient {
     }
     if let firstReadyNode { selector.recordState(.ready, of: firstReadyNode) }
     let haveAllFailed = failures.count == resolver.nodes.count
-    if haveAllFailed { throw .unavailable(failures) }
+    if haveAllFailed { throw .unavailable(await failures.diagnosed()) }
   }
 
   /// Probes all nodes at once. Once one node has responded, nodes that take too long are left `pending`.

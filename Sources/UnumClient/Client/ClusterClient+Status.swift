@@ -4,8 +4,6 @@
 // the client first asks each address for its member list, which says who answers there. One of the nodes that answered
 // then polls the members, and each address is checked against its report (`AddressCheck`).
 
-import NIOCore
-
 extension ClusterClient {
   /// How many addresses are asked at once. A name may stand for a thousand nodes, whose long member lists would
   /// otherwise delay each other until they time out. With a lower limit, silent hosts would prolong the status.
@@ -62,16 +60,7 @@ extension ClusterClient {
       }
       return (AddressCheck(node: node, outcome: .answered(answer)), view.members)
     } catch {
-      let outcome = await outcome(of: error, at: node)
-      return (AddressCheck(node: node, outcome: outcome), [])
+      return (AddressCheck(node: node, outcome: .failed(await error.diagnosed())), [])
     }
-  }
-
-  /// The HTTP client has one timeout for connecting and for the TLS handshake. A plain connection tells them apart.
-  private func outcome(of failure: NodeError, at node: Endpoint) async -> AddressCheck.Outcome {
-    if failure.wasSent || failure.isTLSFault { return .failed(failure) }
-    guard case .silence = failure.cause, node.isSecure else { return .unreachable(failure) }
-    let connectTimeout = try? await probeTCP(of: node).get()
-    return connectTimeout == nil ? .failed(failure) : .unreachable(failure)
   }
 }

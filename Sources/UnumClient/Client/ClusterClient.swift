@@ -412,7 +412,7 @@ public final class ClusterClient: ValueStore, Service {
     if let head { learnClusterAndState(from: head, of: node) }
     if case .failure(let failure) = completion {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
-      if case .silence = failure.cause { selector.recordTimeout(of: node) }
+      if failure.isTimeout { selector.recordTimeout(of: node) }
       // If we withheld the token and the node demands it, ask again with the token. That is safe: only nodes of our
       // cluster refuse with 401 and `Unum-State`. A node of another cluster would send 409.
       let isTokenDemanded = failure.refusal?.status == 401
@@ -492,11 +492,19 @@ public final class ClusterClient: ValueStore, Service {
   /// Opens a plain TCP connection, and returns an error only if that times out. Other failures are left for the request
   /// that follows to report.
   func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
-    var timeoutError = NodeError(node, .silence(connectTime))
-    timeoutError.wasSent = false
-    timeoutError.addHint(about: node)
-    let attempt = pool(of: node).connectionTimesOut(to: node, after: connectTime, on: loop)
-    return attempt.map { [timeoutError] didTimeOut in didTimeOut ? timeoutError : nil }
+    guard let probe = connectionProbe(of: node) else { return loop.makeSucceededFuture(nil) }
+    return probe.checkTCP().map { nil }.recover { error in
+      guard case ChannelError.connectTimeout = error else { return nil }
+      var failure = NodeError(node, .silence(probe.timeout))
+      failure.wasSent = false
+      failure.step = .connection
+      failure.addHint(about: node)
+      return failure
+    }
+  }
+
+  private func connectionProbe(of node: Endpoint) -> ConnectionProbe? {
+    pool(of: node).probe(of: node, timeout: connectTime, on: loop)
   }
 
   /// Begins an exchange, and returns a function that cancels it.
@@ -514,7 +522,8 @@ public final class ClusterClient: ValueStore, Service {
     let credentials = credentials.withLockedValue { $0 }
     request.hasSharedToken = credentials.isTokenShared
     let connectTime = request.handshakeTime ?? self.connectTime
-    let exchange = Exchange(node, request, connectTime: connectTime, timeout: time, onPart: onPart) {
+    let probe = connectionProbe(of: node)
+    let exchange = Exchange(node, request, connectTime: connectTime, timeout: time, probe: probe, onPart: onPart) {
       [identity] failure in
       if failure?.isInOtherCluster == true { identity.withLockedValue { $0.addressInOtherCluster = node.name } }
       onEnd(failure)

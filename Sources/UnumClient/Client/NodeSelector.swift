@@ -64,6 +64,7 @@ final class NodeSelector: Sendable {
         failures.append(error)
       }
     }
+    if fallback == nil { failures = await failures.diagnosed() }
     guard !Task.isCancelled else { throw .cancelled }
     // If a connected node is behind the client's stamp, throw, so that the caller retries. Returning a cut-off node's
     // result would keep the client on a stamp that only a minority has.
@@ -123,6 +124,7 @@ final class NodeSelector: Sendable {
         failures.append(error)
       }
     }
+    failures = await failures.diagnosed()
     guard !Task.isCancelled else { throw .cancelled }
     throw StoreError(afterAll: failures, isWrite: isWrite)
   }

@@ -338,10 +338,15 @@ private final class WatchConnections: Sendable {
       self.wake.yield()
     } onEnd: { failure in
       // An exchange may end before `start` has returned. Defer the clean-up, so that it follows `addStream` below.
-      self.client.loop.execute { self.scheduleReconnect(to: node, after: failure) }
+      self.client.loop.execute { self.streamEnded(from: node, with: failure) }
     }
     state.withLockedValue { $0.addStream(to: node, cancel: cancel) }
     if !isOpen { cancel() }
+  }
+
+  private func streamEnded(from node: Endpoint, with failure: NodeError?) {
+    guard let failure else { return scheduleReconnect(to: node, after: nil) }
+    failure.diagnosed(on: client.loop).whenSuccess { self.scheduleReconnect(to: node, after: $0) }
   }
 
   /// Forgets the node's stream, and tries the node again unless the watch is closed.

@@ -20,8 +20,6 @@ struct WatchBackoff {
       handshakeTime = Self.handshakeTimes.lowerBound
       return
     }
-    // The error does not say which phase timed out, so we recognise the handshake by the length of its timeout.
-    let didHandshakeTimeOut = timeout == handshakeTime
-    if didHandshakeTimeOut { handshakeTime = min(timeout * 2, Self.handshakeTimes.upperBound) }
+    if failure?.step == .handshake { handshakeTime = min(timeout * 2, Self.handshakeTimes.upperBound) }
   }
 }

@@ -7,7 +7,6 @@ import AsyncHTTPClient
 import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOPosix
 import NIOSSL
 
 final class ConnectionPool: Sendable {
@@ -46,7 +45,7 @@ final class ConnectionPool: Sendable {
   private let state = NIOLockedValueBox(State())
 
   /// All signature algorithms that a node can use. BoringSSL's default leaves out P-521 and Ed25519.
-  private static let signatures: [SignatureAlgorithm] = [
+  static let signatures: [SignatureAlgorithm] = [
     .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
   ]
@@ -90,19 +89,13 @@ final class ConnectionPool: Sendable {
     }
   }
 
-  /// Whether a plain TCP connection to the node times out. If the configuration has a proxy or a `localAddress`, we
-  /// make no such test, and return false.
-  func connectionTimesOut(to node: Endpoint, after time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+  /// A probe of a node with TLS. Nil with a proxy or a `localAddress`, because the probe would take another path.
+  func probe(of node: Endpoint, timeout: Duration, on loop: any EventLoop) -> ConnectionProbe? {
     let connectsDirectly = configuration.proxy == nil && configuration.localAddress == nil
+    guard node.isSecure, connectsDirectly else { return nil }
     let ip = configuration.dnsOverride[node.host] ?? node.host
-    guard connectsDirectly, let address = try? SocketAddress(ipAddress: ip, port: node.port),
-      let bootstrap = ClientBootstrap(validatingGroup: loop)
-    else { return loop.makeSucceededFuture(false) }
-    let connection = bootstrap.connectTimeout(TimeAmount(time)).connect(to: address)
-    connection.whenSuccess { $0.close(promise: nil) }
-    let timeoutError = ChannelError.connectTimeout(TimeAmount(time))
-    return connection.map { _ in false }
-      .recover { error in error as? ChannelError == timeoutError }
+    guard let address = try? SocketAddress(ipAddress: ip, port: node.port) else { return nil }
+    return ConnectionProbe(address: address, serverName: node.hostName, timeout: timeout, loop: loop)
   }
 
   /// A pool that reaches this host at one of its addresses. Requests and certificates still have the host's name.

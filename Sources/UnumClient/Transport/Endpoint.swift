@@ -120,12 +120,15 @@ struct Endpoint: Sendable {
     guard case .failed(let reason) = lookup else { return nil }
     var failure = NodeError(self, .unresolved(reason))
     failure.wasSent = false
+    failure.step = .connection
     return failure
   }
 
   var isSecure: Bool { base.scheme == "https" }
   /// The host's name or IP address, without brackets.
   var host: String { (base.host ?? "").filter { !"[]".contains($0) } }
+  /// The host's DNS name; nil if the host is an IP literal.
+  var hostName: String? { Self.isIPLiteral(host) ? nil : host }
   /// The host's name without its domain.
   var shortHost: String { Self.isIPLiteral(host) ? host : String(host.prefix { $0 != "." }) }
   /// The IP address that requests go to, or the host's name if it is not resolved.

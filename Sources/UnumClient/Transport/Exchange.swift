@@ -8,6 +8,7 @@ import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
+import NIOSSL
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -29,6 +30,7 @@ struct ClientRequest: Sendable {
   /// writer.
   var hasSharedToken = false
   /// A separate timeout for connecting with TLS. If it is set, the request's own timeout starts after the handshake.
+  /// The caller must have checked that a TCP connection opens.
   var handshakeTime: Duration?
   /// The maximum size of a response, in bytes: enough for 10,000 members with the longest names and all alarms.
   var limit = 16 * 1024 * 1024
@@ -78,6 +80,9 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   private struct State {
+    /// Whether the probe's TCP connection has opened.
+    var isPortOpen = false
+    var probeTimer: Scheduled<Void>?
     var isSent = false
     var hasResponse = false
     var isOver = false
@@ -101,13 +106,14 @@ final class Exchange: HTTPClientResponseDelegate {
   private let request: ClientRequest
   private let connectTime: Duration
   private let timeout: Duration
+  private let probe: ConnectionProbe?
   private let onPart: @Sendable (Part) throws -> Void
   private let onEnd: @Sendable (NodeError?) -> Void
   private let state = NIOLockedValueBox(State())
 
   /// `onPart` may throw to end the exchange. `onEnd` is called once, with nil if the response was complete.
   init(
-    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, timeout: Duration,
+    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, timeout: Duration, probe: ConnectionProbe? = nil,
     onPart: @escaping @Sendable (Part) throws -> Void,
     onEnd: @escaping @Sendable (NodeError?) -> Void
   ) {
@@ -117,6 +123,7 @@ final class Exchange: HTTPClientResponseDelegate {
     self.onEnd = onEnd
     self.connectTime = connectTime
     self.timeout = timeout
+    self.probe = probe
   }
 
   /// Sends the request, and returns a function that cancels it.
@@ -135,7 +142,10 @@ final class Exchange: HTTPClientResponseDelegate {
       task.futureResult.whenFailure { self.finish($0) }
       // Keep the HTTP client alive: a stream may outlive its `ClusterClient`, or a change of the trusted certificates.
       task.futureResult.whenComplete { _ in withExtendedLifetime(client) {} }
-      loop.execute { self.checkTimeout(of: task) }
+      loop.execute {
+        self.scheduleProbe()
+        self.checkTimeout(of: task)
+      }
       return { task.cancel() }
     } catch {
       finish(error)
@@ -145,6 +155,26 @@ final class Exchange: HTTPClientResponseDelegate {
 
   /// How long the request may wait for its connection.
   private var connectTimeLimit: Duration { request.handshakeTime ?? min(timeout, connectTime) }
+
+  /// Tries TCP alone while the request waits for its connection, so that a timeout can name its step without delay.
+  private func scheduleProbe() {
+    guard let probe, request.handshakeTime == nil else { return }
+    // Most handshakes are over after a quarter of the limit, and the rest leaves the probe time for one lost SYN.
+    let timer = probe.loop.scheduleTask(in: TimeAmount(connectTimeLimit / 4)) { [state] in
+      let isWaiting = state.withLockedValue { !$0.isSent && !$0.isOver }
+      guard isWaiting else { return }
+      probe.checkTCP().whenSuccess { state.withLockedValue { $0.isPortOpen = true } }
+    }
+    state.withLockedValue { $0.probeTimer = timer }
+  }
+
+  /// The step at which a request that was never sent has failed.
+  private func stepBeforeSending(of failure: NodeError, causedBy error: any Error) -> NodeError.Step {
+    if error is NIOSSLError || error is NIOSSLExtraError { return .handshake }
+    guard failure.isTimeout else { return .connection }
+    let isPortOpen = request.handshakeTime != nil || state.withLockedValue { $0.isPortOpen }
+    return isPortOpen ? .handshake : .connection
+  }
 
   private func checkTimeout(of task: HTTPClient.Task<Void>) {
     let (isOver, isSent, timeoutStart) = state.withLockedValue { ($0.isOver, $0.isSent, $0.timeoutStart) }
@@ -171,11 +201,14 @@ final class Exchange: HTTPClientResponseDelegate {
       return (wasOver, state.isSent, state.hasResponse)
     }
     guard !wasOver else { return }
-    let timer = state.withLockedValue { $0.timer.take() }
-    timer?.cancel()
-    var failure = error.map(nodeError)
-    failure?.wasSent = isSent
-    if !hasResponse { failure?.addHint(about: node) }
+    let timers = state.withLockedValue { [$0.timer.take(), $0.probeTimer.take()] }
+    for timer in timers { timer?.cancel() }
+    guard let error else { return onEnd(nil) }
+    var failure = nodeError(for: error)
+    failure.wasSent = isSent
+    failure.probe = probe
+    if !isSent { failure.step = stepBeforeSending(of: failure, causedBy: error) }
+    if !hasResponse { failure.addHint(about: node) }
     onEnd(failure)
   }
 

@@ -161,6 +161,8 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case unresolved(String)
     /// The connection was refused.
     case nobodyListens
+    /// The client rejected the node's certificate.
+    case certificate(CertificateFault)
     /// The node sent nothing for this long.
     case silence(Duration)
     /// The response has no `Unum-State`, so it comes from a proxy or some other server.
@@ -169,14 +171,21 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case unready
     /// The node responded with an error.
     case refused(NodeRefusal)
-    /// Any other failure, with its description, such as a truncated response or an untrusted certificate.
+    /// Any other failure, with its description, such as a truncated response.
     case broken(String)
   }
 
+  /// The steps of a request. The connection includes the look-up, and the handshake includes the certificate's check.
+  package enum Step: Sendable { case connection, handshake, response }
+
   /// The failed address, from ``ClusterClient/addresses``. After a name, the node's IP address follows in parentheses.
-  public let address: String
+  public private(set) var address: String
   /// What happened.
-  public let cause: Cause
+  public internal(set) var cause: Cause
+  /// The step that failed.
+  package internal(set) var step = Step.response
+  /// Reads the dates of a rejected certificate, for `diagnosed()`.
+  var probe: ConnectionProbe?
   /// Whether the request may have been sent.
   var wasSent = true
   /// What may be wrong with the address.
@@ -212,7 +221,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     default:
       let message = "\(error)"
       let tlsFault = Self.tlsFaults.first { message.contains($0.key) }
-      self.init(node, .broken(tlsFault?.value ?? message))
+      self.init(node, tlsFault?.value ?? .broken(message))
     }
   }
 
@@ -222,16 +231,17 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
     case .broken: if cause == Self.truncated, !node.isSecure { hint = "if that port speaks TLS, use https://" }
-    case .unresolved, .notANode, .unready, .refused: break
+    case .unresolved, .certificate, .notANode, .unready, .refused: break
     }
   }
 
-  /// Short messages for TLS errors, by substring. BoringSSL's messages are 250 characters long, and its errors have no
+  /// The causes of TLS errors, by substring. BoringSSL's messages are 250 characters long, and its errors have no
   /// types to match on.
-  private static let tlsFaults: KeyValuePairs = [
-    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
-    "failedToValidateHostname": "its certificate is for another name",
-    "WRONG_VERSION_NUMBER": "it does not speak TLS, so use its HTTPS port, or http://",
+  private static let tlsFaults: KeyValuePairs<String, Cause> = [
+    "CERTIFICATE_VERIFY_FAILED": .certificate(.unverified),
+    "failedToValidateHostname": .certificate(.otherName),
+    "WRONG_VERSION_NUMBER": .broken("it does not speak TLS, so use its HTTPS port, or http://"),
+    "EOF during handshake": .broken("the server closed the connection"),
   ]
 
   /// The node's error response, if that is the cause.
@@ -249,8 +259,6 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// Whether the node refused because the request itself is wrong.
   var isFinalRefusal: Bool { refusal?.isFinal == true }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
-  /// Whether the server's certificate was rejected, or the server does not speak TLS.
-  var isTLSFault: Bool { Self.tlsFaults.contains { cause == .broken($0.value) } }
   package var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether the node refused this client, and so did nothing. Another node may have other tokens.
   package var isAccessDenied: Bool { [401, 403].contains(refusal?.status) }
@@ -265,11 +273,39 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     return "\(causeDescription); \(hint)"
   }
 
-  /// The description for the start of a sentence. A host's name keeps its case.
-  fileprivate var sentence: String {
-    switch cause {
-    case .unresolved, .nobodyListens: description.prefix(1).uppercased() + description.dropFirst()
-    case .silence, .notANode, .unready, .refused, .broken: description
+  /// Whether one sentence can describe both failures.
+  fileprivate func sharesSentence(with other: NodeError) -> Bool {
+    guard cause == other.cause, step == other.step, hint == other.hint else { return false }
+    if case .certificate = cause { return true }
+    return isTimeout || cause == .nobodyListens
+  }
+
+  package var isTimeout: Bool {
+    guard case .silence = cause else { return false }
+    return true
+  }
+
+  /// The description of this failure, and of the same failure at other addresses.
+  fileprivate func description(alsoAt others: [String]) -> String {
+    guard let last = others.last else { return description }
+    var joint = self
+    joint.address = ([address] + others.dropLast()).joined(separator: ", ") + " and \(last)"
+    guard case .certificate(let fault) = cause else { return joint.description }
+    return fault.description(at: joint.address, isPlural: true)
+  }
+
+  /// Capitalizes a description of this failure for the start of a sentence. A host's name keeps its case.
+  fileprivate func capitalizing(_ text: String) -> String {
+    let mayBeginWithHost = refusal != nil || text.hasPrefix(address)
+    return mayBeginWithHost ? text : text.prefix(1).uppercased() + text.dropFirst()
+  }
+
+  /// The failed step and the address, as the subject of a sentence.
+  var stepDescription: String {
+    switch step {
+    case .connection: "the connection to \(address)"
+    case .handshake: "the TLS handshake with \(address)"
+    case .response: "the response from \(address)"
     }
   }
 
@@ -277,20 +313,29 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     switch cause {
     case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
-    case .silence(let time): "\(address) timed out after \(time.formatted)"
+    case .certificate(let fault): fault.description(at: address)
+    case .silence(let time): "\(stepDescription) timed out after \(time.formatted)"
     case .notANode(let status): "\(address) sent status \(status) from a proxy or another server, not from Unum"
     case .unready: "\(address) is not ready"
     case .refused(let refusal): refusal.cause(at: address)
+    case .broken(let message) where step != .response: "\(stepDescription) failed: \(message)"
     case .broken(let message): "\(address): \(message)"
     }
   }
 }
 
 extension [NodeError] {
-  /// One sentence for each host, to follow a colon. The last has no full stop.
+  /// One sentence for each cause, to follow a colon. The last has no full stop.
   var formatted: String {
-    guard let first else { return "no address could be tried" }
-    let sentences = [first.description] + dropFirst().map(\.sentence)
+    guard !isEmpty else { return "no address could be tried" }
+    var sentences: [String] = []
+    var remaining = self[...]
+    while let failure = remaining.popFirst() {
+      let others = remaining.filter(failure.sharesSentence).map(\.address)
+      remaining.removeAll(where: failure.sharesSentence)
+      let text = failure.description(alsoAt: others)
+      sentences.append(sentences.isEmpty ? text : failure.capitalizing(text))
+    }
     return sentences.joined(separator: ". ")
   }
 
