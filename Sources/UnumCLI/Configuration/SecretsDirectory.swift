@@ -51,7 +51,7 @@ struct SecretsDirectory: Equatable, Sendable {
     return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), creationAdvice: advice)
   }
 
-  /// The file that a client trusts for https: the CA's, or else a self-signed certificate. Nil if neither exists.
+  /// The file that decides whom a client trusts for https: the CA's, or else the node's. Nil if neither exists.
   /// - Parameter inUse: the file that the client trusts now. It counts as existing even if it has vanished, so that a
   ///   missing `ca.crt` does not make the client trust `tls.crt` instead.
   func trustedFile(inUse: SecretFile? = nil) -> SecretFile? {

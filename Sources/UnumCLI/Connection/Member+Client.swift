@@ -25,7 +25,7 @@ extension Member {
   private func plainClients(like client: ClusterClient) -> [ClusterClient] {
     // If the client uses TLS although the nodes have none, a proxy terminates it. A direct connection to the member
     // would bypass the proxy, and send the token in cleartext.
-    let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
+    let expectsTLS = client.hasCertificates || client.addresses.contains { $0.hasPrefix("https://") }
     guard let httpPort, !expectsTLS else { return [] }
     var target = address
     target.port = httpPort

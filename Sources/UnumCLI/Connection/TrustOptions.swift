@@ -12,7 +12,7 @@ struct TrustOptions: ParsableArguments {
   var cluster: String?
   @Option(
     help: ArgumentHelp(
-      "Use this directory's tokens; for https, trust its ca.crt, or else its tls.crt.", valueName: "dir"),
+      "Use this directory's tokens; for https, trust its ca.crt, or else a self-signed tls.crt.", valueName: "dir"),
     completion: .directory)
   private var secretsDir: String?
   @Option(
@@ -69,8 +69,8 @@ struct TrustOptions: ParsableArguments {
     } else if let directory {
       reloaders.append(try Self.loadAuthorities(directoryAuthorities, of: directory, into: client))
     }
-    if !client.hasAuthorities, let content = try? node?.authorities?.read() {
-      try? client.useAuthorities(in: content)
+    if !client.hasCertificates, let content = try? node?.authorities?.read() {
+      try? client.useTrustedFileOfDirectory(content)
     }
     return reloaders
   }
@@ -126,7 +126,7 @@ struct TrustOptions: ParsableArguments {
   {
     var inUse: [SecretFile.Content] = []
     if let content = try trusted?.read() {
-      try client.useAuthorities(in: content)
+      try client.useTrustedFileOfDirectory(content)
       inUse = [content]
     }
     let choose: FileReloader.Choice = { filesInUse in
@@ -137,7 +137,7 @@ struct TrustOptions: ParsableArguments {
     return FileReloader(name, inUse: inUse, choose: choose) { contents throws(ConfigurationError) in
       let content = contents[0]
       try requireTLS(of: client, given: content.file.given)
-      try client.useAuthorities(in: content)
+      try client.useTrustedFileOfDirectory(content)
     }
   }
 }
@@ -153,11 +153,19 @@ extension ClusterClient {
   }
 
   fileprivate func useAuthorities(in content: SecretFile.Content) throws(ConfigurationError) {
-    do {
-      try replaceAuthorities(with: content.text)
-    } catch {
-      throw ConfigurationError(
-        given: content.file.given, problem: "no certificate can be read from it", remedy: "name a file in PEM format")
-    }
+    do { try replaceAuthorities(with: content.text) } catch { throw content.file.noCertificateError }
+  }
+
+  /// Uses the `ca.crt` or the `tls.crt` of a secrets directory.
+  fileprivate func useTrustedFileOfDirectory(_ content: SecretFile.Content) throws(ConfigurationError) {
+    let isNodeChain = content.file.path.hasSuffix(SecretsDirectory.Entry.certificate.rawValue)
+    guard isNodeChain else { return try useAuthorities(in: content) }
+    do { try replaceAuthorities(withNodeChain: content.text) } catch { throw content.file.noCertificateError }
+  }
+}
+
+extension SecretFile {
+  fileprivate var noCertificateError: ConfigurationError {
+    ConfigurationError(given: given, problem: "no certificate can be read from it", remedy: "name a file in PEM format")
   }
 }

@@ -64,6 +64,7 @@ public final class ClusterClient: ValueStore, Service {
     /// See `ClientRequest.hasSharedToken`.
     var isTokenShared = false
     var authorities: [NIOSSLCertificate]?
+    var hasNodeChain = false
   }
 
   /// What responses have said about the cluster that their nodes belong to.
@@ -183,6 +184,8 @@ public final class ClusterClient: ValueStore, Service {
   package var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
   /// Whether the client trusts certificates of its own, in place of the system's.
   package var hasAuthorities: Bool { credentials.withLockedValue { $0.authorities != nil } }
+  /// Whether the client was given certificates, even ones that leave the trust to the system.
+  package var hasCertificates: Bool { credentials.withLockedValue { $0.authorities != nil || $0.hasNodeChain } }
 
   /// Replaces the token for all later requests, including those of a watch that reconnects.
   /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
@@ -206,6 +209,17 @@ public final class ClusterClient: ValueStore, Service {
   public func replaceAuthorities(with authorities: String?) throws(StoreError) {
     let roots = try authorities.map(Self.certificates)
     credentials.withLockedValue { $0.authorities = roots }
+  }
+
+  /// Trusts a node's own certificate chain if it has a root, and otherwise the system's roots. A chain without a root
+  /// would verify nothing.
+  package func replaceAuthorities(withNodeChain text: String) throws(StoreError) {
+    let chain = try Self.certificates(in: text)
+    let hasRoot = chain.contains(where: \.isSelfIssued)
+    credentials.withLockedValue { credentials in
+      credentials.authorities = hasRoot ? chain : nil
+      credentials.hasNodeChain = true
+    }
   }
 
   private static func certificates(in authorities: String) throws(StoreError) -> [NIOSSLCertificate] {
