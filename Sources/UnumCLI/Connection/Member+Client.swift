@@ -5,9 +5,9 @@ import UnumClient
 extension Member {
   /// Clients that may reach this member with the token and TLS settings of `client`, the most likely first.
   ///
-  /// Over TLS, the member's certificate may have its IP address or its name. We try the name only if the user has given
-  /// a CA. With the system's CAs, a rogue member could name itself after a domain that it owns, and present a valid
-  /// public certificate.
+  /// Over TLS, the member's certificate may have its name, its IP address, or a name that the user has given, such as a
+  /// Kubernetes service's. We try the member's name only if the user has given a CA. With the system's CAs, a rogue
+  /// member could name itself after a domain that it owns, and present a valid public certificate.
   /// - Parameter securePort: the HTTPS port of a node that we have reached, which we assume for this member too; nil if
   ///   that node has no TLS.
   func clients(like client: ClusterClient, securePort: UInt16?) -> [ClusterClient] {
@@ -18,6 +18,7 @@ extension Member {
     var urls: [String] = []
     if client.hasAuthorities, isHostName { urls.append("https://\(name):\(securePort)") }
     urls.append("https://\(target)")
+    urls += client.secureHostNames.map { "https://\($0):\(securePort)" }
     return urls.compactMap { try? ClusterClient(of: $0, at: address.host, like: client) }
   }
 

@@ -78,6 +78,8 @@ public final class ClusterClient: ValueStore, Service {
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  /// The DNS names in those of ``addresses`` that use TLS.
+  package var secureHostNames: [String] { resolver.given.filter(\.isSecure).compactMap(\.hostName) }
   /// The hosts of ``addresses``, as a URL spells them.
   package var urlHosts: [String] { resolver.given.map { $0.isIPv6 ? "[\($0.host)]" : $0.host } }
   /// The cluster's value, from memory; nil until ``run()`` has begun and a node has sent the value. It includes this

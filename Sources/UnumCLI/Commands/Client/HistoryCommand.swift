@@ -52,7 +52,7 @@ struct HistoryCommand: AsyncParsableCommand {
     return responses
   }
 
-  /// A member, and up to two clients that may reach it, the more likely first.
+  /// A member, and the clients that may reach it, the most likely first.
   private struct Target {
     let member: Member
     let clients: [ClusterClient]
@@ -65,9 +65,11 @@ struct HistoryCommand: AsyncParsableCommand {
     let securePort = responses.histories.values.compactMap(\.httpsPort).min()
     var missing = members.map { Target(member: $0, clients: $0.clients(like: client, securePort: securePort)) }
     missing.removeAll { responses.hasHistory(of: $0.member) }
-    // Try each member's first client, and then its second.
-    for attempt in 0...1 {
-      let clients = missing.compactMap { $0.clients.dropFirst(attempt).first }
+    let attemptCount = missing.map(\.clients.count).max() ?? 0
+    for attempt in 0..<attemptCount {
+      // A member's clients differ only in the host's name, so after a timeout the others would time out too.
+      let responsive = missing.filter { !responses.hasTimeout(at: $0.clients) }
+      let clients = responsive.compactMap { $0.clients.dropFirst(attempt).first }
       responses = await ask(clients, adding: responses)
       missing.removeAll { responses.hasHistory(of: $0.member) }
     }
@@ -89,7 +91,9 @@ struct HistoryCommand: AsyncParsableCommand {
       } else if isDenied {
         self = hasToken ? .tokenRefused : .tokenNeeded
       } else if let error = errors.first {
-        self = .failed(failures.first?.description ?? "\(error)")
+        // The names were guesses, so any other failure says more than a certificate for another name.
+        let failure = failures.first { $0.cause != .certificate(.otherName) } ?? failures.first
+        self = .failed(failure?.description ?? "\(error)")
       } else {
         self = .noSafeAddress
       }
@@ -135,6 +139,11 @@ struct HistoryCommand: AsyncParsableCommand {
     var errors: [String: any Error] = [:]
 
     func hasHistory(of member: Member) -> Bool { histories[member.address.description] != nil }
+
+    func hasTimeout(at nodes: [ClusterClient]) -> Bool {
+      let failures = errors(of: nodes).compactMap { ($0 as? StoreError)?.failures.last }
+      return failures.contains(where: \.isTimeout)
+    }
 
     func errors(of nodes: [ClusterClient]) -> [any Error] { nodes.compactMap { errors[$0.addresses[0]] } }
   }
