@@ -40,8 +40,10 @@ struct WatchStateMachineTests {
     @discardableResult
     mutating func end(_ node: Endpoint) -> Bool { machine.streamEnded(from: node, with: nil) }
 
-    mutating func fail(_ node: Endpoint, with cause: NodeError.Cause) {
-      _ = machine.streamEnded(from: node, with: NodeError(node, cause))
+    mutating func fail(_ node: Endpoint, with cause: NodeError.Cause, at step: NodeError.Step = .response) {
+      var failure = NodeError(node, cause)
+      failure.step = step
+      _ = machine.streamEnded(from: node, with: failure)
     }
 
     mutating func receiveHead(from node: Endpoint, state: Readiness = .ready, cluster: String = "one") throws {
@@ -351,7 +353,7 @@ struct WatchStateMachineTests {
     let failures: [(cause: NodeError.Cause, warningCount: Int)] = [
       (.silence(.seconds(5)), 1),
       (.silence(.seconds(7)), 0),
-      (.broken("its certificate has expired"), 1),
+      (.certificate(.expired), 1),
       (.silence(.seconds(5)), 0),
     ]
 
@@ -388,9 +390,9 @@ struct WatchStateMachineTests {
     var watcher = Watcher()
     for seconds in [15, 30, 60, 120, 120] {
       // The shorter timeout of the TCP connection does not change the time for a handshake.
-      watcher.fail(a, with: .silence(.seconds(2)))
+      watcher.fail(a, with: .silence(.seconds(2)), at: .connection)
       #expect(watcher.machine.backoff(of: a).handshakeTime == .seconds(seconds))
-      watcher.fail(a, with: .silence(.seconds(seconds)))
+      watcher.fail(a, with: .silence(.seconds(seconds)), at: .handshake)
     }
     #expect(watcher.machine.backoff(of: b).handshakeTime == .seconds(15))
 

@@ -6,8 +6,10 @@ A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after 
 import dataclasses
 import functools
 import re
+import select
 import signal
 import socket
+import ssl
 import time
 
 import pytest
@@ -524,6 +526,21 @@ def test_history_asks_other_members_over_tls_even_if_it_asks_the_local_node_with
     until(lambda: "written by 127.0.0.1 as alice" in local_host.run(f"{client} history"))
 
 
+def test_history_verifies_members_under_the_name_that_the_user_gave(network, tmp_path, ca_file):
+    certificate = Certificate("service", issuer=AUTHORITY)
+    options = ["--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text())]
+    token_file = write_secret(tmp_path / "tokens", f"admin {TOKEN}")
+    network.host("10.0.0.1/24").start(*options, "--token-file", token_file)
+    node = network.host("10.0.0.2/24").start(*options, "--token-file", token_file, "--join", "10.0.0.1")
+    node.host.set_names({"service": ["10.0.0.2"]})
+    until(lambda: len(node.alive_addresses()) == 2)
+
+    command = f"history --ca-file {ca_file} --token-file {token_file} https://service:8443"
+    result = unum(command, wrapper=node.host.nsenter)
+
+    assert result.returncode == ExitStatus.SUCCESS, result.stderr
+
+
 def test_history_sends_no_token_to_the_http_port_of_a_member_with_tls(network, tmp_path):
     token_file = write_secret(tmp_path / "tokens", f"admin {TOKEN}")
     remote_host = network.host("10.0.0.1/24")
@@ -596,7 +613,7 @@ def test_commands_verify_the_host_name(start_tls, ca_file):
         result = unum(["set", "5", "--ca-file", ca_file, f"https://{host}:{node.https_port}"])
 
         error = assert_fails(result, ExitStatus.NO_RESPONSE)
-        assert "its certificate is for another name" in error
+        assert "is for another name" in error
         assert "subjectAltName" in error
 
 
@@ -610,8 +627,79 @@ def test_commands_verify_the_certificate_authority(start_tls, tmp_path):
 
     for result in with_system_authorities, with_other_authority:
         error = assert_fails(result, ExitStatus.NO_RESPONSE)
-        assert "is not trusted" in error
-        assert "--ca-file" in error
+        assert "is not trusted. Give --ca-file a file that holds the CA's current root" in error
+
+
+@pytest.mark.parametrize(
+    "days, fault",
+    [((-2, -1), "have expired"), ((1, 2), "are not valid yet")],
+    ids=["expired", "not yet valid"],
+)
+def test_commands_report_wrong_dates_in_one_sentence(start_tls, ca_file, days, fault):
+    certificate = Certificate("127.0.0.1", issuer=AUTHORITY, days=days)
+    first, second = (f"https://127.0.0.1:{start_tls(certificate).https_port}" for _ in range(2))
+
+    for command in "get {}", "set 1 {}", "status {}", "watch {}", "history {}", "lock --no-wait {} -- true":
+        result = unum(command.format(f"--ca-file {ca_file} {first} {second}"))
+
+        assert f"the certificates of {first} and {second} {fault}" in result.stderr, command
+
+
+def test_a_write_that_another_node_takes_makes_no_second_handshake(start_tls, ca_file, tmp_path, spawn):
+    node = start_tls().await_writable()
+    expired_files = write_secret(tmp_path / "expired.pem", EXPIRED.chain + EXPIRED.key_text())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(expired_files)
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(DEFAULT_TIMEOUT)
+        _, port = server.getsockname()
+        write = spawn(["set", "5", "--ca-file", ca_file, f"https://127.0.0.1:{port}", https_url(node)])
+        with server.accept()[0] as connection, pytest.raises(OSError, match="alert|reset|pipe|EOF"):
+            context.wrap_socket(connection, server_side=True)
+        until(lambda: write.output() == "5\n")
+
+        # A slow first handshake is accompanied by a connection that sends nothing.
+        while select.select([server], [], [], 0)[0]:
+            with server.accept()[0] as connection:
+                assert connection.recv(1) == b""
+
+
+@pytest.mark.parametrize(
+    "dropped_packets, step",
+    [("tcp dport 8443", "connection to"), ("tcp dport 8443 meta length > 100", "TLS handshake with")],
+)
+def test_a_timeout_names_its_step(network, dropped_packets, step):
+    network.join("10.0.0.1/24").drop(dropped_packets)
+
+    with socket.create_server(("127.0.0.1", 8443)):
+        result = unum("set 1 https://127.0.0.1:8443")
+
+    assert f"the {step} https://127.0.0.1:8443 timed out after 2 s" in assert_fails(result, ExitStatus.NO_RESPONSE)
+
+
+@pytest.mark.parametrize(
+    "file, chain, status",
+    [
+        ("tls.crt", GOOD.chain, ExitStatus.SUCCESS),
+        ("tls.crt", Certificate("10.0.0.1").chain, ExitStatus.NO_RESPONSE),
+        ("ca.crt", GOOD.chain, ExitStatus.NO_RESPONSE),
+    ],
+    ids=["issued", "self-signed", "ca.crt without a root"],
+)
+def test_only_an_issued_tls_crt_leaves_the_trust_to_the_system(network, tmp_path, ca_file, file, chain, status):
+    host = network.host("10.0.0.1/24")
+    node = host.start("--https", "0.0.0.0", *tls_options(tmp_path))
+    host.run(f"mount --bind {ca_file} /etc/ssl/certs/ca-certificates.crt")
+    write_secret(tmp_path / "tokens", f"read {TOKEN}")
+    (tmp_path / file).write_text(chain)
+    until(node.is_ready)
+
+    over_tls = unum(f"get --secrets-dir {tmp_path} https://10.0.0.1:8443", wrapper=host.nsenter)
+    in_cleartext = unum(f"get --secrets-dir {tmp_path} 10.0.0.1", wrapper=host.nsenter)
+
+    assert over_tls.returncode == status
+    assert "without TLS" in assert_fails(in_cleartext, ExitStatus.USAGE)
 
 
 @pytest.mark.parametrize(
