@@ -139,7 +139,7 @@ import UnumText
   ])
   func `a host that the report calls down is not named again`(address: String, isAdded: Bool) throws {
     let node = try Endpoint(address)
-    let check = AddressCheck(node: node, outcome: .failed(refused))
+    let check = AddressCheck(node: node, outcome: .failed(NodeError(node, .nobodyListens)))
 
     let problem = check.problem(besides: Self.reportWithDeadMember)
 
@@ -150,7 +150,7 @@ import UnumText
     let dead = Member(name: "n2", address: Self.n2.address, status: .dead)
     let report = Self.report(of: Self.n1, listing: [dead], alarms: [Alarm(.cutOff, "n1 cannot reach n2")])
     let node = try Endpoint("n2")
-    let check = AddressCheck(node: node, outcome: .failed(refused))
+    let check = AddressCheck(node: node, outcome: .failed(NodeError(node, .nobodyListens)))
 
     #expect(check.problem(besides: report) == nil)
   }
