@@ -57,6 +57,7 @@ extension ClusterClient {
           selector.warnOfDeniedAccess(in: schedule.lastFailures(of: nodes), servedBy: node)
           return value
         case .failed(let node, let error):
+          if error.failures.contains(where: \.isAnonymousDenial) { throw error }
           schedule.record(error, of: node)
           if let (error, haveAllFailed) = schedule.failure(among: nodes) { try onFailure(error, haveAllFailed) }
         case .tick:
@@ -90,7 +91,7 @@ extension ClusterClient {
   /// earlier in the list. We also wait 0.3 s for later addresses, so that ``addressInOtherCluster`` can report one that
   /// disagrees. Call this before ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest
   /// node.
-  /// - Throws: `unavailable` if no node responds, and `cancelled`.
+  /// - Throws: `unavailable` if no node responds, `refused` if an anonymous client is denied access, and `cancelled`.
   package func chooseCluster() async throws(StoreError) {
     guard cluster == nil else { return await resolver.waitForFirstNode() }
     let nodes = await resolver.settledNodes()
@@ -102,8 +103,11 @@ extension ClusterClient {
       switch result {
       case .responded(let head):
         learnCluster(named: head.cluster, of: node)
+        do { try await checkAnonymousAccess(to: node) } catch { throw StoreError(afterAll: failures + [error]) }
         if firstReadyNode == nil, head.state == .ready { firstReadyNode = node }
-      case .failed(let failure): failures.append(failure)
+      case .failed(let failure):
+        failures.append(failure)
+        if cluster == nil, failure.isAnonymousDenial { throw StoreError(afterAll: failures) }
       case .pending: break
       }
     }

@@ -182,6 +182,8 @@ public final class ClusterClient: ValueStore, Service {
     await resolver.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
 
+  /// Whether the client has neither a token nor its cluster's name. See `NodeError.isAnonymousDenial`.
+  private var isAnonymous: Bool { !hasToken && cluster == nil }
   /// Whether the client sends a token.
   package var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
   /// Whether the client trusts certificates of its own, in place of the system's.
@@ -466,11 +468,24 @@ public final class ClusterClient: ValueStore, Service {
   /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
   func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
     do {
-      return try await state(of: node, at: "readyz")
+      let state = try await state(of: node, at: "readyz")
+      try await checkAnonymousAccess(to: node)
+      return state
     } catch {
       // An application may have mounted only some of the routes. If `/readyz` is missing, use `/get`.
       guard error.cause == .notANode(status: 404) else { throw error }
       return try await state(of: node, at: "get")
+    }
+  }
+
+  /// Throws if a node whose `/readyz` has left the client anonymous denies it access. That route denies nobody, so
+  /// without this check the client could pass the node over, and adopt the cluster of a later address.
+  func checkAnonymousAccess(to node: Endpoint) async throws(NodeError) {
+    guard isAnonymous else { return }
+    do {
+      _ = try await ask(node, ClientRequest("get"))
+    } catch {
+      if error.isAnonymousDenial { throw error }
     }
   }
 
@@ -479,7 +494,7 @@ public final class ClusterClient: ValueStore, Service {
     do {
       head = try await ask(node, ClientRequest(path)).head
     } catch {
-      guard let refusal = error.refusal, !error.isInOtherCluster else { throw error }
+      guard let refusal = error.refusal, !error.isInOtherCluster, !error.isAnonymousDenial else { throw error }
       head = refusal.head
     }
     selector.recordProbe(of: node, hasDegradedDisk: head.hasDegradedDisk)
@@ -509,10 +524,11 @@ public final class ClusterClient: ValueStore, Service {
   /// that follows to report.
   func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
     guard let probe = connectionProbe(of: node) else { return loop.makeSucceededFuture(nil) }
-    return probe.checkTCP().map { nil }.recover { error in
+    return probe.checkTCP().map { nil }.recover { [isAnonymous] error in
       guard case ChannelError.connectTimeout = error else { return nil }
       var failure = NodeError(node, .silence(probe.timeout))
       failure.wasSent = false
+      failure.wasAnonymous = isAnonymous
       failure.step = .connection
       failure.addHint(about: node)
       return failure
@@ -540,7 +556,9 @@ public final class ClusterClient: ValueStore, Service {
     let connectTime = request.handshakeTime ?? self.connectTime
     let probe = connectionProbe(of: node)
     let exchange = Exchange(node, request, connectTime: connectTime, timeout: time, probe: probe, onPart: onPart) {
-      [identity] failure in
+      [identity, isAnonymous] failure in
+      var failure = failure
+      failure?.wasAnonymous = isAnonymous
       if failure?.isInOtherCluster == true { identity.withLockedValue { $0.addressInOtherCluster = node.name } }
       onEnd(failure)
     }

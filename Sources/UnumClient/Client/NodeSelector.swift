@@ -62,6 +62,7 @@ final class NodeSelector: Sendable {
           cutOffRefusal = .refused(error)
         }
         failures.append(error)
+        if error.isAnonymousDenial { break }
       }
     }
     if fallback == nil { failures = await failures.diagnosed() }
@@ -86,7 +87,7 @@ final class NodeSelector: Sendable {
     var failures: [NodeError] = []
     var triedNames: [String] = []
     var lastResorts: [(node: Endpoint, state: Readiness)] = []
-    while !Task.isCancelled {
+    while !Task.isCancelled, !failures.contains(where: \.isAnonymousDenial) {
       let node: Endpoint
       if let next = await takeNextNode(triedNames: &triedNames) {
         node = next

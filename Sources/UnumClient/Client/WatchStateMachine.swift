@@ -10,6 +10,8 @@ struct WatchStateMachine {
     var stamp: Stamp?
     /// Why the last stream ended.
     var failure: NodeError?
+    /// See `NodeError.isAnonymousDenial`.
+    var deniesAnonymousWatch = false
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var reconnectsAtOnce = false
@@ -172,6 +174,10 @@ struct WatchStateMachine {
     let reconnectsAtOnce = sources[index].reconnectsAtOnce
     var next = Source(node: node, backoff: sources[index].backoff)
     next.failure = failure ?? NodeError(node, .broken("it ended the stream"))
+    // A denial stands while the node is down. Otherwise a restart would send the watch on to the next address.
+    if let failure, failure.wasAnonymous {
+      next.deniesAnonymousWatch = failure.isAnonymousDenial || sources[index].deniesAnonymousWatch
+    }
     next.backoff.record(failure)
     sources[index] = next
     return reconnectsAtOnce
@@ -191,7 +197,7 @@ struct WatchStateMachine {
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
     if hasFailedAtStart, !retriesAtStart { throw startError }
-    if cluster == nil { chooseCluster(at: now) }
+    if cluster == nil { try chooseCluster(at: now) }
     let ourSources = sources.filter { $0.isOpen && $0.head?.cluster == cluster }
     trackLoss(among: ourSources, at: now)
     if firstStreamAt == nil, !ourSources.isEmpty { firstStreamAt = now }
@@ -214,10 +220,15 @@ struct WatchStateMachine {
     return .unavailable(failures)
   }
 
-  /// Adopts the cluster of the first address with an open stream, unless an earlier address may still respond.
-  private mutating func chooseCluster(at now: ContinuousClock.Instant) {
+  /// Adopts the cluster of the first address with an open stream, unless an earlier address may still respond, or has
+  /// denied access to an anonymous watch.
+  private mutating func chooseCluster(at now: ContinuousClock.Instant) throws(StoreError) {
     for source in sources {
       if source.isConnecting, waitsForEarlierAddresses(at: now) { return }
+      if source.deniesAnonymousWatch {
+        if retriesAtStart { return }
+        throw startError
+      }
       guard let head = source.head else { continue }
       cluster = head.cluster
       return
@@ -330,7 +341,7 @@ struct WatchStateMachine {
     if ourSources.isEmpty {
       guard hasHadResponse || hasFailedAtStart else { return nil }
       let failures = sources.compactMap { source -> NodeError? in
-        guard source.isOpen else { return source.failure }
+        guard source.isOpen, cluster != nil else { return source.failure }
         // The stream is open but is not one of `ourSources`.
         return NodeError(source.node, .broken("it is in another cluster"))
       }

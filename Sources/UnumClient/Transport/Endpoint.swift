@@ -145,6 +145,17 @@ struct Endpoint: Sendable {
     return "without a port that means \(port), so add the node's port"
   }
 
+  /// The `https` address to use instead, if a redirect's location is the same request on the same host, but with TLS.
+  func secureAddress(in location: String, of request: ClientRequest) -> String? {
+    guard !isSecure, let target = URLComponents(string: location), target.scheme == "https" else { return nil }
+    guard target.host?.lowercased() == base.host?.lowercased() else { return nil }
+    guard target.path == "\(base.path)/\(request.path)" else { return nil }
+    var secureBase = base
+    secureBase.scheme = target.scheme
+    secureBase.port = target.port
+    return secureBase.string
+  }
+
   func url(of request: ClientRequest) -> String {
     var url = baseText + "/" + request.path
     if request.query.isEmpty { return url }

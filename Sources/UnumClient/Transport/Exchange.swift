@@ -235,7 +235,7 @@ final class Exchange: HTTPClientResponseDelegate {
     let status = Int(response.status.code)
     let isExpectedStatus = status == 200 || status >= 400
     guard let head = NodeHeaders(response.headers), isExpectedStatus else {
-      return abort(task, NodeError(node, .notANode(status: status)))
+      return abort(task, NodeError(node, foreignResponse: response, to: self.request))
     }
     guard status == 200 else {
       state.withLockedValue { $0.refusal = (status, head) }

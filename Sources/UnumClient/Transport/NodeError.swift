@@ -30,7 +30,7 @@ extension StoreError {
 
   /// The error that ends a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeError, needsVoters: Bool) {
-    guard failure.wasSent else { return nil }
+    guard failure.wasSent, failure.proxyRefusal == nil else { return nil }
     guard let refusal = failure.refusal else {
       self = .unknownOutcome(of: failure, receipt: nil, needsVoters: needsVoters)
       return
@@ -188,6 +188,10 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   var probe: ConnectionProbe?
   /// Whether the request may have been sent.
   var wasSent = true
+  /// Whether the client had neither a token nor its cluster's name.
+  var wasAnonymous = false
+  /// Why a proxy has not passed the request on, if that is certain.
+  private(set) var proxyRefusal: ProxyRefusal?
   /// What may be wrong with the address.
   package private(set) var hint: String?
 
@@ -196,6 +200,13 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   init(_ node: Endpoint, _ cause: Cause) {
     address = node.name
     self.cause = cause
+  }
+
+  /// The failure for a response that does not come from a node.
+  init(_ node: Endpoint, foreignResponse response: HTTPResponseHead, to request: ClientRequest) {
+    self.init(node, .notANode(status: Int(response.status.code)))
+    proxyRefusal = ProxyRefusal(response, to: request, at: node)
+    hint = proxyRefusal?.remedy
   }
 
   init(_ node: Endpoint, _ error: any Error) {
@@ -262,6 +273,13 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   package var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether the node refused this client, and so did nothing. Another node may have other tokens.
   package var isAccessDenied: Bool { [401, 403].contains(refusal?.status) }
+  /// Whether an anonymous client was denied access, and was not told the cluster's name. The client must stop: a later
+  /// address that serves it may belong to another cluster, and nothing would show that.
+  var isAnonymousDenial: Bool {
+    guard wasAnonymous else { return false }
+    if case .notANode(let status) = cause { return [401, 403].contains(status) }
+    return isAccessDenied && refusal?.head.cluster == nil
+  }
   /// Whether a node responded at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }
   /// Whether a wrong address or a wrong cluster name could explain the failure.
@@ -315,7 +333,9 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case .nobodyListens: "nobody listens at \(address)"
     case .certificate(let fault): fault.description(at: address)
     case .silence(let time): "\(stepDescription) timed out after \(time.formatted)"
-    case .notANode(let status): "\(address) sent status \(status) from a proxy or another server, not from Unum"
+    case .notANode(let status):
+      proxyRefusal?.cause(at: address)
+        ?? "\(address) sent status \(status) from a proxy or another server, not from Unum"
     case .unready: "\(address) is not ready"
     case .refused(let refusal): refusal.cause(at: address)
     case .broken(let message) where step != .response: "\(stepDescription) failed: \(message)"
@@ -341,7 +361,8 @@ extension [NodeError] {
 
   /// One outcome, each host's cause, and the first remedy that a node has given.
   fileprivate func explanation(isWrite: Bool) -> Explanation {
-    var outcome: Explanation.Outcome = contains(where: \.isFromNode) ? .failed : .noResponse
+    let wasRefused = contains { $0.isFromNode || $0.proxyRefusal != nil }
+    var outcome: Explanation.Outcome = wasRefused ? .failed : .noResponse
     if isWrite { outcome = .notWritten }
     let parts = compactMap { $0.refusal?.parts }
     let missingOptions = parts.compactMap(\.missingOptions).first ?? []
