@@ -62,15 +62,20 @@ extension ClusterClient {
     _ setup: ClientSetup, trust: TrustOptions, json: Bool = false, _ command: (ClusterClient) async throws -> Void
   ) async throws {
     if let warning = setup.warning { Terminal.printError(warning) }
+    var failure: (any Error)?
     do {
       try await setup.run(command)
     } catch let error as StoreError {
       await error.report(asJSON: json, trust: trust, setup: setup)
-      throw error.exitCode
+      failure = error.exitCode
     } catch let error as NodeError {
       Terminal.printError(error.description.adding(sentence: setup.origin))
-      throw ExitCode.noResponse
+      failure = ExitCode.noResponse
+    } catch {
+      failure = error
     }
+    await UnresolvedNames.warnAfterWork(of: setup.client)
+    if let failure { throw failure }
   }
 
   /// Makes a client whose warnings are printed with `Terminal.printError`.
@@ -105,7 +110,10 @@ extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool, trust: TrustOptions, setup: ClientSetup) async {
     if json, let refusal { return Terminal.printLine(refusal.body) }
-    Terminal.printError(await setup.message(for: self, trust: trust))
+    let message = await setup.message(for: self, trust: trust)
+    Terminal.printError(message)
+    let namedFailures = failures.filter { message.lowercased().contains($0.description.lowercased()) }
+    UnresolvedNames.markReported(namedFailures.map(\.address))
   }
 
   /// Whether any node has responded, if only to refuse or to say that it is not ready.

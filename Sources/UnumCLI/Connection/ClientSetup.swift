@@ -55,6 +55,8 @@ struct ClientSetup: Sendable {
   /// Makes a client without secrets. It uses the addresses that the user has given, or else the default port.
   static func client(of given: [String], cluster: String?, timeout: Duration? = nil) throws -> ClusterClient {
     var addresses = ClusterClient.explicitAddresses(given)
+    let command = given.isEmpty ? nil : CurrentProcess.arguments.dropFirst().first
+    try StrayWords.refuse(among: addresses, of: command)
     if addresses.isEmpty { addresses = ["127.0.0.1"] }
     var configuration = ClusterClient.Configuration(addresses: addresses, cluster: cluster)
     if let timeout { configuration.timeout = timeout }
@@ -78,6 +80,7 @@ struct ClientSetup: Sendable {
       tasks.addTask {
         await FileReloader.follow(reloaders) { _, message in Terminal.printError(message) }
       }
+      tasks.addTask { await UnresolvedNames.warnDuringWork(of: client) }
       defer { tasks.cancelAll() }
       try await command(client)
     }

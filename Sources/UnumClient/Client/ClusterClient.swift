@@ -182,6 +182,12 @@ public final class ClusterClient: ValueStore, Service {
     await resolver.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
 
+  /// Waits for first look-ups, and returns a failure for each name that has no IP address.
+  /// - Parameter time: how long to wait; nil for as long as a request would.
+  package func lookupFailures(within time: Duration? = nil) async -> [NodeError] {
+    await resolver.nodesAfterLookups(within: time ?? tuning.firstLookupTimeout).compactMap(\.lookupFailure)
+  }
+
   /// Whether the client has neither a token nor its cluster's name. See `NodeError.isAnonymousDenial`.
   private var isAnonymous: Bool { !hasToken && cluster == nil }
   /// Whether the client sends a token.

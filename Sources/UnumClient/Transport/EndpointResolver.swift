@@ -166,6 +166,11 @@ final class EndpointResolver: Sendable {
   /// this much time, and then count as failed.
   func allNodes(within time: Duration) async -> [Endpoint] {
     await waitForFirstNode()
+    return await nodesAfterLookups(within: time)
+  }
+
+  /// Waits for first look-ups, and returns the nodes. A look-up that takes longer counts as failed.
+  func nodesAfterLookups(within time: Duration) async -> [Endpoint] {
     let deadline = NIODeadline.now() + TimeAmount(time)
     let timer = loop.scheduleTask(deadline: deadline) { self.notifyObservers() }
     defer { timer.cancel() }

@@ -15,6 +15,7 @@ NODE_ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 WITH_TIMEOUT = ["timeout", DEFAULT_TIMEOUT]
 STALE_VALUE = 5
 CURRENT_VALUE = 6
+UNUSED_NAME = "unum: warning: an address is unused: cannot look up the name of"
 # The end of a watch's output once it has left an isolated node.
 WATCH_RECOVERED = f"\n{CURRENT_VALUE}\nunum: the watch follows the cluster again\n"
 
@@ -164,10 +165,23 @@ def test_a_command_works_despite_a_dead_name_server(network):
     assert get(client.address, "one:1", "two") == "42\n"
     assert "cannot look up the name of three:8080" in get("three")
 
-    # Now lookups hang. A command that also has an IP address does not wait for them.
+    # Now lookups hang. A command that also has an IP address waits only a second for them, after its work.
     client.resolv_conf.write_text(f"nameserver {dead_server.address}\noptions timeout:30\n")
-    assert get(node.address, "one") == "42\n"
-    assert get("one", node.address) == "42\n"
+    assert get(node.address, "one").startswith(f"42\n{UNUSED_NAME} one:8080")
+    assert get("one", node.address).startswith(f"42\n{UNUSED_NAME} one:8080")
+
+
+def test_each_command_names_an_unknown_host_once(network, spawn):
+    node = network.host("10.0.0.1/24").start().await_writable()
+    node.host.serve_names({"one": [node.address]})
+    client = network.host("10.0.0.9/24")
+    client.resolv_conf.write_text(f"nameserver {node.address}\n")
+    watch = spawn("watch one typo", client.nsenter)
+
+    for command in ("get one", "set 5 one", "health one", "status one", "get one:1"):
+        result = unum_on(client, f"{command} typo")
+        assert (result.stdout + result.stderr).count("look up the name of typo") == 1, command
+    until(lambda: f"{UNUSED_NAME} typo" in watch.output())
 
 
 @pytest.mark.parametrize(

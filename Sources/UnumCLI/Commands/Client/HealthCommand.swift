@@ -90,7 +90,7 @@ struct HealthCommand: AsyncParsableCommand {
         _ = try trust.load(into: client)
       }
       let hasPassed = try await printResult(of: client, node: node)
-      if hasPassed { return }
+      if hasPassed { return await UnresolvedNames.warnAfterWork(of: client) }
     } catch is ExitCode {
       // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
       throw ExitCode.failure

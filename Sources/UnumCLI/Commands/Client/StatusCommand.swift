@@ -24,6 +24,8 @@ struct StatusCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
+      // The status names each address that fails.
+      UnresolvedNames.markReported(client.addresses)
       let status = try await client.status()
       let text = json ? StatusText.json(status) : StatusText.text(status)
       try Terminal.printResult(text)

@@ -54,6 +54,7 @@ struct WatchCommand: AsyncParsableCommand {
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
     try checkName()
+    try Self.refuseSeparator()
     // Check only the options here. Secret files and nodes may still be missing, and appear a moment later.
     let client = try ClientSetup.client(of: addresses, cluster: nil)
     try options.trust.checkFileOptions(for: client)
@@ -69,6 +70,14 @@ struct WatchCommand: AsyncParsableCommand {
     try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
       try await applyValues(bit: bit, keeping: file, running: command, under: supervisor)
     }
+  }
+
+  /// Refuses a command after `--`, as `unum lock` takes it. The command's words would become addresses.
+  private static func refuseSeparator() throws(ConfigurationError) {
+    let ownArguments = CurrentProcess.arguments.prefix { !beginsCommand($0) }
+    guard ownArguments.contains("--") else { return }
+    throw ConfigurationError(
+      given: "--", problem: "unum watch takes no command after it", remedy: "write --exec in its place")
   }
 
   /// Refuses a name that no node could expect, such as `a,b` or `none`, which `--expect-watch` reads as lists.
