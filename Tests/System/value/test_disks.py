@@ -411,7 +411,7 @@ def test_the_error_for_another_users_token_file_suggests_chown(spawn, tmp_path):
 
     process = spawn(f"--token-file {token_file}", wrapper=UNPRIVILEGED)
 
-    assert process.wait(DEFAULT_TIMEOUT) == ExitStatus.USAGE
+    assert process.wait(DEFAULT_TIMEOUT) == ExitStatus.FAILURE
     assert f"belongs to user {OTHER_USER}" in process.output()
     assert "chown" in process.output()
 
