@@ -44,6 +44,19 @@ private final class Fixture {
     try channel.writeInbound(ByteBuffer(string: "GET \(target) HTTP/1.1\r\nHost: localhost\r\n\r\n"))
   }
 
+  func resume(_ target: String, lastEventID: String) throws {
+    let request = "GET \(target) HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: \(lastEventID)\r\n\r\n"
+    try channel.writeInbound(ByteBuffer(string: request))
+  }
+
+  /// Makes the node `ready`, `alone` or `unready`.
+  func publish(_ valueState: Readiness) {
+    var state = NodeState()
+    if valueState != .unready { state.waitReason = nil }
+    state.connectivity = valueState == .alone ? .alone : .first
+    routes.node.published.change(.readiness) { $0.show(state) }
+  }
+
   func publish(generation: UInt64) {
     routes.node.published.change(.value) { $0.stamp = Stamp(generation: generation, value: 5) }
   }
@@ -166,6 +179,43 @@ struct WatcherTests {
 
     fixture.routes.node.published.change(.log) { $0.add(LogLine(.info, "Hello"), at: 0) }
     #expect(fixture.output().contains("Hello"))
+  }
+
+  @Test(arguments: [
+    (state: Readiness.ready, target: "/watch", lastEventID: "9.5", isSent: true),
+    (state: .ready, target: "/watch", lastEventID: "2.5", isSent: false),
+    (state: .ready, target: "/watch?after=1.5", lastEventID: "9.5", isSent: true),
+    (state: .ready, target: "/watch?after=8.5", lastEventID: "9.5", isSent: false),
+    (state: .alone, target: "/watch?after=1.5", lastEventID: "9.5", isSent: false),
+    (state: .alone, target: "/watch", lastEventID: "1.5", isSent: true),
+    (state: .alone, target: "/watch?flags", lastEventID: "9.5", isSent: true),
+  ])
+  func `whether a resumed stream gets the stamp of generation 2`(
+    state: Readiness, target: String, lastEventID: String, isSent: Bool
+  ) throws {
+    let fixture = Fixture()
+    fixture.publish(generation: 2)
+    fixture.publish(state)
+
+    try fixture.resume(target, lastEventID: lastEventID)
+
+    #expect(fixture.output().contains("id: 2.5") == isSent)
+  }
+
+  @Test(arguments: [Readiness.unready, .alone])
+  func `a stream holds back a stamp below Last-Event-ID only until the node is first ready`(state: Readiness) throws {
+    let fixture = Fixture()
+    fixture.publish(generation: 2)
+    fixture.publish(state)
+    try fixture.resume("/watch", lastEventID: "9.5")
+    #expect(!fixture.output().contains("id: 2.5"))
+
+    fixture.publish(.ready)
+    #expect(fixture.output().contains("id: 2.5"))
+
+    fixture.publish(state)
+    fixture.publish(generation: 3)
+    #expect(fixture.output().contains("id: 3.5"))
   }
 
   @Test func `streams at one position share an encoded piece, until the state changes or the cache expires`() {

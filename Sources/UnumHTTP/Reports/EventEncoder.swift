@@ -17,8 +17,10 @@ struct StreamPosition: Equatable, Sendable {
   let topics: ChangeKinds
   /// Whether the client is an OpenFeature provider, which listens only to events without a name.
   var isForFlags = false
-  /// The greatest stamp that the client has, from here or from another node.
+  /// The last stamp that this stream has sent, or else the stamp in `?after=`.
   var seen: Stamp?
+  /// The stamp in the request's Last-Event-ID, until this stream has sent a value.
+  var lastEventID: Stamp?
   var hasBegun = false
   /// The node's state as last sent to the client.
   var state: Readiness?
@@ -28,10 +30,14 @@ struct StreamPosition: Equatable, Sendable {
   var members: [Member] = []
   var unsent: ArraySlice<MemberEvent> = []
 
-  /// Whether to send this stamp to the client, which may have got a newer one from another node.
-  fileprivate func needs(_ stamp: Stamp) -> Bool {
-    guard let seen else { return true }
-    return stamp.isNew(toHolderOf: seen)
+  /// Whether a node in this state sends its stamp to the client, which may have got a newer one from another node.
+  fileprivate func needs(_ stamp: Stamp, fromNodeIn nodeState: Readiness) -> Bool {
+    if let seen, !stamp.isNew(toHolderOf: seen) { return false }
+    guard let lastEventID else { return true }
+    // Libraries send Last-Event-ID unasked. If that field always held back older stamps, their users would hear nothing
+    // after the cluster has started over. So it does that only while this node's value may be out of date.
+    if nodeState == .ready { return stamp != lastEventID }
+    return stamp.isNew(toHolderOf: lastEventID)
   }
 }
 
@@ -105,15 +111,15 @@ final class EventEncoder: Sendable {
   /// Events for the node's state and value. Only value events have an id, so Last-Event-ID is the client's last stamp.
   private func valueEvents(advancing position: inout StreamPosition) -> String {
     var text = ""
-    if position.topics.contains(.readiness) {
-      let state = node.state.valueState
-      if state != position.state {
-        position.state = state
-        text += event("state", ["state": state])
-      }
+    // Read the state before the stamp. Otherwise a stamp from before the node was ready could pass as current.
+    let state = node.state.valueState
+    if position.topics.contains(.readiness), state != position.state {
+      position.state = state
+      text += event("state", ["state": state])
     }
-    if let stamp = node.current, position.needs(stamp) {
+    if let stamp = node.current, position.needs(stamp, fromNodeIn: state) {
       position.seen = stamp
+      position.lastEventID = nil
       text += "id: \(stamp.text)\n" + event("value", JSON.WithTimeLeft(stamp, node.timeLeft(of: stamp)))
     }
     if position.isForFlags, !text.isEmpty { text += "data: {\"type\":\"refetchEvaluation\"}\n\n" }

@@ -17,7 +17,7 @@ struct EventStream: Sendable {
   /// Whether the node's access tokens are the same as when the client was authorized.
   let areTokensUnchanged: @Sendable () -> Bool
 
-  /// The changes that wake the stream. They always include readiness, which changes when the node learns the value.
+  /// The changes that wake the stream. They always include readiness, which decides whether the value may be sent.
   var topics: ChangeKinds { position.topics.union(.readiness) }
 
   /// Whether the stream has another piece without a further change.

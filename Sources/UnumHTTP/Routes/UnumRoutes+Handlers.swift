@@ -193,14 +193,12 @@ extension UnumRoutes {
     let isForFlags = try request.isOn("flags")
     if isForFlags { topics.insert(.readiness) }
 
-    var seen = try request.stamp("after")
-    // A browser that reconnects repeats its old `after=`, and says in Last-Event-ID how far it got. We ignore
-    // Last-Event-ID for an OpenFeature provider: if the cluster has started over with lower generations, the provider
-    // would otherwise get no events, because its old stamp is higher than all new ones.
+    var position = StreamPosition(topics: topics, isForFlags: isForFlags, seen: try request.stamp("after"))
+    // An OpenFeature provider fetches this node's flags whatever their stamp, so it must hear of each change.
     if !isForFlags, let lastEventID = request.fields["last-event-id"] {
-      seen = Stamp(text: lastEventID) ?? seen
+      position.lastEventID = Stamp(text: lastEventID)
     }
-    return StreamPosition(topics: topics, isForFlags: isForFlags, seen: seen)
+    return position
   }
 
   /// Handles `/trace`. Traces show all messages, so by default only clients on the node's machine get them. A proxy on

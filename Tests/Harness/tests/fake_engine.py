@@ -241,7 +241,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.respond(200, json.dumps({"members": members}))
 
     def begin_stream(self):
-        self.last_event = Stamp.parse(self.headers["Last-Event-ID"])
+        _, _, after = self.path.partition("after=")
+        self.last_event = Stamp.parse(after)
         self.send_response(200)
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()

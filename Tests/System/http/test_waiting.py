@@ -177,35 +177,21 @@ def test_a_stream_begins_with_the_current_value_and_has_each_change(node):
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_resumed_stream_has_only_newer_stamps_even_if_the_node_is_behind(node, spelling):
+def test_a_stream_with_after_has_only_newer_stamps_even_if_the_node_is_behind(node, spelling):
     # Within one generation, stamps are ordered by their values.
     older = future_stamp(node, value=4)
     last_seen = Stamp(older.generation, value=5)
     newer = Stamp(older.generation, value=6)
-    resumed_by_query = node.watch(f"?after={for_query(spelling, last_seen)}")
-    resumed_by_header = node.watch("", f"Last-Event-ID: {spelling.format(last_seen)}")
+    stream = node.watch(f"?after={for_query(spelling, last_seen)}")
 
     for stamp in older, last_seen, newer:
         notify(node, stamp)
 
-    assert next(resumed_by_query)["id"] == str(newer)
-    assert next(resumed_by_header)["id"] == str(newer)
-
-
-def test_last_event_id_overrides_the_after_parameter(node):
-    """A browser that reconnects repeats its original URL."""
-    last_seen = future_stamp(node, value=5)
-    newer = Stamp(last_seen.generation, value=6)
-    stream = node.watch("?after=0.1", f"Last-Event-ID: {last_seen}")
-
-    notify(node, last_seen)
-    notify(node, newer)
-
     assert next(stream)["id"] == str(newer)
 
 
-@pytest.mark.parametrize("event_id", ["nonsense", f"{2**64 - 1}.5"])
-def test_an_impossible_last_event_id_is_ignored(node, event_id):
+@pytest.mark.parametrize("event_id", ["999999.5", "nonsense", f"{2**64 - 1}.5"])
+def test_a_ready_node_sends_its_value_despite_a_higher_or_impossible_last_event_id(node, event_id):
     stream = node.watch("", f"Last-Event-ID: {event_id}")
 
     assert next(stream)["id"] == node.etag()

@@ -118,8 +118,7 @@ def watch(address: Address, seen: Stamp, should_continue: Callable[[], bool]) ->
     client = _client(address, should_continue=should_continue)
     try:
         with _as_query_error("GET /watch"):
-            no_query = ""
-            events = client.watch(no_query, f"Last-Event-ID: {seen}", timeout=TIMEOUT)
+            events = client.watch(f"?after={seen}", timeout=TIMEOUT)
             with contextlib.suppress(ConnectionError):
                 for event in events:
                     if EVENT_ID.fullmatch(event.get("id", "")):
