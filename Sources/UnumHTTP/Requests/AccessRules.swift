@@ -49,6 +49,9 @@ struct AccessRules: Equatable, Sendable {
     return rights.union(rightsOfToken(in: authorization))
   }
 
+  /// Whether these Authorization values have one of this node's tokens.
+  func knowsToken(in authorization: [String]) -> Bool { !rightsOfToken(in: authorization).isEmpty }
+
   /// The rights of the token in these Authorization values; none for a missing or unknown token.
   private func rightsOfToken(in authorization: [String]) -> AccessRights {
     guard authorization.count == 1, let token = AccessRules.token(in: authorization[0]) else { return [] }
@@ -79,8 +82,7 @@ struct AccessRules: Equatable, Sendable {
       problem.settings = [.opensNotify]
     }
     var challenge = "Bearer realm=\"unum\""
-    let isTokenKnown = !rightsOfToken(in: authorization).isEmpty
-    if isTokenKnown {
+    if knowsToken(in: authorization) {
       problem.status = .forbidden
       problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""

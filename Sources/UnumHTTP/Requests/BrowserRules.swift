@@ -10,7 +10,8 @@
 // rules.
 //
 // In Firefox and Safari a page can change its User-Agent, but it cannot suppress Accept-Language. So a request with
-// that field may come from a page, and must use one of the node's allowed host names.
+// that field may come from a page, and must use one of the node's allowed host names. Node.js and Deno send the field
+// too, so `mayBeDisguisedPage` makes this guess as seldom as it can.
 //
 // Rejected: refusing all writes with GET, because users expect `GET /set/5` to work. Also rejected: relying on CORS
 // alone, because a browser checks CORS only after it has sent a simple request, when the write is done.
@@ -28,7 +29,9 @@ private struct BrowserFields {
   /// Whether this is a prefetch, which the user has not asked for yet.
   let isPrefetch: Bool
   private let hasBrowserUserAgent: Bool
-  private let hasLanguageButNoMode: Bool
+  /// Whether there is Accept-Language, but no Sec-Fetch-Mode. A browser that sends Sec-Fetch-Mode also sends
+  /// Sec-Fetch-Site, and so counts as `isBrowser`. Node.js 24 sends only the mode.
+  let hasLanguageButNoMode: Bool
 
   init(_ fields: RequestFields) {
     site = fields["sec-fetch-site"]
@@ -49,14 +52,12 @@ private struct BrowserFields {
   var hasBrowserOnlyField: Bool { site != nil || origin != nil || isPrefetch }
 
   var isBrowser: Bool { hasBrowserOnlyField || hasBrowserUserAgent }
-
-  /// Whether this may be a browser. Accept-Language reveals even a browser with a false User-Agent. Node.js sends that
-  /// field too, but together with Sec-Fetch-Mode, so we exempt that pair. This is safe: a browser that sends
-  /// Sec-Fetch-Mode also sends Sec-Fetch-Site, and so counts as `isBrowser`.
-  var mayBeBrowser: Bool { isBrowser || hasLanguageButNoMode }
 }
 
 struct BrowserRules: Sendable {
+  /// Top-level domains in which nobody can register a public name: for private use, multicast DNS, and Kubernetes.
+  private static let privateDomains: Set<Substring> = ["internal", "local", "svc"]
+
   private let names: [String]
   private let origins: [Origin]
 
@@ -95,25 +96,51 @@ struct BrowserRules: Sendable {
   }
 
   /// Refuses a browser's request for an unknown host name, and its cross-site writes.
-  func check(_ request: RouteRequest) throws(RouteError) {
+  func check(_ request: RouteRequest, hasKnownToken: @autoclosure () -> Bool) throws(RouteError) {
     let fields = BrowserFields(request.fields)
-    // Monitors that ask whether a node is ready often use a browser's User-Agent, so /livez and /readyz ignore that
-    // field.
+    // Monitors that ask whether a node is ready often imitate a browser, so /livez and /readyz ignore User-Agent and
+    // Accept-Language.
     let isForMonitors = request.specification.isProbe && request.specification.rights.isEmpty
-    let needsCheck = isForMonitors ? fields.hasBrowserOnlyField : fields.mayBeBrowser
-    guard needsCheck else { return }
-    let host = request.fields["host"].flatMap(Authority.init)
-    guard let host, isAllowed(host: host) else {
-      let hostName = UntrustedText.visible(host?.host ?? "")
-      throw RouteError(
-        .misdirectedRequest, "other_host",
-        "The host name \"\(hostName)\" is not allowed for browsers. Use the node's IP address, or allow the name.",
-        about: [.allowedHosts])
-    }
-    guard changesState(request) else { return }
-    // `mayBeBrowser` is not needed here. Another site's page can fake its User-Agent only in a CORS request, whose
+    if isForMonitors, !fields.hasBrowserOnlyField { return }
+    if fields.isBrowser { return try checkBrowser(request, fields) }
+    // An attacker's page has no token, and a browser never adds one by itself.
+    guard mayBeDisguisedPage(request, fields), !hasKnownToken() else { return }
+    // The host is all that needs a check. A page of another site can fake its User-Agent only in a CORS request, whose
     // Origin field makes `isBrowser` true.
-    guard fields.isBrowser else { return }
+    _ = try allowedHost(of: request, for: "requests with Accept-Language, which may come from a browser")
+  }
+
+  /// Whether a request that does not look like a browser's may come from a page with a false User-Agent.
+  private func mayBeDisguisedPage(_ request: RouteRequest, _ fields: BrowserFields) -> Bool {
+    guard fields.hasLanguageButNoMode else { return false }
+    // With any other method, a browser sends Origin.
+    guard request.method == .GET || request.isHead else { return false }
+    if changesState(request) { return true }
+    // Only an attacker inside the network can rebind a private name. For reads we accept that risk.
+    guard let host = request.fields["host"].flatMap(Authority.init) else { return true }
+    return !Self.isPrivate(name: host.host)
+  }
+
+  private static func isPrivate(name: String) -> Bool {
+    guard name.contains(".") else { return true }
+    guard let topLevelDomain = name.split(separator: ".").last else { return false }
+    return privateDomains.contains(topLevelDomain)
+  }
+
+  /// The request's host, if browsers may use it. `clients` says in the error who may not.
+  private func allowedHost(of request: RouteRequest, for clients: String) throws(RouteError) -> Authority {
+    let host = request.fields["host"].flatMap(Authority.init)
+    if let host, isAllowed(host: host) { return host }
+    let hostName = UntrustedText.visible(host?.host ?? "")
+    throw RouteError(
+      .misdirectedRequest, "other_host",
+      "The host name \"\(hostName)\" is not allowed for \(clients). Use the node's IP address, or allow the name.",
+      about: [.allowedHosts])
+  }
+
+  private func checkBrowser(_ request: RouteRequest, _ fields: BrowserFields) throws(RouteError) {
+    let host = try allowedHost(of: request, for: "browsers")
+    guard changesState(request) else { return }
     guard let reason = reasonToRefuseWrite(fields, host) else { return }
     throw RouteError(.forbidden, "forbidden", "Not written: \(reason). Write with a program such as curl.")
   }

@@ -133,7 +133,7 @@ extension UnumRoutes {
       try request.checkCluster(node.configuration.cluster)
       try request.refuseCleartextToken()
       try request.checkMethod()
-      try browsers.check(request)
+      try browsers.check(request, hasKnownToken: hasKnownToken(request))
       // OPTIONS gets only the headers that `finalize` adds. Health probes are the exception: they treat it as GET.
       if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
       // A browser without read access gets an empty page, whose script asks the user for a token.
@@ -293,6 +293,11 @@ extension UnumRoutes {
 
   func allows(_ needed: AccessRights, in request: RouteRequest) -> Bool {
     allows(needed, with: request.fields.values("authorization"))
+  }
+
+  private func hasKnownToken(_ request: RouteRequest) -> Bool {
+    let authorization = request.fields.values("authorization")
+    return access.withLockedValue { $0.knowsToken(in: authorization) }
   }
 
   /// Makes a check that passes until the tokens change, so that a stream need not keep its request to authorize again.

@@ -349,7 +349,7 @@ SAME_ORIGIN = "Sec-Fetch-Site: same-origin"
         ("node1", [SAME_ORIGIN]),
         ("NODE1:8080", [SAME_ORIGIN]),
         ("unum.example", [SAME_ORIGIN]),
-        # curl, Node.js and PowerShell are not browsers, so they may use any host name.
+        # curl, Node.js 24 and PowerShell are not browsers, so they may use any host name.
         ("node7", ["User-Agent: curl/8", "Accept: */*"]),
         ("node7", ["Accept-Language: *", "Sec-Fetch-Mode: cors"]),
         ("node7", ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"]),
@@ -404,9 +404,8 @@ def test_a_prefetch_or_a_request_that_may_be_cross_origin_cannot_write(node, hos
         ("unum.example.", [SAME_ORIGIN]),
         ("evil.example", [FIREFOX]),
         ("evil.example", [FIREFOX, "Origin: http://evil.example"]),
-        # A page can change its User-Agent and its Accept-Language, but it cannot omit Accept-Language.
-        ("evil.example", ["User-Agent: curl/8", "Accept-Language: *"]),
-        ("evil.example", ["Accept-Language:"]),
+        ("flags.internal", [FIREFOX]),
+        ("node7", ["Accept-Language: *", "Origin: http://node7"]),
     ],
     ids=str,
 )
@@ -415,6 +414,45 @@ def test_a_browser_that_uses_an_unknown_host_name_can_neither_read_nor_write(nod
 
     assert statuses(node, READS + SETS + NOTIFIES, *headers, host=host) == {421}
     assert node.stamp() == before
+
+
+@pytest.mark.parametrize("language", ["*", "en", ""])
+@pytest.mark.parametrize(
+    "line, host, status",
+    [
+        ("GET /get", "evil.example", 421),
+        ("HEAD /get", "evil.example", 421),
+        ("GET /set/5", "evil.example", 421),
+        # A browser would have sent Origin with these methods.
+        ("POST /set/5", "evil.example", 200),
+        ("PUT /set/5", "evil.example", 200),
+        # Under a private name, only a request that changes nothing is spared.
+        ("GET /get", "flags:8080", 200),
+        ("GET /get", "flags.internal", 200),
+        ("GET /get", "unum.shop.svc", 200),
+        ("GET /get", "unum.shop.svc.cluster.local.", 200),
+        ("GET /get", "flags.internal.evil.example", 421),
+        ("GET /get", "evil.notlocal", 421),
+        ("GET /set/5", "flags", 421),
+        ("GET /notify/5/1", "flags.internal", 421),
+        ("GET /watch?alive=web", "flags.internal", 421),
+    ],
+)
+def test_accept_language_reveals_a_page_with_a_false_user_agent(node, line, host, status, language):
+    response = node.ask(line, "User-Agent: node", f"Accept-Language: {language}", host=host)
+
+    assert response.status == status
+
+
+@pytest.mark.parametrize("token, status", [(WRITER, 200), (UNKNOWN_TOKEN, 421)])
+def test_a_known_token_outweighs_accept_language(protected, token, status):
+    lines = ["GET /get", "GET /set/42"]
+
+    assert statuses(protected, lines, token, "Accept-Language: *", host="evil.example") == {status}
+
+
+def test_no_token_outweighs_accept_language_at_a_node_without_tokens(node):
+    assert node.ask("GET /set/5", WRITER, "Accept-Language: *", host="evil.example").status == 421
 
 
 def test_the_refusal_of_a_host_name_says_how_to_allow_it(node):
