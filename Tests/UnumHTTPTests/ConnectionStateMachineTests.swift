@@ -21,7 +21,7 @@ private struct Connection {
 
   static let request = "POST /set/5 HTTP/1.1\r\nHost: a\r\n\r\n"
 
-  var machine = ConnectionStateMachine(at: 0)
+  var machine = ConnectionStateMachine(at: 0, hasVoters: false)
   /// The time, in sweeps. The server sweeps its connections once a second.
   var sweep = 0
 
@@ -297,7 +297,7 @@ struct ConnectionStateMachineTests {
   @Test func `the first read is asked for once the socket is registered, even if a sweep came before`() {
     var connection = Connection()
     // Start over with a machine that is not activated yet.
-    connection.machine = ConnectionStateMachine(at: 0)
+    connection.machine = ConnectionStateMachine(at: 0, hasVoters: false)
 
     #expect(connection.handle(.swept) == [])
     #expect(connection.handle(.activated) == ["read"])

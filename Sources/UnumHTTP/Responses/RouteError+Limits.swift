@@ -2,6 +2,7 @@
 
 import HTTPTypes
 import NIOHTTP1
+import Unum
 
 extension RouteError {
   static let targetTooLong = RouteError(
@@ -24,12 +25,10 @@ extension RouteError {
     "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
 
   /// The error for a write that has begun, and whose connection must close before its result is known.
-  static func interrupted(by cause: RouteError) -> RouteError {
+  static func interrupted(by cause: RouteError, hasVoters: Bool) -> RouteError {
     let state = cause.reason == stopped.reason ? "stopping" : "overloaded"
-    return RouteError(
-      .gatewayTimeout, "unknown",
-      "Outcome unknown: this node is \(state). The write may have taken effect, or may still do so. "
-        + "Check with unum get on another node: writing again can undo a later write, or add twice.")
+    let explanation = Explanation.unknownOutcome("this node is \(state)", hasVoters: hasVoters)
+    return RouteError(.gatewayTimeout, "unknown", explanation.text { "?\($0)" })
   }
 
   init(_ error: HTTPParserError) {

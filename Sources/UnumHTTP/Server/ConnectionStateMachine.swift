@@ -163,8 +163,13 @@ struct ConnectionStateMachine {
   private var backlog = ByteBuffer()
   private(set) var isWritable = true
   private var serverPhase = ServerPhase.serving
+  /// Selects the advice for a write that is interrupted.
+  private let hasVoters: Bool
 
-  init(at sweep: Int) { since = sweep }
+  init(at sweep: Int, hasVoters: Bool) {
+    since = sweep
+    self.hasVoters = hasVoters
+  }
 
   // MARK: Events
 
@@ -330,7 +335,7 @@ struct ConnectionStateMachine {
     case .receiving(let framer): refusal = refuse(problem, isHead: framer.isHead, at: sweep)
     case .held(let request), .polling(let request): refusal = refuse(problem, isHead: request.isHead, at: sweep)
     case .responding(let request):
-      let error = request.isWrite ? RouteError.interrupted(by: problem) : problem
+      let error = request.isWrite ? RouteError.interrupted(by: problem, hasVoters: hasVoters) : problem
       refusal = refuse(error, isHead: request.isHead, at: sweep)
     case .idle, .watching, .streaming, .responded, .flushing, .lingering, .aborted: refusal = nil
     case .closed: return nil

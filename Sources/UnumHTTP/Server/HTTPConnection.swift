@@ -50,7 +50,7 @@ final class HTTPConnection: ChannelInboundHandler {
   init(client: Client, table: ConnectionTable) {
     self.client = client
     self.table = table
-    machine = ConnectionStateMachine(at: table.sweepCount)
+    machine = ConnectionStateMachine(at: table.sweepCount, hasVoters: table.routes.node.hasVoters)
   }
 
   /// The pipeline that ends in this handler, without TLS.

@@ -115,7 +115,9 @@ def test_requests_that_outlast_the_shutdown_are_told_whether_they_may_have_writt
     node.process.terminate()
 
     # 504 means that the write may have happened, and 503 that nothing has.
-    assert writer.response().problem == Problem(504, "unknown")
+    write_response = writer.response()
+    assert write_response.problem == Problem(504, "unknown")
+    assert "only if it has a condition" in write_response.text
     assert reader.response().status == 503
     assert node.process.wait(timeout=10) == 0
 
