@@ -104,6 +104,12 @@ struct FailureFormatter {
     return faults.isEmpty ? summary : "\(summary) (\(faults))"
   }
 
+  /// Why a node that does not vote has stopped waiting for the voter to which it forwarded a write.
+  var lostVoterCause: String {
+    if let problem = health?.consensus?.problem, problem != .timeout { return cause(of: problem) }
+    return "\(name) changed voters, because the voter that had the write stopped answering or lost its quorum"
+  }
+
   private func remedy(for problem: ConsensusProblem) -> String {
     switch problem {
     case .noMajority: quorumRemedy
