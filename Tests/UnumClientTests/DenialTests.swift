@@ -44,6 +44,24 @@ import Testing
     #expect(open.writeCount == 0)
   }
 
+  @Test func `an anonymous hedged request ends at a denial, although another node may still respond`() async throws {
+    struct DenialPassedOver: Error {}
+    let denying = try await nodeWithTokens()
+    let silent = try await FakeNode(always: .hold(""))
+    defer { withExtendedLifetime((denying, silent)) {} }
+    let client = try client(denying.address, silent.address)
+
+    let error = await #expect(throws: StoreError.self) {
+      try await client.hedge(every: .seconds(1)) { node throws(StoreError) in
+        try await node.readLinearizable()
+      } onFailure: { _, _ in
+        throw DenialPassedOver()
+      }
+    }
+
+    #expect(error?.refusal?.status == 401)
+  }
+
   @Test(arguments: [(token: "secret", cluster: nil), (token: nil, cluster: FakeNode.cluster)] as [(String?, String?)])
   func `a client with a token or its cluster's name goes on`(token: String?, cluster: String?) async throws {
     let denying = try await nodeWithTokens()

@@ -645,6 +645,16 @@ def test_commands_report_wrong_dates_in_one_sentence(start_tls, ca_file, days, f
         assert f"the certificates of {first} and {second} {fault}" in result.stderr, command
 
 
+def test_commands_report_an_expired_intermediate_certificate(start_tls, ca_file):
+    intermediate = Certificate(issuer=AUTHORITY, days=(-2, -1))
+    node = start_tls(Certificate("127.0.0.1", issuer=intermediate))
+    url = f"https://127.0.0.1:{node.https_port}"
+
+    result = unum(f"get --ca-file {ca_file} {url}")
+
+    assert f"the certificate of {url} has expired" in assert_fails(result, ExitStatus.NO_RESPONSE)
+
+
 def test_a_write_that_another_node_takes_makes_no_second_handshake(start_tls, ca_file, tmp_path, spawn):
     node = start_tls().await_writable()
     expired_files = write_secret(tmp_path / "expired.pem", EXPIRED.chain + EXPIRED.key_text())
