@@ -17,16 +17,4 @@ struct FailureFormatterTests {
 
     #expect(error.explanation?.missingOptions == advisedOptions)
   }
-
-  @Test(arguments: [(secondsLeft: 280, cause: "n4 changed voters"), (secondsLeft: 0, cause: "n4 timed out")])
-  func `a forwarded write is said to have timed out only at its deadline`(secondsLeft: Int, cause: String) throws {
-    let deadline = Instant.sinceBoot + .seconds(secondsLeft)
-    let client = AgentState.Client(request: .agreedWrite, deadline: deadline) { _ in }
-    let formatter = FailureFormatter(name: "n4", health: nil)
-
-    let result = RequestResult.unknown(.timeout).result(for: client, formatter: formatter)
-
-    let error = try #require(throws: StoreError.self) { try result.get() }
-    #expect(error.description.hasPrefix("Outcome unknown: \(cause)"))
-  }
 }

@@ -87,8 +87,8 @@ final class Agent: Sendable {
     completion: @escaping WriteCompletion
   ) {
     let kind: AgentState.Request = operation.change == .read ? .read : .agreedWrite
-    let deadline = Instant.sinceBoot + (timeout ?? configuration.settings.consensusTimeout)
-    let client = AgentState.Client(request: kind, writer: writer, deadline: deadline, completion: completion)
+    let client = AgentState.Client(
+      request: kind, writer: writer, completion: completion)
     request(for: client) { id in .operationRequested(operation, id, within: timeout) }
   }
 

@@ -44,17 +44,7 @@ struct AgentState {
     var writer: History.Source?
     /// The write, in a cluster without voters.
     var write: Write?
-    /// When the request times out, if it goes to the voters.
-    var deadline: Instant?
     let completion: WriteCompletion
-
-    /// Whether it is too early for the request to have timed out.
-    var hasTimeLeft: Bool {
-      guard let deadline else { return false }
-      // A voter times out up to 300 ms before the node that has forwarded the request (see `Forwarder`).
-      let margin = Duration.milliseconds(400)
-      return Instant.sinceBoot + margin < deadline
-    }
   }
 
   /// The state that clients see. It changes under the node's lock, so that they see changes in order.

@@ -95,6 +95,7 @@ struct FailureFormatter {
       case .noSeat: "\(name) waits for a voter with a new disk to be admitted"
       case .disksLost: "\(name) finds that too many voters have lost their disks"
       case .timeout: "\(name) timed out waiting for the voters"
+      case .voterChanged: "\(name) is changing voters, because the one that had the write is silent or has no quorum"
       case .belowKnown: "\(name) finds that the voters have an older value than was already served"
       }
     var voters = health?.consensus?.voters ?? []
@@ -104,12 +105,6 @@ struct FailureFormatter {
     return faults.isEmpty ? summary : "\(summary) (\(faults))"
   }
 
-  /// Why a node that does not vote has stopped waiting for the voter to which it forwarded a write.
-  var lostVoterCause: String {
-    if let problem = health?.consensus?.problem, problem != .timeout { return cause(of: problem) }
-    return "\(name) changed voters, because the voter that had the write stopped answering or lost its quorum"
-  }
-
   private func remedy(for problem: ConsensusProblem) -> String {
     switch problem {
     case .noMajority: quorumRemedy
@@ -117,7 +112,7 @@ struct FailureFormatter {
     case .notBootstrapped: "Start all voters"
     case .noSeat: Self.useAnotherNode
     case .disksLost: "Follow \(Self.recovery)"
-    case .timeout: "Try again"
+    case .timeout, .voterChanged: "Try again"
     }
   }
 

@@ -24,8 +24,6 @@ extension RequestResult {
     case (.overflow(let stamp), _): .failure(.overflow(current: stamp))
     case (.timerRunning(let stamp), _): .failure(.timerRunning(current: stamp))
     case (.notApplied(let problem), _): .failure(formatter().notApplied(problem, outcome))
-    // Before the deadline, this result means that a node that does not vote has given up on one voter.
-    case (.unknown(.timeout), _) where client.hasTimeLeft: .failure(.undecided(because: formatter().lostVoterCause))
     case (.unknown(let problem), _): .failure(.undecided(because: formatter().cause(of: problem)))
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
     case (.aboveCeiling(let ceiling), _): .failure(formatter().aboveCeiling(ceiling))

@@ -320,6 +320,8 @@ def snake_case(name):
 def test_troubleshooting_has_every_consensus_problem():
     (declaration,) = re.findall(r"enum ConsensusProblem.*?\n}", swift_code("Sources/UnumCore"), re.DOTALL)
     cases = re.findall(r"^  case (\w+)", declaration, re.MULTILINE)
+    # This one is the cause of a 504.
+    cases.remove("voterChanged")
 
     # The table of the reasons for a 503 has that status as its title.
     assert table_keys("Troubleshooting.md", first_column="503") == {snake_case(case) for case in cases}

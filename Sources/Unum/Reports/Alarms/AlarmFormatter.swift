@@ -90,7 +90,7 @@ struct AlarmFormatter {
     case .notBootstrapped: "Start all voters. If they are running, check their \(setting(.name)) and \(setting(.seeds))"
     case .noSeat: seatRemedy(status)
     case .disksLost: "Stop the writers, and \(Alarm.Kind.recoverQuorum)"
-    case .timeout: "Check the voters' disks, and UDP between them"
+    case .timeout, .voterChanged: "Check the voters' disks, and UDP between them"
     case .belowKnown: "Start all voters. If the alarm stays, \(Alarm.Kind.recoverQuorum)"
     }
   }

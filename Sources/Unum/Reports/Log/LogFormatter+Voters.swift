@@ -33,6 +33,7 @@ extension ConsensusProblem {
     case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
     case .disksLost: "too many voters have lost their disks, which needs manual recovery"
     case .timeout: "the voters did not answer in time"
+    case .voterChanged: "the voter that had the request is silent or has no quorum"
     case .belowKnown: "the voters that answer hold an older value than nodes have shown"
     }
   }

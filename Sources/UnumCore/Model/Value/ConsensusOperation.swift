@@ -44,6 +44,8 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// The voters that respond hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
   /// Operations resume when a voter with the newer stamp responds.
   case belowKnown
+  /// A node that does not vote has given up on the voter that had its batch. It only explains an unknown outcome.
+  case voterChanged
 
   /// The matching error code, whose raw value also names the problem in `/members`.
   package var code: StoreError.Code {
@@ -52,7 +54,7 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
     case .notBootstrapped: .notBootstrapped
     case .noSeat: .noSeat
     case .disksLost: .disksLost
-    case .timeout: .timeout
+    case .timeout, .voterChanged: .timeout
     case .belowKnown: .belowKnown
     }
   }
@@ -61,7 +63,7 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   var isLasting: Bool {
     switch self {
     case .noMajority, .disksLost, .belowKnown: true
-    case .notBootstrapped, .noSeat, .timeout: false
+    case .notBootstrapped, .noSeat, .timeout, .voterChanged: false
     }
   }
 }

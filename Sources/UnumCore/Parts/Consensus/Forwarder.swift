@@ -122,7 +122,7 @@ struct Forwarder: Equatable, Sendable {
     if pending.isInFlight, survey.isWorthWaiting(for: voter) { return }
     if let batch, batch.operations.areReads { pending.retryBatch() }
     // Retried reads are back in the queue, so they do not get this verdict.
-    endBatch(.unknown(.timeout), into: &output)
+    endBatch(.unknown(.voterChanged), into: &output)
   }
 
   private mutating func refuseWaitingIfProblemLasts(

@@ -299,7 +299,7 @@ struct ForwarderTests {
     } else {
       effects = follower.receiveToken(token(process: 1, problem: .noMajority), from: 1)
     }
-    #expect(effects.results == [.unknown(.timeout)])
+    #expect(effects.results == [.unknown(.voterChanged)])
   }
 
   @Test(arguments: [[1, 2], [2, 1]])
@@ -360,7 +360,7 @@ struct ForwarderTests {
     follower.request(.add(2))
 
     var effects = follower.receiveGoodbye(from: Peer(1))
-    #expect(effects.results == [.unknown(.timeout)])
+    #expect(effects.results == [.unknown(.voterChanged)])
 
     effects = follower.receiveToken(token(process: 2), from: 2)
     #expect(effects.forwards.map(\.operations) == [[.init(.add(2))]])
