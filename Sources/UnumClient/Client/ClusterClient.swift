@@ -221,13 +221,13 @@ public final class ClusterClient: ValueStore, Service {
     credentials.withLockedValue { $0.authorities = roots }
   }
 
-  /// Trusts a node's own certificate chain if it has a root, and otherwise the system's roots. A chain without a root
-  /// would verify nothing.
+  /// Trusts a node's own certificate if it is self-signed, and otherwise the system's roots. A root at the end of the
+  /// chain does not count, because a public CA's root must not pass for the cluster's own CA.
   package func replaceAuthorities(withNodeChain text: String) throws(StoreError) {
     let chain = try Self.certificates(in: text)
-    let hasRoot = chain.contains(where: \.isSelfIssued)
+    let isSelfSigned = chain.first?.isSelfIssued == true
     credentials.withLockedValue { credentials in
-      credentials.authorities = hasRoot ? chain : nil
+      credentials.authorities = isSelfSigned ? chain : nil
       credentials.hasNodeChain = true
     }
   }

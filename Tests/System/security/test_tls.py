@@ -692,10 +692,11 @@ def test_a_timeout_names_its_step(network, dropped_packets, step):
     "file, chain, status",
     [
         ("tls.crt", GOOD.chain, ExitStatus.SUCCESS),
+        ("tls.crt", Certificate("10.0.0.1", issuer=Certificate()).chain, ExitStatus.SUCCESS),
         ("tls.crt", Certificate("10.0.0.1").chain, ExitStatus.NO_RESPONSE),
         ("ca.crt", GOOD.chain, ExitStatus.NO_RESPONSE),
     ],
-    ids=["issued", "self-signed", "ca.crt without a root"],
+    ids=["issued", "issued, with its root", "self-signed", "ca.crt without a root"],
 )
 def test_only_an_issued_tls_crt_leaves_the_trust_to_the_system(network, tmp_path, ca_file, file, chain, status):
     host = network.host("10.0.0.1/24")
