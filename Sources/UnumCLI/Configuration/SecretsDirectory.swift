@@ -48,6 +48,7 @@ struct SecretsDirectory: Equatable, Sendable {
     var advice =
       "copy the cluster's file there, so that this user may read it (for the service: install -m 640 -g unum)"
     if kind == .keys { advice += "; a new key is a new cluster" }
+    if kind == .tokens { advice += "; give a client only the line with its own token" }
     return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), creationAdvice: advice)
   }
 

@@ -98,7 +98,7 @@ struct TrustOptions: ParsableArguments {
   private static func requireTLS(of client: ClusterClient, given: String) throws(ConfigurationError) {
     guard let plain = client.cleartextAddresses.first else { return }
     throw ConfigurationError(
-      given: given, problem: "\(plain) would be asked without TLS",
+      given: given, problem: "the address \(plain) would be asked without TLS",
       remedy: "give https://<host>:<port>, with the port of the node's --https")
   }
 

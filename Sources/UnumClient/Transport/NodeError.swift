@@ -251,7 +251,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   private static let tlsFaults: KeyValuePairs<String, Cause> = [
     "CERTIFICATE_VERIFY_FAILED": .certificate(.unverified),
     "failedToValidateHostname": .certificate(.otherName),
-    "WRONG_VERSION_NUMBER": .broken("it does not speak TLS, so use its HTTPS port, or http://"),
+    "WRONG_VERSION_NUMBER": .broken("that port does not speak TLS"),
     "EOF during handshake": .broken("the server closed the connection"),
   ]
 

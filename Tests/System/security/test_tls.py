@@ -627,7 +627,7 @@ def test_commands_verify_the_certificate_authority(start_tls, tmp_path):
 
     for result in with_system_authorities, with_other_authority:
         error = assert_fails(result, ExitStatus.NO_RESPONSE)
-        assert "is not trusted. Give --ca-file a file that holds the CA's current root" in error
+        assert "is not trusted. The --ca-file, or the ca.crt in --secrets-dir, must hold the CA's current root" in error
 
 
 @pytest.mark.parametrize(
@@ -739,7 +739,7 @@ def test_a_wrong_scheme_gets_a_hint(start_tls):
         assert "if that port speaks TLS, use https://" in http_to_https_port.stderr
 
     https_to_http_port = unum(f"get https://localhost:{node.port}")
-    assert "does not speak TLS, so use its HTTPS port, or http://" in https_to_http_port.stderr
+    assert "that port does not speak TLS. Check the port" in https_to_http_port.stderr
 
 
 def test_only_a_url_without_a_port_gets_a_hint_about_the_default_port(network):
