@@ -20,6 +20,7 @@ let optimised: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"],
 
 // The products of other packages that our targets use.
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
+let asn1: Target.Dependency = .product(name: "SwiftASN1", package: "swift-asn1")
 let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let httpTypes: Target.Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
@@ -63,6 +64,7 @@ let package = Package(
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+    .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
@@ -109,7 +111,7 @@ let package = Package(
     .target(
       name: "UnumClient",
       dependencies: [
-        "UnumSystem", "UnumTypes", httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
+        "UnumSystem", "UnumTypes", asn1, httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
       ],
       swiftSettings: strict),
     .executableTarget(

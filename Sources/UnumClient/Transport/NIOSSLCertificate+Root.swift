@@ -1,40 +1,27 @@
 // Whether a certificate is a root. NIOSSL does not expose the issuer, so we find it in the DER encoding.
 
 import NIOSSL
+import SwiftASN1
 
 extension NIOSSLCertificate {
-  /// The DER tag of the optional first field, the version.
-  private static let versionTag: UInt8 = 0xA0
+  /// Positions among the untagged fields of a `TBSCertificate` (RFC 5280, section 4.1).
+  private static let issuerIndex = 2
+  private static let subjectIndex = 4
 
   /// Whether the certificate names itself as its issuer, as a self-signed one does.
   var isSelfIssued: Bool {
-    guard var bytes = try? toDERBytes()[...], var certificate = bytes.popDERContents(),
-      var fields = certificate.popDERContents()
-    else { return false }
-    if fields.first == Self.versionTag { _ = fields.popDERContents() }
-    // RFC 5280, section 4.1, gives the order of the fields.
-    _ = fields.popDERContents()  // serial number
-    _ = fields.popDERContents()  // signature algorithm
-    let issuer = fields.popDERContents()
-    _ = fields.popDERContents()  // validity
-    let subject = fields.popDERContents()
-    return issuer == subject
+    guard let certificate = try? DER.parse(toDERBytes()) else { return false }
+    guard let signedPart = certificate.children.first else { return false }
+    // The optional fields, such as the version, have tags of their own.
+    let fields = signedPart.children.filter { $0.identifier.tagClass == .universal }
+    guard fields.indices.contains(Self.subjectIndex) else { return false }
+    return fields[Self.issuerIndex].encodedBytes == fields[Self.subjectIndex].encodedBytes
   }
 }
 
-extension ArraySlice<UInt8> {
-  /// Removes one element (tag, length and contents), and returns its contents.
-  fileprivate mutating func popDERContents() -> ArraySlice<UInt8>? {
-    guard popFirst() != nil, let firstLengthByte = popFirst() else { return nil }
-    var length = Int(firstLengthByte)
-    // In the long form, the low seven bits say how many bytes hold the length.
-    if firstLengthByte >= 0x80 {
-      let byteCount = Int(firstLengthByte & 0x7F)
-      length = prefix(byteCount).reduce(0) { $0 << 8 | Int($1) }
-      self = dropFirst(byteCount)
-    }
-    guard (0...count).contains(length) else { return nil }
-    defer { removeFirst(length) }
-    return prefix(length)
+extension ASN1Node {
+  fileprivate var children: [ASN1Node] {
+    guard case .constructed(let nodes) = content else { return [] }
+    return Array(nodes)
   }
 }
