@@ -61,7 +61,3 @@ extension Agent {
     }
   }
 }
-
-extension UDPTransport.Refusal {
-  func description(host: String) -> String { "\(host) refuses to send datagrams to \(target) (\(error))" }
-}

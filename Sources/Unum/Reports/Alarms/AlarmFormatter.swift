@@ -254,3 +254,7 @@ struct AlarmFormatter {
     return Alarm(.keyChangeUnfinished, "\(name) accepts \(accepted.joined(separator: " and "))")
   }
 }
+
+extension UDPTransport.Refusal {
+  func description(host: String) -> String { "\(host) refuses to send datagrams to \(target) (\(error))" }
+}
