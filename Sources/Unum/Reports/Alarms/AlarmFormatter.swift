@@ -58,7 +58,8 @@ struct AlarmFormatter {
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
     let detail = "writes to \(name) fail, because \(problem.description(listing: status.voters))"
-    let rootRemedy = remedyOfRootCause(health) ?? (health.state.isCutOff ? sendingRemedy : nil)
+    let cutOffRemedy = health.state.isCutOff ? sendingRemedy : nil
+    let rootRemedy = remedyOfRootCause(health) ?? cutOffRemedy
     let kind: Alarm.Kind = problem == .noSeat ? .noSeat : .noQuorum
     return Alarm(kind, detail, remedy: rootRemedy ?? remedy(for: problem, in: status))
   }
