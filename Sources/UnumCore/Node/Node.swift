@@ -308,7 +308,8 @@ package struct Node: Equatable, Sendable {
     case .decided(let request, let result): outbox.emit(.complete(request, result))
     case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
     case .timeLeftDue: consensus?.storeAgain(at: context.time)
-    case .storedWithVotes(let stamp): replica.storedWithVotes(stamp, at: context.time)
+    case .storedCopyWanted: consensus?.storeNow(shown: replica.register.stamp, at: context.time)
+    case .storedWithVotes(let stamp): replica.storedWithVotes(stamp, at: context.time, into: &outbox)
     case .diskHangs: replica.storeTimedOut(into: &outbox)
     }
   }
@@ -435,6 +436,7 @@ package struct Node: Equatable, Sendable {
       message.alarms = isBrief ? nil : alarms
     }
     message.challenge = datagram.challenge
+    message.wantsStoredCopy = datagram.wantsStoredCopy
     return message
   }
 }

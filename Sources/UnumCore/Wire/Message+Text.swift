@@ -15,6 +15,7 @@ extension Message {
     case .consensus(let message): parts.append(message.description)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .pull: break
     }
+    if wantsStoredCopy { parts.append("wants a stored copy") }
     // Nil means that the sender has alarms, but withholds them.
     if alarms != [] {
       let names = alarms?.names.joined(separator: " ") ?? "withheld"

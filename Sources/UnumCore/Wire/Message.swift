@@ -23,6 +23,8 @@ package struct Message: Equatable, Sendable {
   /// In an `ack`: the sender's alarms. Empty means that there are none. Nil means that there are some, which the sender
   /// withholds because it has not verified the receiver.
   package var alarms: AlarmSet? = []
+  /// In a `ping`: whether the receiver should store its stamp now, and say when it has (see `CopyRequests`).
+  package var wantsStoredCopy = false
   /// Claims about members, most urgent first.
   package var rumours: [Record]
   /// The datagram's size with padding; 0 without. To prevent amplification, a response may be no larger than its

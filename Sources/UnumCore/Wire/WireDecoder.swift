@@ -95,6 +95,7 @@ struct WireDecoder {
     // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
     message.body = try fields.body(of: kind)
+    message.wantsStoredCopy = sizeAndFlags & Wire.storedCopyFlag != 0
     if hasStoredStamp {
       message.sender.stored = Message.StoredStamp(generation: try fields.integer(), hash: try fields.integer())
     }

@@ -134,6 +134,7 @@ struct FuzzInput {
     message.lineage = lineage()
     message.timeLeft = message.stamp.timer?.duration
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
+    if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {
       let record = record(near: clock)

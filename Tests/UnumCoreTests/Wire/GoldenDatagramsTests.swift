@@ -76,6 +76,7 @@ struct GoldenDatagramsTests {
       ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }),
       ("storing", storing),
       ("stored", changed(.gossip) { $0.sender.durability = .stored }),
+      ("stored_copy_wanted", changed(.ping(target: v4)) { $0.wantsStoredCopy = true }),
       ("held_back", heldBack),
       ("alarms", changed(.ack) { $0.alarms = AlarmSet(kinds: [.diskFailed, .cutOff, .keyChangeUnfinished]) }),
       ("alarms_withheld", changed(.ack) { $0.alarms = nil }),

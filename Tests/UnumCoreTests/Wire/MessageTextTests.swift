@@ -17,4 +17,11 @@ struct MessageTextTests {
   func `a trace says what a datagram is about`(body: Message.Body, words: String) {
     #expect(Peer(1).message(body).description == "10.0.0.1:7946 holds 42 of generation 0; " + words)
   }
+
+  @Test func `a trace tells a request for a stored copy from a probe`() {
+    var ping = Peer(1).message(.ping(target: Peer(2).address))
+    ping.wantsStoredCopy = true
+
+    #expect(ping.description.hasSuffix("; wants a stored copy"))
+  }
 }

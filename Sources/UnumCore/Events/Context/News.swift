@@ -43,6 +43,8 @@ enum News: Equatable, Sendable {
   case timerExpired(Stamp)
   /// The time left on the stamp's timer should be stored again.
   case timeLeftDue
+  /// A client waits, here or at a member, until our disk has the stamp that we hold.
+  case storedCopyWanted
   /// The disk has not responded for `Settings.diskTimeout`.
   case diskHangs
   /// This voter's disk has synced, and the node would show this stamp after a restart.

@@ -13,6 +13,8 @@ struct Outgoing: Equatable, Sendable {
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
+  /// See `Message.wantsStoredCopy`.
+  var wantsStoredCopy = false
   /// The receiver's address in the member list. It may differ from `destination` when we respond to a datagram's source
   /// address. An accusation of that member goes first, so that it can refute at once (Lifeguard's "buddy system",
   /// section IV.C).

@@ -98,6 +98,11 @@ struct Acceptor: Equatable, Sendable {
     if !hasFailed { storeAt = now }
   }
 
+  /// Skips `stampDelay`, because a client waits for this copy. A stamp that has gone to the disk needs no other sync.
+  mutating func storeNow(shown: Stamp, at now: Instant) {
+    if shown != storedStamp { storeAgain(at: now) }
+  }
+
   mutating func storeCompleted(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
@@ -123,6 +128,6 @@ struct Acceptor: Equatable, Sendable {
   private static let syncsPerRound = 4
   /// How long we defer storing a new shown stamp, so that it can share the next round's sync. A client that writes in a
   /// loop starts the next round within this time. A longer delay would leave the stored stamp stale for longer, and a
-  /// restarted voter shows that stamp until it hears from another voter. A wait for all copies includes this delay.
+  /// restarted voter shows that stamp until it hears from another voter.
   private static let stampDelay: Duration = .milliseconds(100)
 }

@@ -234,6 +234,12 @@ struct Consensus: Equatable, Sendable {
     nextAdvance = now
   }
 
+  /// On a voter, stores the shown stamp without waiting for the next round's sync.
+  mutating func storeNow(shown: Stamp, at now: Instant) {
+    voter?.acceptor.storeNow(shown: shown, at: now)
+    nextAdvance = now
+  }
+
   mutating func stampChanged(at now: Instant) { nextAdvance = now }
 
   // MARK: Time

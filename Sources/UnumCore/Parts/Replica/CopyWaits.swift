@@ -10,9 +10,10 @@
 // what members say about their copies. Forced writes have their own rule for which stamps count (see
 // `ForcedWriteTracker`).
 //
-// A member with a disk counts once it would show the write after a restart. A voter gets there one sync after its vote,
-// because it shows only stamps that it knows to be committed. Only a wait for a majority skips that sync, and counts a
-// voter's copy in memory: the votes on a quorum of disks already keep the write from being lost.
+// A member with a disk counts once it would show the write after a restart. Our ping asks it to store the write now,
+// and to tell us when it has (see `CopyRequests`). A voter needs a second sync for that after its vote, because it shows
+// only stamps that it knows to be committed. Only a wait for a majority skips that sync, and counts a voter's copy in
+// memory: the votes on a quorum of disks already keep the write from being lost.
 //
 // A node that changes its address is listed at two addresses for a while, and must not count twice. So we count only
 // members that are known to have run at one common instant (see `Lifespan`). A newcomer thus adds to the count only
@@ -33,8 +34,6 @@ struct CopyWaits: Equatable, Sendable {
     var deadline: Instant
     /// Nil for a plain write.
     var forced: ForcedWriteTracker?
-
-    fileprivate var needsVotersDisks: Bool { goal != .majority }
 
     /// The least stamp that a member must hold to count as a copy.
     fileprivate var wanted: Stamp {
@@ -70,8 +69,6 @@ struct CopyWaits: Equatable, Sendable {
   /// The stamp that the last round asked for, and how many rounds have asked for it.
   private var lastRoundStamp = Stamp.initial
   private var rounds = 0
-  /// Whether a round for this stamp was already brought forward, because members' disks were about to finish.
-  private var hasScheduledEarlyRound = false
   /// The rate limit for unacknowledged pings.
   private var budget = TokenBucket(
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
@@ -132,12 +129,6 @@ struct CopyWaits: Equatable, Sendable {
       if let stored = message.sender.stored {
         disks.record(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
       }
-      // Ask again as soon as the sync has probably ended.
-      let earlyRoundAt = max(now + CopyWaits.usualSyncTime, nextRoundAllowedAt)
-      if !hasScheduledEarlyRound, nextRoundAt > earlyRoundAt {
-        nextRoundAt = earlyRoundAt
-        hasScheduledEarlyRound = true
-      }
     }
   }
 
@@ -165,8 +156,8 @@ struct CopyWaits: Equatable, Sendable {
       let isSuperseded = wait.checkSuperseded(ancestry, current: current)
       let copies =
         if let forced = wait.forced {
-          countCopies(forced, wait.needsVotersDisks)
-        } else if wait.needsVotersDisks {
+          countCopies(forced, wait.goal.needsVotersDisks)
+        } else if wait.goal.needsVotersDisks {
           copiesWithVotersDisks
         } else {
           majorityCopies
@@ -184,7 +175,7 @@ struct CopyWaits: Equatable, Sendable {
       return
     }
     guard nextRoundAt <= context.time else { return }
-    let strictestCopies = waits.contains(where: \.needsVotersDisks) ? copiesWithVotersDisks : majorityCopies
+    let strictestCopies = waits.contains(where: \.goal.needsVotersDisks) ? copiesWithVotersDisks : majorityCopies
     sendPings(strictestCopies, wanted, context, using: &generator, into: &outbox)
   }
 
@@ -206,7 +197,9 @@ struct CopyWaits: Equatable, Sendable {
     for target in targets {
       guard outbox.allowPing(to: target, context) else { continue }
       guard budget.take(at: context.time) else { continue }
-      outbox.ask(.ping(target: target), target, for: .copy)
+      var ping = Outgoing(body: .ping(target: target), destination: target, purpose: .copy)
+      if let member = context.members[target] { ping.wantsStoredCopy = !copies.countsInMemory(member) }
+      outbox.send(ping)
     }
     scheduleNextRound(for: wanted, afterPings: targets.count, context)
   }
@@ -216,7 +209,6 @@ struct CopyWaits: Equatable, Sendable {
     if wanted != lastRoundStamp {
       lastRoundStamp = wanted
       rounds = 0
-      hasScheduledEarlyRound = false
     }
     rounds += 1
     let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.maximumPingsPerRound
@@ -241,8 +233,6 @@ struct CopyWaits: Equatable, Sendable {
   /// A round delays the next one as if it had at least this many pings, that is by 1 ms. A new write's push may wait
   /// that long, and should go out before the pings.
   private static let minimumChargedPings = 4
-  /// The time within which most disks sync. For each stamp, one round may be brought forward to this time.
-  private static let usualSyncTime: Duration = .milliseconds(2)
   /// How many members a round pings at most: all members of a usual cluster.
   private static let maximumPingsPerRound = 64
   /// How many pings of a round are reserved for stale holders (see `CopyCount.staleHolders`). Otherwise lagging
@@ -253,6 +243,11 @@ struct CopyWaits: Equatable, Sendable {
   /// and probes need room there too.
   private static let pingRate = 400
   private static let pingBurst = 256
+}
+
+extension CopyGoal {
+  /// Whether a voter counts only once its disk has the committed stamp, and not just its vote.
+  var needsVotersDisks: Bool { self != .majority }
 }
 
 /// The stamps that members are known to have on their disks.
@@ -391,7 +386,7 @@ private struct CopyCount {
     return stale.sorted { $0.lifespan.end < $1.lifespan.end }.map(\.address)
   }
 
-  private func countsInMemory(_ member: MemberEntry) -> Bool {
+  func countsInMemory(_ member: MemberEntry) -> Bool {
     member.durability == .inMemory || votersCountedInMemory.contains(member.name)
   }
 

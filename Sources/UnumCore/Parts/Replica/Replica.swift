@@ -6,7 +6,7 @@
 //   gets its stamp, on top of the latest write here          Register
 //   waits for the disk, if there is one; nobody sees it yet  PendingWrites
 //   is accepted: published, completed, pushed                Register
-//   its client may wait until others hold it                 CopyWaits
+//   its client may wait until others hold it                 CopyWaits, and CopyRequests on the others
 //   ends by itself, if it is timed                           TimedWriteCountdown
 //   may be overwritten by a concurrent write                 OwnWriteOutcomes
 
@@ -17,6 +17,7 @@ package struct Replica: Equatable, Sendable {
   /// Our last write, while it may exist only in our memory. Nil with a disk, or once a member has caught up.
   package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
+  private var copyRequests = CopyRequests()
   private var skew: SkewReporter
   /// A member whose initial value differs from ours. We remember it so that `otherInitialValue` need not scan the list.
   private var differingMember: Address?
@@ -169,9 +170,8 @@ package struct Replica: Equatable, Sendable {
     let limit = context.settings.maximumCopyWaits
     let wasAdded = copies.add(
       request, for: stamp, isForced: isForced, goal, within: timeout, at: context.time, limit: limit)
-    if !wasAdded {
-      outbox.emit(.complete(request, .overloaded))
-    }
+    guard wasAdded else { return outbox.emit(.complete(request, .overloaded)) }
+    if goal.needsVotersDisks { outbox.tell(.storedCopyWanted) }
   }
 
   // MARK: The disk
@@ -190,6 +190,8 @@ package struct Replica: Equatable, Sendable {
   /// Accepts our writes up to the stamp that the disk has just stored.
   mutating func storeCompleted(_ context: Context, into outbox: inout Outbox) {
     let storedWrites = writes.storeCompleted()
+    // A voter has no such writes, and learns what its disk has through `storedWithVotes`.
+    guard !isVoter else { return }
     let previousStamp = register.stamp
     for waiting in storedWrites {
       register.accept(waiting.write, at: context.time, clock: context.clockMilliseconds)
@@ -199,13 +201,22 @@ package struct Replica: Equatable, Sendable {
     for waiting in storedWrites {
       outbox.emit(.complete(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
     }
+    copyRequests.storeCompleted(writes.stored, current: register.stamp, into: &outbox)
     store(context, into: &outbox)
   }
 
   /// Records the stamp that this voter's disk has now, which may be the copy that a client waits for.
-  mutating func storedWithVotes(_ stamp: Stamp, at now: Instant) {
+  mutating func storedWithVotes(_ stamp: Stamp, at now: Instant, into outbox: inout Outbox) {
     writes.markStored(stamp)
     copies.ownCopyStored(at: now)
+    copyRequests.storeCompleted(stamp, current: register.stamp, into: &outbox)
+  }
+
+  /// Handles a member's request to store our stamp now. If there is no sync to wait for, our ack is the only response.
+  private mutating func storedCopyRequested(by member: Address, into outbox: inout Outbox) {
+    guard writes.failure == nil, writes.durability(of: register.stamp) == .storing else { return }
+    copyRequests.add(from: member, for: register.stamp)
+    outbox.tell(.storedCopyWanted)
   }
 
   /// Refuses writes from now on, because the disk has reported an error. Reads and gossip go on.
@@ -302,7 +313,10 @@ package struct Replica: Equatable, Sendable {
         skew.skewDetected(with: incoming.sender, claimedTime: message.stamp.generation, context, into: &outbox)
       }
     }
-    if isFromMember { copies.messageReceived(message, at: now) }
+    if isFromMember {
+      copies.messageReceived(message, at: now)
+      if message.wantsStoredCopy { storedCopyRequested(by: incoming.sender, into: &outbox) }
+    }
     let isIncarnationInFuture = message.sender.incarnation > context.ceiling.toleratedIncarnation
     let isListedWithAnyIncarnation = incoming.senderIndex != nil
     if isIncarnationInFuture, isListedWithAnyIncarnation {

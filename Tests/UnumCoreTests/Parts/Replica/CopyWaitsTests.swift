@@ -461,28 +461,17 @@ struct CopyWaitsTests {
     #expect((100...160).contains(pingCount), "100 pings in ten seconds, plus the usual probes")
   }
 
-  /// A usual sync takes 2 ms. Each ping delays the next round of pings by 0.25 ms, which makes 5 ms for 20 peers.
-  @Test(arguments: [
-    (peers: 1, milliseconds: 2),
-    (peers: 20, milliseconds: 5),
-  ])
-  func `a storing member is pinged again after a usual sync, or as soon as the rate limit allows`(
-    peers: Int, milliseconds: Int
-  ) {
-    var fixture = NodeFixture.settled(peers: peers)
+  @Test(arguments: [CopyGoal.majority, .all, .count(2)])
+  func `a member with a disk is asked to store the write`(goal: CopyGoal) throws {
+    var fixture = NodeFixture.settled(peers: 1) { $0.size = 2 }
     fixture.node.detector.probe.stop()
     fixture.responding = []
+    fixture.receive(from: Peer(1), holding: .initial, .stored)
 
-    var effects = fixture.writeAndWait(for: .all, within: .seconds(1))
-    while effects.sent(.ping).isEmpty { effects = fixture.advance(by: .milliseconds(1)) }
+    let effects = fixture.writeAndWait(for: goal, within: .seconds(1))
 
-    fixture.receive(from: Peer(1), holding: written, .storing)
-
-    effects = fixture.advance(by: .milliseconds(milliseconds - 1))
-    #expect(effects.sent(.ping).isEmpty)
-
-    effects = fixture.advance(by: .milliseconds(1))
-    #expect(!effects.sent(.ping).isEmpty)
+    let ping = try #require(effects.sent(.ping).first)
+    #expect(ping.message.wantsStoredCopy)
   }
 
   @Test(arguments: [true, false, nil]) func `a receipt round-trips through JSON`(isSuperseded: Bool?) throws {

@@ -42,7 +42,7 @@ struct VoterCopiesTests {
     let receipt = try wait(for: goal, at: writer, in: &harness)
     #expect(receipt.outcome == .copied)
     #expect(receipt.onDisk == 3)
-    #expect(receipt.waited < .milliseconds(250))
+    #expect(receipt.waited < .milliseconds(8), "before the second round of pings")
 
     for name in Self.voters {
       harness.start(name)
@@ -72,6 +72,17 @@ struct VoterCopiesTests {
     #expect(receipt.outcome == .copied)
     #expect(receipt.waited < .milliseconds(10))
     #expect(!receipt.behind.contains("b"))
+  }
+
+  /// The next write would have to wait for such a sync.
+  @Test(arguments: ["a", "b", "f"]) func `a wait for a majority makes no voter sync`(writer: String) throws {
+    var harness = cluster()
+    let logStart = harness.log.count
+
+    _ = try wait(for: .majority, at: writer, in: &harness)
+    harness.run(.milliseconds(20))
+
+    #expect(harness.effects(since: logStart).storedVotes.isEmpty)
   }
 
   @Test func `in a stream of writes the voters count, although their disks never catch up`() {
@@ -106,9 +117,8 @@ struct VoterCopiesTests {
     var effects = voter.receive(.accept(VoterFixture.ballot, next), from: 1)
     effects += voter.receive(.commit(next), from: 1)
     effects += voter.fixture.handle(.copiesWanted(next.stamp, .count(1), within: .seconds(2), RequestID(1)))
-    // The vote's sync ends. The stamp's own sync begins after 100 ms.
+    // The vote's sync ends. The stamp's own sync begins at once.
     effects += voter.fixture.handle(.stored)
-    effects += voter.advance(by: .milliseconds(101))
     #expect(effects.storedVotes.count == 2)
     #expect(effects.receipts.isEmpty)
 
