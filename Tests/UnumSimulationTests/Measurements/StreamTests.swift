@@ -21,12 +21,12 @@ import UnumSimulation
     try Experiment(hosts: hosts, conditions: .lan(loss: loss), settings: settings).stream(writes, perSecond: rate)
   }
 
-  /// Writes 1,000 times a second on host 0 of five, which is five times as often as that host may push.
+  /// Writes 1,000 times a second on host 0. Among five hosts, that is five times as often as the host may push.
   /// - Parameter age: how long the faults have lasted when the stream begins.
   private func fastStream(
-    writes: Int, despite faults: [Impairment] = [], age: Duration = .zero, seed: Int = 1
+    hosts: Int = 5, writes: Int, despite faults: [Impairment] = [], age: Duration = .zero, seed: Int = 1
   ) throws -> WriteStreamResult {
-    try Experiment(hosts: 5, seed: UInt64(seed)).measure { cluster in
+    try Experiment(hosts: hosts, seed: UInt64(seed)).measure { cluster in
       cluster.impair(faults)
       cluster.run(for: age)
       var generator = Generator(seed: 1)
@@ -34,17 +34,23 @@ import UnumSimulation
     }
   }
 
-  @Test(arguments: [(hosts: 5, milliseconds: 20.0), (hosts: 20, milliseconds: 30), (hosts: 50, milliseconds: 80)])
-  func `at fifty writes a second none is lost, and each is on all nodes in milliseconds`(
-    hosts: Int, milliseconds: Double
-  ) throws {
+  /// Writes on host 0 for so long that its direct mail has to wait for tokens.
+  private func exhaustTokens(in cluster: inout Cluster) {
+    for value: Int64 in 1...300 {
+      cluster.write(value, on: 0)
+      cluster.run(for: .milliseconds(1))
+    }
+  }
+
+  @Test(arguments: [5, 7, 20, 50, 64])
+  func `at fifty writes a second none is lost, and each is on all nodes in milliseconds`(hosts: Int) throws {
     let result = try stream(hosts: hosts, perSecond: 50)
 
     #expect(result.accepted == 300)
     #expect(result.lost == 0)
     #expect(result.overwritten == 0)
     #expect(result.unfinished == 0)
-    #expect(result.convergence.percentile(99) < milliseconds, "\(result.convergence)")
+    #expect(result.convergence.percentile(99) < 2, "\(result.convergence)")
   }
 
   /// The next round of pushes reaches the nodes that one round misses.
@@ -78,12 +84,66 @@ import UnumSimulation
     #expect(result.lost <= 4, "\(result)")
   }
 
-  /// With fan-out, the five nodes would send some 4,600 datagrams a second.
-  @Test func `in a fast stream on one of five nodes, the others hardly push`() throws {
-    let result = try fastStream(writes: 2_000)
-    let packetsOfAllNodes = 5 * result.sent.packets
-    #expect(packetsOfAllNodes < 1_600, "\(result.sent)")
-    #expect(result.timeToAgree < .milliseconds(7))
+  /// With fan-out, each node would send some 1,000 datagrams a second.
+  @Test(arguments: [
+    (hosts: 5, maximumPackets: 1_600.0, maximumLag: Duration.milliseconds(7)),
+    (hosts: 7, maximumPackets: 2_800, maximumLag: .milliseconds(10)),
+    (hosts: 20, maximumPackets: 8_000, maximumLag: .milliseconds(26)),
+  ])
+  func `in a fast stream on one node, the others push little, and lag by one wait for tokens`(
+    hosts: Int, maximumPackets: Double, maximumLag: Duration
+  ) throws {
+    let result = try fastStream(hosts: hosts, writes: 2_000)
+
+    let packetsOfAllNodes = Double(hosts) * result.sent.packets
+    #expect(packetsOfAllNodes < maximumPackets)
+    #expect(result.convergence.maximum < maximumLag.inSeconds * 1000, "\(result.convergence)")
+    #expect(result.timeToAgree < maximumLag)
+  }
+
+  /// A datagram takes up to a millisecond.
+  @Test(arguments: [7, 20, 64])
+  func `a second after a fast stream, a write is on all nodes in one network delay`(hosts: Int) throws {
+    let values = try Experiment(hosts: hosts).measure { cluster in
+      exhaustTokens(in: &cluster)
+      cluster.run(for: .seconds(1))
+      cluster.write(-1, on: 0)
+      cluster.run(for: .milliseconds(1))
+      return cluster.distinctValues
+    }
+
+    #expect(values == [-1])
+  }
+
+  /// The node stops before it has the tokens for its mail, but the announcement of its leave carries the stamp too.
+  @Test func `a write whose mail still waits survives the leave of its node`() throws {
+    var cluster = Experiment(hosts: 50).settled()
+    exhaustTokens(in: &cluster)
+    cluster.write(-1, on: 0)
+    cluster.run(for: .milliseconds(2))
+    try #require(cluster.values.count { $0 == -1 } == 1)
+
+    cluster.perform(.leave(0))
+    cluster.run(for: .milliseconds(10))
+
+    try cluster.check()
+    #expect(!cluster.running.contains(0))
+    #expect(cluster.distinctValues == [-1])
+  }
+
+  /// Mail to 17 followers waits for up to 22 ms.
+  @Test func `followers get the last write of a fast stream of agreed writes after one wait for tokens`() throws {
+    var experiment = Experiment(hosts: 20)
+    experiment.configuration.roles = ConsensusRoles(voters: [0, 1, 2], hosts: 20)
+    var cluster = experiment.settled()
+    exhaustTokens(in: &cluster)
+
+    cluster.write(-1, on: 0)
+    cluster.run(until: cluster.time + .seconds(1)) { $0.distinctValues.contains(-1) }
+    cluster.run(for: .milliseconds(23))
+
+    try cluster.check()
+    #expect(cluster.distinctValues == [-1])
   }
 
   /// The writer notices a fault at one of its next probes, and turns to fan-out. Until then, a member that misses the

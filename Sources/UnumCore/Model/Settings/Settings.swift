@@ -183,11 +183,10 @@ package struct Settings: Equatable, Sendable {
   /// A rate of 100 would cover only eight writes a second. At 50 writes a second, a cluster of 5 would then lose 19 %
   /// of them, and a cluster of 20 would lose 32 %.
   package var pushRate = 800
-  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes sent
-  /// directly to a hundred members without lossy links.
+  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or four writes by direct
+  /// mail in a cluster of `smallCluster` members. It also covers the largest mail, with three copies for each member.
   ///
-  /// With half this burst, 50 nodes at 200 writes a second would send every fifth write by fan-out instead of direct
-  /// mail. That costs 50 % more datagrams.
+  /// With a smaller burst, direct mail would wait after fewer writes in a row on one node.
   package var pushBurst = 260
   /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
   /// repeat helps only one time in fifty, but a write whose first round is late may be overwritten unseen.

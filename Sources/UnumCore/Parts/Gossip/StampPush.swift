@@ -9,8 +9,12 @@
 // copies, and gets them soonest if many nodes push.
 //
 // If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
-// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, it would miss a
-// write of a fast stream with each lost datagram, because only the newest write is repeated.
+// datagrams. It then gets several copies of direct mail. With one copy, it would miss a write of a fast stream with
+// each lost datagram, because only the newest write is repeated.
+//
+// Direct mail waits until the rate limit has a token for each of its datagrams, and then carries the newest write. So
+// in a fast stream the members lag by up to 1.25 ms for each datagram of the mail. Turning to the epidemic instead
+// would shorten that lag, but use up the tokens of every node, and so delay every node's own writes.
 //
 // Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and
 // acknowledging pushes (twice the packets, no gain).
@@ -92,9 +96,7 @@ struct StampPush: Equatable, Sendable {
     _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
   ) -> Round {
     guard deadline <= context.time else { return Round() }
-    if loss < StampPush.maximumLossForDirectMail, let everyone = beginDirectMail(stamp, context) {
-      return Round(receivers: everyone, isDirectMail: true)
-    }
+    if usesDirectMail(loss: loss, context) { return beginDirectMail(stamp, context) }
     // In a stream, one neighbour is enough to repeat a write that went to everybody.
     let repeatsStreamedMail = cause == .directMail && isStreaming && round == 1
     let fanout = repeatsStreamedMail ? 1 : context.settings.fanout
@@ -105,45 +107,39 @@ struct StampPush: Equatable, Sendable {
     return Round(receivers: peers)
   }
 
-  /// Starts the first round of our own write with all members that lack it, and returns those members. Returns nil if
-  /// direct mail is not possible now.
-  private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
-    let settings = context.settings
+  /// Whether the round that is due goes to all members.
+  private func usesDirectMail(loss: Double, _ context: Context) -> Bool {
     let isNewOwnWrite = cause == .write && isFirstRound
-    guard isNewOwnWrite, !context.isLarge else { return nil }
+    guard isNewOwnWrite, !context.isLarge else { return false }
     // If there are no repeats, nobody would make up for a lost datagram.
-    guard settings.pushes.count > 1 else { return nil }
-    // Send lossy members several copies if the rate limit allows, and otherwise one.
-    for copies in [StampPush.copiesForLossy, 1] {
-      var receivers = context.members.lacking(stamp, except: context.localAddress, copies: copies)
-      // Skip the voters, which get the stamp with the commit.
-      if let voters = settings.voters {
-        receivers.removeAll { address in
-          guard let record = context.record(of: address) else { return false }
-          return voters.seat(of: record.name) != nil
-        }
-      }
-      // Leave the reserve for the next writes, which may follow at once. But fan-out would use the reserve, so mail may
-      // use it too if it takes no more datagrams than a push, and lossy members get all their copies.
-      let mayUseReserve = receivers.count <= settings.fanout && copies == StampPush.copiesForLossy
-      let reserve = mayUseReserve ? 0 : settings.pushReserve
-      guard tokens.take(receivers.count, leaving: reserve, at: context.time) else { continue }
-      cause = .directMail
-      round = 1
-      lastRoundAt = context.time
-      schedule(settings)
-      return receivers
+    guard context.settings.pushes.count > 1 else { return false }
+    return loss < StampPush.maximumLossForDirectMail
+  }
+
+  /// Starts the first round of our own write. The round is empty if it has to wait for the rate limit.
+  private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> Round {
+    let receivers = StampPush.mailReceivers(of: stamp, context)
+    guard takeTokensOrPostpone(receivers.count, at: context.time, context.settings) else { return Round() }
+    lastRoundAt = context.time
+    cause = .directMail
+    round = 1
+    schedule(context.settings)
+    return Round(receivers: receivers, isDirectMail: true)
+  }
+
+  /// The members that may lack the stamp, once for each copy. Voters are left out: they get the stamp with the commit.
+  private static func mailReceivers(of stamp: Stamp, _ context: Context) -> [Address] {
+    let lacking = context.members.lacking(stamp, except: context.localAddress, copies: copiesForLossy)
+    guard let voters = context.settings.voters else { return lacking }
+    return lacking.filter { address in
+      guard let record = context.record(of: address) else { return true }
+      return voters.seat(of: record.name) == nil
     }
-    return nil
   }
 
   /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
   mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
-    let reserve = isFirstRound ? 0 : settings.pushReserve
-    guard tokens.take(pushes, leaving: reserve, at: now) else {
-      deadline = tokens.whenAvailable(pushes + reserve, at: now)
-      return false
-    }
+    guard takeTokensOrPostpone(pushes, at: now, settings) else { return false }
     lastRoundAt = now
     if isFirstRound, isStreaming {
       // Skip to the last repeat.
@@ -153,6 +149,15 @@ struct StampPush: Equatable, Sendable {
     }
     schedule(settings)
     return true
+  }
+
+  /// Takes the tokens for the round that is due. If there are too few, postpones the round and returns false. No round
+  /// waits forever, because a full bucket satisfies any request.
+  private mutating func takeTokensOrPostpone(_ count: Int, at now: Instant, _ settings: Settings) -> Bool {
+    let reserve = isFirstRound ? 0 : settings.pushReserve
+    if tokens.take(count, leaving: reserve, at: now) { return true }
+    deadline = tokens.whenAvailable(count + reserve, at: now)
+    return false
   }
 
   private mutating func schedule(_ settings: Settings) {

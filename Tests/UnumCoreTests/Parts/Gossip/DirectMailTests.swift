@@ -3,7 +3,7 @@
 //
 // That is *direct mail*. Otherwise a write goes by *fan-out*: as gossip to four members, who pass it on at once. Either
 // is *repeated* to four members after 10 and 30 ms. Writes within 100 ms of each other are a *stream*. The rate limit
-// allows `pushBurst` datagrams at once, of which `pushReserve` are kept for first rounds.
+// allows `pushBurst` datagrams at once, and one more every 1.25 ms.
 
 import Testing
 
@@ -12,15 +12,24 @@ import Testing
 struct DirectMailTests {
   private static let others = Peer.numbered(1...8)
 
-  /// A node with this many other members, which has measured that no datagrams get lost.
-  private static func fixture(members: Int = 8, _ configure: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+  /// A node with eight other members, which has measured that no datagrams get lost.
+  private static func fixture(_ configure: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture {
       $0.notifyInterval = .seconds(1000)
       configure(&$0)
     }
-    fixture.join(Array(others.prefix(members)))
+    fixture.join(others)
     fixture.receivePing(from: Peer(1))
     fixture.advance(by: .seconds(8))
+    return fixture
+  }
+
+  /// A node that has just spent its tokens on two writes. The next mail has to wait between 9 and 10 ms.
+  private static func fixtureWithoutTokens() -> NodeFixture {
+    var fixture = Self.fixture { $0.pushBurst = 2 * others.count }
+    write(1, to: &fixture)
+    fixture.advance(by: .milliseconds(1))
+    write(2, to: &fixture)
     return fixture
   }
 
@@ -170,61 +179,61 @@ struct DirectMailTests {
     }
   }
 
-  @Test func `when the limit leaves no room for more copies, all get one`() {
-    // The limit allows two writes to eight members, but not two more copies.
-    var fixture = Self.fixture { $0.pushBurst = $0.pushReserve + 17 }
+  @Test func `mail waits until it has a token for each member, and leaves no reserve`() {
+    var fixture = Self.fixtureWithoutTokens()
 
-    let firstWrite = Self.write(6, to: &fixture)
-    #expect(firstWrite.count == 8)
+    Self.write(7, to: &fixture)
+    let timeline = fixture.timeline(.milliseconds(15))
 
-    fixture.advance(by: .milliseconds(1))
+    #expect(timeline.sendTimes(of: .directMail) == Array(repeating: 10, count: 8))
+    #expect(timeline.sendTimes(of: .gossip).isEmpty)
+  }
+
+  @Test func `a newer write takes the place of waiting mail, and does not delay it`() {
+    var fixture = Self.fixtureWithoutTokens()
+    Self.write(7, to: &fixture)
+    fixture.advance(by: .milliseconds(8))
+
+    Self.write(8, to: &fixture)
+    let sent = fixture.advance(by: .milliseconds(2)).sent(.directMail)
+
+    #expect(sent.map(\.message.stamp.value) == Array(repeating: 8, count: 8))
+  }
+
+  @Test(arguments: [(generation: UInt64(1), mailCount: 8), (generation: 9, mailCount: 0)])
+  func `a member's stamp cancels waiting mail only if the stamp is newer`(generation: UInt64, mailCount: Int) {
+    var fixture = Self.fixtureWithoutTokens()
+    Self.write(7, to: &fixture)
+    fixture.advance(by: .milliseconds(2))
+    var peer = Peer(3)
+    peer.stamp = Stamp(generation: generation, value: 1)
+
+    fixture.receive(.gossip, from: peer)
+    let sent = fixture.advance(by: .milliseconds(8)).sent(.directMail)
+
+    #expect(sent.count == mailCount)
+  }
+
+  @Test func `mail also waits for the tokens of a lossy member's copies`() {
+    var fixture = Self.fixtureWithoutTokens()
     var peer = Peer(3)
     peer.isLossy = true
-    peer.stamp = fixture.status.stamp
-    fixture.receive(from: peer)
-    let secondWrite = Self.write(7, to: &fixture)
-    #expect(secondWrite.map(\.message.body) == Array(repeating: .directMail, count: 8))
-  }
-
-  @Test func `a write that began by fan-out is not sent to all later`() {
-    // The limit allows one write to eight members, and one to four.
-    var fixture = Self.fixture { $0.pushBurst = $0.pushReserve + 12 }
-
-    let firstWrite = Self.write(7, to: &fixture)
-    #expect(firstWrite.count == 8)
-
-    fixture.advance(by: .milliseconds(1))
-    let secondWrite = Self.write(8, to: &fixture)
-    #expect(secondWrite.count == 4)
-
-    let later = fixture.advance(by: .milliseconds(300))
-    #expect(later.sent(.directMail).isEmpty)
-  }
-
-  @Test(arguments: [(members: 4, body: Message.Body.directMail), (members: 5, body: .gossip)])
-  func `mail may use the reserve only if it takes no more datagrams than a push`(members: Int, body: Message.Body) {
-    var fixture = Self.fixture(members: members) { $0.pushBurst = $0.pushReserve + 4 }
-    Self.write(6, to: &fixture)
-    fixture.advance(by: .milliseconds(1))
-
-    let sent = Self.write(7, to: &fixture)
-
-    #expect(sent.map(\.message.body) == Array(repeating: body, count: 4))
-  }
-
-  /// With fan-out, the lossy member gets a copy from each of the others.
-  @Test func `mail may not use the reserve if a lossy member would get only one copy`() {
-    var fixture = Self.fixture(members: 4) { $0.pushBurst = $0.pushReserve + 4 }
-    Self.write(6, to: &fixture)
-    fixture.advance(by: .milliseconds(1))
-    var peer = Peer(3)
-    peer.isLossy = true
-    peer.stamp = fixture.status.stamp
     fixture.receive(from: peer)
 
-    let sent = Self.write(7, to: &fixture)
+    Self.write(7, to: &fixture)
+    let timeline = fixture.timeline(.milliseconds(15))
 
-    #expect(sent.map(\.message.body) == Array(repeating: .gossip, count: 4))
+    #expect(timeline.sendTimes(of: .directMail, to: peer.address) == [12, 12, 12])
+  }
+
+  @Test func `mail that is larger than the burst waits only for a full bucket`() {
+    var fixture = Self.fixture { $0.pushBurst = 4 }
+    Self.write(6, to: &fixture)
+
+    Self.write(7, to: &fixture)
+    let timeline = fixture.timeline(.milliseconds(9))
+
+    #expect(timeline.sendTimes(of: .directMail) == Array(repeating: 6, count: 8))
   }
 
   @Test func `members that already hold the write get no mail`() {
@@ -242,7 +251,6 @@ struct DirectMailTests {
     #expect(!sent.contains { $0.to == peer.address })
   }
 
-  /// The node uses direct mail until the limit is nearly used up, and then fan-out, which needs fewer datagrams.
   @Test func `a storm of writes stays within the rate limit`() {
     var fixture = Self.fixture()
 
@@ -254,7 +262,7 @@ struct DirectMailTests {
     }
 
     #expect(pushesPerWrite.prefix(20).allSatisfy { $0 == 8 })
-    #expect(pushesPerWrite.contains(4))
+    #expect(Set(pushesPerWrite) == [0, 8], "a write goes to all members or to none")
     let limitFor200Milliseconds = Settings().pushBurst + Settings().pushRate / 5
     #expect(pushesPerWrite.reduce(0, +) <= limitFor200Milliseconds, "\(pushesPerWrite)")
   }
