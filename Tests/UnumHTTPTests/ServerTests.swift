@@ -117,7 +117,7 @@ import Unum
 
   @Test(arguments: [20, 64, 100, 300, 1024, 2000, 4096, 1 << 20])
   func `all connections together leave files for the node`(files: Int) {
-    let reservedForNode = 32
+    let reservedForNode = 28 + Notifier.idleConnectionLimit(openFiles: files)
     let minimumForServer = 2
     let available = max(files - reservedForNode, minimumForServer)
 
@@ -127,6 +127,19 @@ import Unum
     #expect(limits.share >= 1)
     #expect(limits.watchers <= 2048)
     #expect(limits.connections + limits.spare + limits.watchers <= available)
+  }
+
+  @Test func `with 1,024 files, the members' connections fit into one share, and clients keep 600`() {
+    let memberConnections = Notifier.idleConnectionLimit(openFiles: 1024)
+
+    let limits = HTTPLimits(openFiles: 1024, watchers: 2048, share: nil)
+
+    #expect(memberConnections <= limits.share)
+    #expect(limits.connections - memberConnections >= 600)
+  }
+
+  @Test func `a notifier closes an idle connection before the server does`() {
+    #expect(NotifyTimeouts().idle < .seconds(Int64(HTTPLimits.idleSeconds)))
   }
 
   @Test func `a writer that has closed its sending side keeps waiting, but is evicted first`() throws {

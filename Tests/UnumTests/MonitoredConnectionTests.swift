@@ -20,7 +20,8 @@ import UnumSystem
   /// A notifier that closes idle connections at once, except those to monitored members.
   private func makeNotifier() -> Notifier {
     let times = NotifyTimeouts.longerThanAnyTest(idle: .zero)
-    return Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) {
+    let loop = Loopback.group.next()
+    return Notifier(peers: [], name: "n1", cluster: "unum", loop: loop, openFiles: 1024, times: times) {
       events.add($0)
     }
   }

@@ -22,10 +22,12 @@ import UnumSystem
   /// A notifier that never times out, unless the test sets a timeout.
   private func makeNotifier(
     peers: [String] = [], name: String = "n1", responseTimeout: TimeAmount = .longerThanAnyTest,
-    loop: any EventLoop = Loopback.group.next()
+    loop: any EventLoop = Loopback.group.next(), openFiles: Int = 1024
   ) -> Notifier {
     let times = NotifyTimeouts.longerThanAnyTest(response: responseTimeout)
-    return Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }
+    return Notifier(peers: peers, name: name, cluster: "our own", loop: loop, openFiles: openFiles, times: times) {
+      events.add($0)
+    }
   }
 
   @Test func `a notify has the Go tutorial's format, and adds the cluster's name`() async throws {
@@ -114,8 +116,81 @@ import UnumSystem
     // The second notify goes out on the first connection, and again on a new one.
     #expect(server.requests.all.map(\.connection) == [1, 1, 2])
     #expect(notifier.count(of: .failed) == 0)
+    #expect(!events.all.contains(.connectionEnded(member)), "the member is not monitored")
     await notifier.close()
     try await server.close()
+  }
+
+  /// A NAT that has forgotten a connection may drop its packets without a reset.
+  @Test func `a notify is retried if its reused connection stays silent`() async throws {
+    let server = try await RawHTTPServer()
+    let loop = Loopback.group.next()
+    let notifier = makeNotifier(loop: loop)
+    try await notifyInTurn([member], at: server, with: notifier)
+    server.hold()
+
+    // One task queues all three calls, so only the first attempt has the short timeout.
+    loop.execute { [member] in
+      notifier.use(.longerThanAnyTest(response: .milliseconds(1)))
+      notifier.post(.initial, to: .member(member, http: server.address))
+      notifier.use(.longerThanAnyTest())
+    }
+    try await eventually("the silent connection is closed") { server.closedConnections.all == [1] }
+    server.release()
+
+    try await eventually("the retry is reported") { events.all.count == 2 }
+    #expect(events.all == [.notifyDelivered(member), .notifyDelivered(member)])
+    #expect(notifier.count(of: .failed) == 0)
+    await notifier.close()
+    try await server.close()
+  }
+
+  @Test(arguments: [
+    (openFiles: 10, kept: 4),
+    (openFiles: 300, kept: 9),
+    (openFiles: 1024, kept: 32),
+    (openFiles: 65_536, kept: 32),
+  ])
+  func `idle connections are used again, as far as the open files allow`(openFiles: Int, kept: Int) async throws {
+    let server = try await RawHTTPServer()
+    let notifier = makeNotifier(openFiles: openFiles)
+    let members = otherMembers(count: kept + 1)
+    try await notifyInTurn(members, at: server, with: notifier)
+
+    try await notifyInTurn(members, at: server, with: notifier)
+
+    let secondRound = server.requests.all.suffix(members.count).map(\.connection)
+    let newConnection = members.count + 1
+    #expect(secondRound == Array(1...kept) + [newConnection])
+    await notifier.close()
+    try await server.close()
+  }
+
+  @Test func `a member is monitored even if the idle connections are at their limit`() async throws {
+    let server = try await RawHTTPServer()
+    let notifier = makeNotifier(openFiles: 10)
+    let others = otherMembers(count: Notifier.idleConnectionLimit(openFiles: 10))
+    notifier.keepConnections(to: [member])
+    try await notifyInTurn(others + [member], at: server, with: notifier)
+
+    server.hangUp()
+
+    try await eventually("the end is reported") { events.all.contains(.connectionEnded(member)) }
+    await notifier.close()
+    try await server.close()
+  }
+
+  private func otherMembers(count: Int) -> [Address] {
+    (0..<count).map { Address(ipv4: 0x0A00_0100 + UInt32($0), port: 7946) }
+  }
+
+  /// Notifies each member after the previous one has responded. One server stands for all of them.
+  private func notifyInTurn(_ members: [Address], at server: RawHTTPServer, with notifier: Notifier) async throws {
+    for member in members {
+      let deliveredBefore = notifier.count(of: .delivered)
+      notifier.post(.initial, to: .member(member, http: server.address))
+      try await eventually("the notify is delivered") { notifier.count(of: .delivered) > deliveredBefore }
+    }
   }
 
   @Test(.needsRandomHost)
@@ -235,8 +310,7 @@ import UnumSystem
     let notifier = makeNotifier(peers: Array(repeating: "\(silent.address)", count: limit))
 
     for index in 0..<limit { notifier.post(.initial, to: .peer(index)) }
-    for index in 0..<limit + 1 {
-      let other = Address(ipv4: 0x0A00_0100 + UInt32(index), port: 7946)
+    for other in otherMembers(count: limit + 1) {
       notifier.post(.initial, to: .member(other, http: silent.address))
     }
 

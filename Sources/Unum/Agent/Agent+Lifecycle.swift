@@ -83,7 +83,7 @@ extension Agent {
   }
 
   /// Creates the node, which begins to join. `http` is where it serves HTTP.
-  func begin(http: Address?, allowsAnonymousWrites: Bool) {
+  func begin(http: Address?, allowsAnonymousWrites: Bool, openFiles: Int) {
     let advertised = advertised
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
@@ -91,7 +91,7 @@ extension Agent {
     logStart(of: identity, advertised, http: http, allowsAnonymousWrites: allowsAnonymousWrites)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
-      notifyKeys: notifyKeys
+      openFiles: openFiles, notifyKeys: notifyKeys
     ) { [weak self] event in self?.handle(event) }
     let resolver = NameResolver(
       seeds: configuration.seeds, loop: loop, threads: threads, bound: datagramAddress

@@ -70,7 +70,7 @@ public final class UnumNode: Service {
     try await run { [self] in
       // We know only the port of the application's server, so assume that it listens on 0.0.0.0.
       let http = configuration.httpPort.map { Address(ipv4: 0, port: $0) }
-      begin(http: http, allowsAnonymousWrites: false)
+      begin(http: http, allowsAnonymousWrites: false, openFiles: Machine.maximumOpenFiles)
       try? await gracefulShutdown()
     }
   }
@@ -101,10 +101,10 @@ public final class UnumNode: Service {
     }
   }
 
-  /// Begins to join. `http` is where the node serves HTTP.
-  package func begin(http: Address?, allowsAnonymousWrites: Bool) {
+  /// Begins to join. `http` is where the node serves HTTP. `openFiles` is the limit for the node and its server.
+  package func begin(http: Address?, allowsAnonymousWrites: Bool, openFiles: Int) {
     guard let agent = openAgent else { return }
-    agent.begin(http: http, allowsAnonymousWrites: allowsAnonymousWrites)
+    agent.begin(http: http, allowsAnonymousWrites: allowsAnonymousWrites, openFiles: openFiles)
     phase.withLockedValue { $0 = .running(agent) }
     // Wake the tasks that wait for the start.
     published.change(.readiness)

@@ -17,9 +17,14 @@ final class ConnectionTable {
 
   /// What one machine uses, so that it cannot crowd out the others.
   private final class MachineUsage {
-    var connections = 0
+    var clientConnections = 0
+    /// The connections that have carried a notify. They have a share of their own, because a client may have the same
+    /// address as many members: on one host, behind a NAT, or in one IPv6 /64.
+    var memberConnections = 0
     /// The memory of the machine's large bodies.
     var bodyBytes = 0
+
+    var hasConnections: Bool { clientConnections + memberConnections > 0 }
   }
 
   private struct Entry {
@@ -27,6 +32,10 @@ final class ConnectionTable {
     let usage: MachineUsage
     /// Older connections have lower numbers.
     let number: Int
+    var isMember = false
+
+    /// How many connections count towards the same share as this one.
+    var usedShare: Int { isMember ? usage.memberConnections : usage.clientConnections }
   }
 
   /// The order in which connections are evicted, lowest first.
@@ -165,8 +174,9 @@ final class ConnectionTable {
   /// Whether there is no room, and the machine at this address has more than its share.
   func isFullAndOverShare(for address: Address?) -> Bool {
     guard nonWatcherCount >= limits.connections else { return false }
-    let machineConnections = machines[Client.machine(at: address)]?.connections ?? 0
-    return machineConnections > limits.share
+    guard let usage = machines[Client.machine(at: address)] else { return false }
+    // A new connection may turn out to be of either kind.
+    return max(usage.clientConnections, usage.memberConnections) > limits.share
   }
 
   func countRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
@@ -176,7 +186,7 @@ final class ConnectionTable {
     let machine = Client.machine(at: connection.client.address)
     let usage = machines[machine] ?? MachineUsage()
     machines[machine] = usage
-    usage.connections += 1
+    usage.clientConnections += 1
     lastNumber += 1
     let entry = Entry(connection: connection, usage: usage, number: lastNumber)
     connections[ObjectIdentifier(connection)] = entry
@@ -184,13 +194,23 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
+  /// Moves a connection from the share of its machine's clients to that of its members.
+  func countAsMember(_ connection: HTTPConnection) {
+    let key = ObjectIdentifier(connection)
+    guard let entry = connections[key], !entry.isMember else { return }
+    entry.usage.clientConnections -= 1
+    entry.usage.memberConnections += 1
+    connections[key]?.isMember = true
+    unsubscribed[key]?.isMember = true
+  }
+
   func remove(_ connection: HTTPConnection) {
     releaseBody(of: connection)
     guard let removed = connections.removeValue(forKey: ObjectIdentifier(connection)) else { return }
     let usage = removed.usage
     unsubscribed[ObjectIdentifier(connection)] = nil
-    usage.connections -= 1
-    if usage.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
+    if removed.isMember { usage.memberConnections -= 1 } else { usage.clientConnections -= 1 }
+    if !usage.hasConnections { machines[Client.machine(at: connection.client.address)] = nil }
     finishJobsIfAllClosed()
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
@@ -210,7 +230,7 @@ final class ConnectionTable {
   private func makeRoom() {
     var lowest: (rank: EvictionRank, connection: HTTPConnection)?
     for entry in unsubscribed.values {
-      let isOverShare = entry.usage.connections > limits.share
+      let isOverShare = entry.usedShare > limits.share
       let rank = EvictionRank(isOverShare: isOverShare, activity: entry.connection.activity, number: entry.number)
       if let lowest, rank >= lowest.rank { continue }
       // A waiting client has a slot in a `WatcherRegistry`, which does its own eviction.
@@ -285,8 +305,17 @@ extension ConnectionTable {
       if phase == .stopping { listener.withSocket(SocketCalls.ignoreNewConnections) }
       if phase == .finishing { closeWhenEmpty(listener) }
     }
+    if phase == .finishing { closeIdleMemberConnections() }
     for entry in Array(connections.values) { entry.connection.handle(.serverEntered(phase)) }
     finishJobsIfAllClosed()
+  }
+
+  /// Closes these connections without waiting for the other side, because a notify is safe to repeat. Otherwise one
+  /// member that is paused or gone would delay the stop of every node that it has a connection to.
+  private func closeIdleMemberConnections() {
+    for entry in Array(connections.values) where entry.isMember {
+      if case .idle = entry.connection.activity { entry.connection.handle(.aborted(.stopped)) }
+    }
   }
 
   /// Closes a listener once its accept queue is empty, because the close would reset the connections that a busy node

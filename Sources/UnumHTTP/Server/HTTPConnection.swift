@@ -219,6 +219,8 @@ final class HTTPConnection: ChannelInboundHandler {
     switch result {
     case .ready(let response): responseReady(table.routes.finalize(response, to: request))
     case .operation(let start, let next):
+      // Only an authorized notify gets this far.
+      if request.isPostedNotify { table.countAsMember(self) }
       start { [loopBoundSelf, routes = table.routes] outcome in
         loopBoundSelf.run { connection in
           let result = routes.resume(request) { () throws(RouteError) in try next(outcome) }

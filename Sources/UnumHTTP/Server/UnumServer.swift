@@ -269,7 +269,7 @@ public final class UnumServer: Service {
     let anyoneCanWrite = routes.allowsWithoutToken(.write) || routes.allowsWithoutToken(.notify)
     let securePort = secureAddress?.port
     routes.securePort.withLockedValue { $0 = securePort }
-    node.begin(http: address, allowsAnonymousWrites: anyoneCanWrite)
+    node.begin(http: address, allowsAnonymousWrites: anyoneCanWrite, openFiles: limits.openFiles)
     guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",

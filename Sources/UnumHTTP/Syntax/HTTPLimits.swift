@@ -1,3 +1,5 @@
+import Unum
+
 /// The limits on what a client may cost `UnumServer`. Anyone who can reach the port can use it, and the node shares the
 /// machine's memory. Each limit has an error response that names it; a closed connection would not say why.
 package struct HTTPLimits: Sendable {
@@ -60,11 +62,14 @@ package struct HTTPLimits: Sendable {
   /// By default, a machine's ``share`` is one of this many equal parts of a limit.
   static let shareCount = 16
   private static let maximumSpareConnections = 64
-  /// File descriptors for the node itself. Sockets, event loops, the log, DNS lookups and notifies take about 30.
-  private static let reservedFiles = 32
+  /// File descriptors for the node itself, besides the notifier's idle connections. Sockets, event loops, the log, DNS
+  /// lookups and notifies in flight take about 26.
+  private static let reservedFiles = 28
   /// File descriptors that stay unused, if there are enough.
   private static let fileHeadroom = 32
 
+  /// File descriptors for the node and all its connections.
+  let openFiles: Int
   /// ``defaultConnections``, or fewer if file descriptors are scarce.
   let connections: Int
   /// Connections allowed beyond ``connections``. They let health probes in without evicting a busy or well-behaved
@@ -79,7 +84,9 @@ package struct HTTPLimits: Sendable {
   /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
   /// to accept the next one, and that client would never learn why.
   init(openFiles: Int, watchers requestedWatchers: Int, share: Int?) {
-    let availableFiles = max(openFiles - Self.reservedFiles, 2)
+    self.openFiles = openFiles
+    let filesForNode = Self.reservedFiles + Notifier.idleConnectionLimit(openFiles: openFiles)
+    let availableFiles = max(openFiles - filesForNode, 2)
     // Ordinary connections come first. They leave room for the spare ones and the headroom, but get at least half of
     // the available files.
     let filesAfterMargins = availableFiles - Self.maximumSpareConnections - Self.fileHeadroom

@@ -29,6 +29,8 @@ ONE_SOURCE = [2]
 NEVER_READY = ["--size", "3", "--join", "127.0.0.1:9"]
 # Waits for a stamp above generation 99.
 LONG_POLL = "GET /get?after=99.9&wait=300s"
+# What a member posts. The stamp is that of a new node, so it changes nothing.
+NOTIFY = "POST /notify/42/0"
 UNFINISHED_HEAD = b"GET /get HTTP/1.1\r\n"
 LARGEST_REQUEST = request(EVALUATE_FLAG, body=" " * 65_536)
 # How many of the largest bodies a node buffers at most. See `HTTPLimits`.
@@ -175,6 +177,32 @@ def test_a_greedy_clients_unfinished_requests_are_evicted_before_other_clients_i
     assert node.ask("GET /livez", source=greedy_source).status == 200
     assert node.ask("GET /get", source=4).status == 200
     assert idle.ask("GET /get").status == 200
+
+
+def open_used_connections(node, count, source, line):
+    """Opens connections, each of which makes one request and then stays idle."""
+    connections = []
+    for _ in range(count):
+        connection = node.connect(source=source)
+        assert connection.ask(line).status == 200
+        connections.append(connection)
+    return connections
+
+
+@pytest.mark.parametrize("greedy_request", ["GET /get", NOTIFY])
+def test_members_and_clients_at_one_address_each_keep_a_share_of_a_full_node(start, greedy_request):
+    share = 32
+    node = start("--connections-per-client", str(share), file_limit=1024).await_writable()
+    limit = int(node.metrics()["unum_http_connections_limit"])
+    clients = open_used_connections(node, share, source=2, line="GET /get")
+    members = open_used_connections(node, share, source=2, line=NOTIFY)
+
+    greedy = open_used_connections(node, limit, source=3, line=greedy_request)
+
+    assert greedy[0].read_to_end() == b""
+    assert readable(clients) == []
+    assert readable(members) == []
+    assert node.ask("GET /get", source=4).status == 200
 
 
 @pytest.mark.parametrize("sources", [MANY_SOURCES, ONE_SOURCE], ids=["many clients", "one client"])

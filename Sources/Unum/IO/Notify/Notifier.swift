@@ -4,7 +4,8 @@
 //
 // This is the slow fallback for the datagrams. It also reaches nodes of Kuba Martin's Go tutorial (see the README),
 // which understand none of our datagrams. Each peer has at most one request in flight. Behind that request we queue
-// only the newest stamp, which supersedes all older ones.
+// only the newest stamp, which supersedes all older ones. A connection is kept for the next post, because opening and
+// closing it takes more packets than the post itself.
 //
 // We use no HTTP client library. Its pool would hide when a connection ends, which is how we detect a crashed member.
 
@@ -35,6 +36,7 @@ package final class Notifier: Sendable {
   /// The query that names the sender and its cluster. The receiver needs the cluster, because a node of another cluster
   /// may have taken over a member's address.
   private let query: String
+  private let maximumIdleConnections: Int
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
   private let counts = NIOLockedValueBox([PostResult: UInt64]())
@@ -86,24 +88,34 @@ package final class Notifier: Sendable {
     case host(HostPort)
   }
 
-  /// How many idle connections to keep, including the three to monitored members. Each round notifies two random
-  /// members, so only a small cluster often reuses a connection. The limit is low so that a hundred nodes in one
-  /// process stay within the usual 1,024 open files.
-  private static let maximumIdleConnections = 4
+  /// The bounds of `idleConnectionLimit`. The lower one covers the three monitored members, and lets a hundred nodes in
+  /// one process share 1,024 open files. More than the upper one would save little: in a larger cluster, the ticker
+  /// often does not choose a member again before its connection expires.
+  private static let idleConnectionBounds = 4...32
+  /// A node keeps one idle connection for this many open files, so the usual 1,024 files reach the upper bound.
+  private static let filesPerIdleConnection = 32
   /// The limit of posts in flight to members, to guard against bugs: normally there are fewer than ten.
   private static let maximumBusy = 64
+
+  /// How many idle connections a node with this many open files keeps, including those to monitored members. On
+  /// average, the other members keep as many to this node.
+  package static func idleConnectionLimit(openFiles: Int) -> Int {
+    let affordable = openFiles / filesPerIdleConnection
+    return min(max(affordable, idleConnectionBounds.lowerBound), idleConnectionBounds.upperBound)
+  }
 
   /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.
   /// - Parameter report: called when a notify to a member is delivered or gets a 401, and when a monitored connection
   ///   ends.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
-    times: NotifyTimeouts = NotifyTimeouts(),
+    openFiles: Int, times: NotifyTimeouts = NotifyTimeouts(),
     notifyKeys: NotifyKeys? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.extraPeers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
     self.name = name
     query = "notifier=\(name.queryEncoded)&cluster=\(cluster.queryEncoded)"
+    maximumIdleConnections = Notifier.idleConnectionLimit(openFiles: openFiles)
     self.loop = loop
     self.threads = threads
     self.report = report
@@ -307,7 +319,7 @@ extension Notifier {
     // A monitored member's connection has no idle timeout.
     if state.value.monitored.contains(id) { return }
     let idleCount = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
-    guard idleCount <= Notifier.maximumIdleConnections else { return forget(id) }
+    guard idleCount <= maximumIdleConnections else { return forget(id) }
     let timeout = state.value.times.idle
     state.value.peers[id]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
       self?.forget(id)

@@ -12,8 +12,9 @@ package struct NotifyTimeouts: Sendable {
   package var connect: TimeAmount = .milliseconds(1500)
   /// The timeout for the whole response. A `/notify` needs no work; a peer that is slower than this is stalled.
   package var response: TimeAmount = .seconds(2)
-  /// How long to keep an idle connection: less than the 60 s after which servers close one themselves.
-  package var idle: TimeAmount = .seconds(10)
+  /// How long to keep an idle connection: less than the 60 s after which balancers close one, and our server's 75 s.
+  /// Among 20 members, the ticker uses 19 of 20 connections again within this time.
+  package var idle: TimeAmount = .seconds(55)
 
   package init() {}
 }
