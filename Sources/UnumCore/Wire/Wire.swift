@@ -24,8 +24,8 @@
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
 //     77+A     T  16 bytes if the stamp is timed: the timer's duration in milliseconds (4), the value after the
 //                 timer (8), and the milliseconds left, rounded up (4)
-//   77+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms;
-//                 bit 13, the sender wants a stored copy
+//   77+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms.
+//                 A ping never has alarms: its bit 12 asks for a stored copy, and announces no field
 //              K  by kind:
 //                   ping      address of the target
 //                   pingRequest  address of the target, 2 bytes of deadline in milliseconds
@@ -52,7 +52,7 @@
 // A datagram has at most 1,232 bytes, of which 48 are reserved for encryption (see `EncryptedDatagram`).
 //
 // Room to grow. A later version may add kinds. It may add bits to each byte of flags: those of the header, the sender,
-// a pull, a page, a record's state, and the byte before K that has bits 11 to 13. It may add bytes after L, after a
+// a pull, a page, a record's state, and the byte before K that has bits 11 and 12. It may add bytes after L, after a
 // record and after all records. A flag announces every optional field, so added bytes are never mistaken for such a
 // field.
 //
@@ -150,7 +150,8 @@ package enum Wire {
   package static let bodySizeMask: UInt16 = 0x07FF
   static let challengeFlag: UInt16 = 0x0800
   static let alarmsFlag: UInt16 = 0x1000
-  static let storedCopyFlag: UInt16 = 0x2000
+  /// A ping's use of the same bit. That leaves bit 13, the last one that is not critical, to later versions.
+  static let storedCopyFlag = alarmsFlag
   package static let checksumSize = 4
   static let challengeSize = 8
   /// Bit 0 of the header's flags.

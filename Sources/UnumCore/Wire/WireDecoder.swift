@@ -95,12 +95,13 @@ struct WireDecoder {
     // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
     message.body = try fields.body(of: kind)
-    message.wantsStoredCopy = sizeAndFlags & Wire.storedCopyFlag != 0
     if hasStoredStamp {
       message.sender.stored = Message.StoredStamp(generation: try fields.integer(), hash: try fields.integer())
     }
     if sizeAndFlags & Wire.challengeFlag != 0 { message.challenge = try fields.integer(UInt64.self) }
-    if sizeAndFlags & Wire.alarmsFlag != 0 {
+    if kind == .ping {
+      message.wantsStoredCopy = sizeAndFlags & Wire.storedCopyFlag != 0
+    } else if sizeAndFlags & Wire.alarmsFlag != 0 {
       let areWithheld = fields.position == fields.end
       message.alarms = areWithheld ? nil : AlarmSet(rawValue: try fields.integer())
     }

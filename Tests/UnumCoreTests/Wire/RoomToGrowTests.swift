@@ -70,7 +70,7 @@ struct RoomToGrowTests {
   @Test(arguments: [
     (offset: Offset.headerFlags, unusedBits: [1, 2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
-    (offset: Offset.bodySize, unusedBits: []),
+    (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
     for message in Self.messages { Self.expectFlagRules(at: offset, unusedBits: unusedBits, in: message) }
