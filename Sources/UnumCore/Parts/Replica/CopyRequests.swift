@@ -28,7 +28,7 @@ struct CopyRequests: Equatable, Sendable {
     // Every datagram says what our disk has, so this one needs no body.
     for request in requests { outbox.send(Outgoing(body: .gossip, destination: request.member)) }
     if stored >= current {
-      requests.removeAll(keepingCapacity: true)
+      requests.removeAll()
     } else {
       // The datagram names the stored stamp's generation but not its value, so it confirms only earlier generations.
       requests.removeAll { $0.generation < stored.generation }

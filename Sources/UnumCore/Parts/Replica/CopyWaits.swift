@@ -198,10 +198,19 @@ struct CopyWaits: Equatable, Sendable {
       guard outbox.allowPing(to: target, context) else { continue }
       guard budget.take(at: context.time) else { continue }
       var ping = Outgoing(body: .ping(target: target), destination: target, purpose: .copy)
-      if let member = context.members[target] { ping.wantsStoredCopy = !copies.countsInMemory(member) }
+      ping.wantsStoredCopy = waitsForDisk(of: target, copies, context)
       outbox.send(ping)
     }
     scheduleNextRound(for: wanted, afterPings: targets.count, context)
+  }
+
+  /// Whether a client waits for this member's disk. A voter must not be asked needlessly, because its extra sync may
+  /// delay the next write. Other members store each stamp at once anyway.
+  private func waitsForDisk(of address: Address, _ copies: CopyCount, _ context: Context) -> Bool {
+    guard let member = context.members[address] else { return false }
+    let isVoter = context.settings.voters?.seat(of: member.name) != nil
+    guard isVoter else { return true }
+    return waits.contains { $0.goal.needsVotersDisks && !copies.hasCopy(member, $0.wanted) }
   }
 
   private mutating func scheduleNextRound(for wanted: Stamp, afterPings pingCount: Int, _ context: Context) {
@@ -386,7 +395,7 @@ private struct CopyCount {
     return stale.sorted { $0.lifespan.end < $1.lifespan.end }.map(\.address)
   }
 
-  func countsInMemory(_ member: MemberEntry) -> Bool {
+  private func countsInMemory(_ member: MemberEntry) -> Bool {
     member.durability == .inMemory || votersCountedInMemory.contains(member.name)
   }
 

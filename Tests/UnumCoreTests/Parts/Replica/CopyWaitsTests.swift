@@ -462,11 +462,10 @@ struct CopyWaitsTests {
   }
 
   @Test(arguments: [CopyGoal.majority, .all, .count(2)])
-  func `a member with a disk is asked to store the write`(goal: CopyGoal) throws {
+  func `a member that does not vote is asked to store the write`(goal: CopyGoal) throws {
     var fixture = NodeFixture.settled(peers: 1) { $0.size = 2 }
     fixture.node.detector.probe.stop()
     fixture.responding = []
-    fixture.receive(from: Peer(1), holding: .initial, .stored)
 
     let effects = fixture.writeAndWait(for: goal, within: .seconds(1))
 

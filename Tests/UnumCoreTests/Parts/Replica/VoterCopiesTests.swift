@@ -85,6 +85,21 @@ struct VoterCopiesTests {
     #expect(harness.effects(since: logStart).storedVotes.isEmpty)
   }
 
+  @Test func `a wait for all that is stuck makes no voter sync for a later write`() {
+    var harness = cluster()
+    harness.crash("f")
+    harness.handle("a", copiesWanted(.all))
+    harness.run(.milliseconds(20))
+    let later = Stamp(generation: 2, value: 8)
+    harness.set("a", later.value)
+    _ = harness.run(atMost: .seconds(1)) { $0["a"].stamp == later }
+
+    harness.handle("a", .copiesWanted(later, .majority, within: .seconds(2), RequestID(1001)))
+    harness.run(.milliseconds(20))
+
+    #expect(harness.hosts.allSatisfy { $0.disk?.stamp != later })
+  }
+
   @Test func `in a stream of writes the voters count, although their disks never catch up`() {
     var harness = cluster()
     harness.handle("a", copiesWanted(.all))
