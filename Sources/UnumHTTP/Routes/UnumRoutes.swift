@@ -27,7 +27,7 @@ public final class UnumRoutes: Sendable {
     /// How many clients may wait for a change at once. Each takes 10 KB, or up to 90 KB with a huge request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all
-    /// connections. A proxy counts as one machine.
+    /// connections. A proxy counts as one machine. Connections that post notifies have a second share of this size.
     public var connectionsPerClient: Int?
     /// The limit on connections other than watchers. Waiting writes may use half, and waiting reads an eighth.
     var connections = HTTPLimits.defaultConnections

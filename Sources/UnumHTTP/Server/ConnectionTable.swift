@@ -18,8 +18,8 @@ final class ConnectionTable {
   /// What one machine uses, so that it cannot crowd out the others.
   private final class MachineUsage {
     var clientConnections = 0
-    /// The connections that have carried a notify. They have a share of their own, because a client may have the same
-    /// address as many members: on one host, behind a NAT, or in one IPv6 /64.
+    /// Members' connections have a share of their own, because a client may have the same address as many members: on
+    /// one host, behind a NAT, or in one IPv6 /64.
     var memberConnections = 0
     /// The memory of the machine's large bodies.
     var bodyBytes = 0
@@ -32,10 +32,9 @@ final class ConnectionTable {
     let usage: MachineUsage
     /// Older connections have lower numbers.
     let number: Int
-    var isMember = false
 
     /// How many connections count towards the same share as this one.
-    var usedShare: Int { isMember ? usage.memberConnections : usage.clientConnections }
+    var usedShare: Int { connection.isMember ? usage.memberConnections : usage.clientConnections }
   }
 
   /// The order in which connections are evicted, lowest first.
@@ -194,14 +193,12 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
-  /// Moves a connection from the share of its machine's clients to that of its members.
-  func countAsMember(_ connection: HTTPConnection) {
-    let key = ObjectIdentifier(connection)
-    guard let entry = connections[key], !entry.isMember else { return }
-    entry.usage.clientConnections -= 1
-    entry.usage.memberConnections += 1
-    connections[key]?.isMember = true
-    unsubscribed[key]?.isMember = true
+  /// Moves a connection to its machine's other share, because its `isMember` has changed.
+  func moveToOtherShare(_ connection: HTTPConnection) {
+    guard let usage = connections[ObjectIdentifier(connection)]?.usage else { return }
+    let change = connection.isMember ? 1 : -1
+    usage.memberConnections += change
+    usage.clientConnections -= change
   }
 
   func remove(_ connection: HTTPConnection) {
@@ -209,7 +206,7 @@ final class ConnectionTable {
     guard let removed = connections.removeValue(forKey: ObjectIdentifier(connection)) else { return }
     let usage = removed.usage
     unsubscribed[ObjectIdentifier(connection)] = nil
-    if removed.isMember { usage.memberConnections -= 1 } else { usage.clientConnections -= 1 }
+    if connection.isMember { usage.memberConnections -= 1 } else { usage.clientConnections -= 1 }
     if !usage.hasConnections { machines[Client.machine(at: connection.client.address)] = nil }
     finishJobsIfAllClosed()
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
@@ -313,7 +310,7 @@ extension ConnectionTable {
   /// Closes these connections without waiting for the other side, because a notify is safe to repeat. Otherwise one
   /// member that is paused or gone would delay the stop of every node that it has a connection to.
   private func closeIdleMemberConnections() {
-    for entry in Array(connections.values) where entry.isMember {
+    for entry in Array(connections.values) where entry.connection.isMember {
       if case .idle = entry.connection.activity { entry.connection.handle(.aborted(.stopped)) }
     }
   }

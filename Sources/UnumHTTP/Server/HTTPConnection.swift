@@ -11,6 +11,8 @@ final class HTTPConnection: ChannelInboundHandler {
   typealias InboundIn = HTTPServerRequestPart
 
   let client: Client
+  /// Whether this counts as a member's connection: its last request was a posted notify, even a refused one.
+  private(set) var isMember = false
   private(set) var machine: ConnectionStateMachine
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
@@ -211,6 +213,10 @@ final class HTTPConnection: ChannelInboundHandler {
     let routeRequest = RouteRequest(
       route, request.method, request.target, argumentCount: request.argumentCount, fields: request.fields,
       body: request.body, client: client)
+    if routeRequest.isPostedNotify != isMember {
+      isMember.toggle()
+      table.moveToOtherShare(self)
+    }
     proceed(routeRequest, with: table.routes.handle(routeRequest))
   }
 
@@ -219,8 +225,6 @@ final class HTTPConnection: ChannelInboundHandler {
     switch result {
     case .ready(let response): responseReady(table.routes.finalize(response, to: request))
     case .operation(let start, let next):
-      // Only an authorized notify gets this far.
-      if request.isPostedNotify { table.countAsMember(self) }
       start { [loopBoundSelf, routes = table.routes] outcome in
         loopBoundSelf.run { connection in
           let result = routes.resume(request) { () throws(RouteError) in try next(outcome) }
