@@ -15,8 +15,8 @@ package enum Effect: Equatable, Sendable {
   case send([UInt8], to: Address)
   /// Post the stamp and its lineage over HTTP.
   case notify(NotifyTarget, Stamp, Lineage)
-  /// Keep the notify connections to these members open, and no others. Pass in `Event.connectionEnded` when a
-  /// connection ends, unless you closed it yourself.
+  /// Keep the notify connections to these members open, even while they are idle. Pass in `Event.connectionEnded` when
+  /// one ends, unless you closed it yourself.
   case keepConnections([Address])
   /// Open a connection to this member's HTTP port, pass in `Event.dialCompleted`, and close it.
   case dial(Address, http: Address)

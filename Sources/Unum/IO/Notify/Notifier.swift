@@ -88,8 +88,8 @@ package final class Notifier: Sendable {
     case host(HostPort)
   }
 
-  /// The bounds of `idleConnectionLimit`. The lower one covers the three monitored members, and lets a hundred nodes in
-  /// one process share 1,024 open files. More than the upper one would save little: in a larger cluster, the ticker
+  /// The bounds of `idleConnectionLimit`. The lower one covers the three monitored members, and lets a hundred nodes of
+  /// `unum local` share 1,024 open files. More than the upper one would save little: in a larger cluster, the ticker
   /// often does not choose a member again before its connection expires.
   private static let idleConnectionBounds = 4...32
   /// A node keeps one idle connection for this many open files, so the usual 1,024 files reach the upper bound.

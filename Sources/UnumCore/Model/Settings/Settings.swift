@@ -75,8 +75,8 @@ package struct Settings: Equatable, Sendable {
   /// member pings a suspect. At this size, a suspect gets 630 pings a second. In a larger cluster members take turns,
   /// so that nobody's load grows with the cluster.
   ///
-  /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write
-  /// is on all nodes after 1.0 ms instead of 2.6.
+  /// At 200 writes a second, spread over 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and
+  /// a write is on all nodes after 1.0 ms instead of 2.6.
   package var smallCluster = 64
   /// How many members of a large cluster ping a suspect, on average, besides its accuser (see `Suspicion`). It takes
   /// three witnesses to end a suspicion early. With an average of eight, only one suspect in seventy has fewer than
@@ -177,16 +177,14 @@ package struct Settings: Equatable, Sendable {
   package var pushSpacing: Duration = .milliseconds(1)
   /// The minimum time from one round of pushes to a repeat of the same stamp.
   package var pushInterval: Duration = .milliseconds(10)
-  /// Pushes a second in the long run: enough for the first rounds of 200 writes a second in the whole cluster. The rate
-  /// limits a storm of writes to 130 KB/s per node.
+  /// Pushes a second in the long run: enough for the first rounds of 200 writes a second, spread over the cluster. The
+  /// rate limits a storm of writes to 130 KB/s per node.
   ///
   /// A rate of 100 would cover only eight writes a second. At 50 writes a second, a cluster of 5 would then lose 19 %
   /// of them, and a cluster of 20 would lose 32 %.
   package var pushRate = 800
   /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or four writes by direct
   /// mail in a cluster of `smallCluster` members. It also covers the largest mail, with three copies for each member.
-  ///
-  /// With a smaller burst, direct mail would wait after fewer writes in a row on one node.
   package var pushBurst = 260
   /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
   /// repeat helps only one time in fifty, but a write whose first round is late may be overwritten unseen.

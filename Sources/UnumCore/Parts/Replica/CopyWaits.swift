@@ -198,15 +198,15 @@ struct CopyWaits: Equatable, Sendable {
       guard outbox.allowPing(to: target, context) else { continue }
       guard budget.take(at: context.time) else { continue }
       var ping = Outgoing(body: .ping(target: target), destination: target, purpose: .copy)
-      ping.wantsStoredCopy = waitsForDisk(of: target, copies, context)
+      ping.wantsStoredCopy = wantsStoredCopy(from: target, copies, context)
       outbox.send(ping)
     }
     scheduleNextRound(for: wanted, afterPings: targets.count, context)
   }
 
-  /// Whether a client waits for this member's disk. A voter must not be asked needlessly, because its extra sync may
-  /// delay the next write. Other members store each stamp at once anyway.
-  private func waitsForDisk(of address: Address, _ copies: CopyCount, _ context: Context) -> Bool {
+  /// Whether to ask this member for a stored copy. A voter must not be asked needlessly, because its extra sync may
+  /// delay the next write. Any other member stores each stamp at once anyway, or has no disk and ignores the request.
+  private func wantsStoredCopy(from address: Address, _ copies: CopyCount, _ context: Context) -> Bool {
     guard let member = context.members[address] else { return false }
     let isVoter = context.settings.voters?.seat(of: member.name) != nil
     guard isVoter else { return true }
