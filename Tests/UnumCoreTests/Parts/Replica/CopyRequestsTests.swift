@@ -9,10 +9,10 @@ private let later = Stamp(generation: 5, value: 8)
 private let latest = Stamp(generation: 6, value: 9)
 
 extension NodeFixture {
-  /// A peer pings the node, and asks it to store `wanted`.
+  /// A peer pings the node, and asks it to store this stamp.
   @discardableResult
-  fileprivate mutating func receiveRequest(from peer: Peer = Peer(1)) -> [Effect] {
-    var request = ping(from: peer, holding: wanted)
+  fileprivate mutating func receiveRequest(from peer: Peer = Peer(1), for stamp: Stamp = wanted) -> [Effect] {
+    var request = ping(from: peer, holding: stamp)
     request.wantsStoredCopy = true
     return receive(message: request)
   }
@@ -74,6 +74,19 @@ struct CopyRequestsTests {
 
     #expect(first.storedVotes.count == 1)
     #expect(afterwards.storedVotes.isEmpty)
+  }
+
+  @Test(arguments: Role.allCases) func `a member's latest request outlasts the syncs of earlier stamps`(role: Role) {
+    var fixture = node(role)
+    fixture.receiveRequest(for: wanted)
+    for stamp in [later, latest] {
+      fixture.receiveRequest(for: stamp)
+      _ = fixture.endSync()
+    }
+
+    let toldOfLatest = fixture.endSync()
+
+    #expect(toldOfLatest == [Peer(1).address])
   }
 
   @Test func `a probe does not make a voter sync`() {
