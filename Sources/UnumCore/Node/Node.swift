@@ -208,9 +208,11 @@ package struct Node: Equatable, Sendable {
     if case .consensus(let message) = incoming.message.body {
       consensus?.receive(message, incoming, shown: replica.register.stamp, context, using: &generator, into: &outbox)
     }
+    // A closure that captured `self` would make the compiler copy `context`.
+    let suspicions = detector.suspicions
     gossip.receive(
       incoming, missingRecords: recordsForSender, didChangeList: didChangeList, stamp: replica.register.stamp,
-      addingAccuser: { detector.suspicions.withAccuser($0) }, context, into: &outbox)
+      addingAccuser: { suspicions.withAccuser($0) }, context, into: &outbox)
   }
 
   /// Forgets the members, and joins again as at the start.
