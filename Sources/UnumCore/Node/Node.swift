@@ -323,7 +323,7 @@ package struct Node: Equatable, Sendable {
   /// The order matters:
   /// - The detector runs before the parts that choose among active members.
   /// - Gossip pushes a write before the replica pings members to confirm their copies. A member that first got the
-  ///   write from such a ping would push it on needlessly.
+  ///   write from such a ping would push it on needlessly. That still happens if the push waits for the rate limit.
   /// - Summaries run last, so that they include everything.
   private mutating func runTimers() -> Instant {
     let now = context.time

@@ -174,7 +174,8 @@ final class ConnectionTable {
   func isFullAndOverShare(for address: Address?) -> Bool {
     guard nonWatcherCount >= limits.connections else { return false }
     guard let usage = machines[Client.machine(at: address)] else { return false }
-    // A new connection may turn out to be of either kind.
+    // A new connection may turn out to be of either kind. Members do not keep a client out for long, because their idle
+    // connections beyond the share are among the first to be evicted.
     return max(usage.clientConnections, usage.memberConnections) > limits.share
   }
 

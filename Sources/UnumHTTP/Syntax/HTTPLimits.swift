@@ -78,8 +78,8 @@ package struct HTTPLimits: Sendable {
   /// Connections that wait for a change.
   let watchers: Int
   /// Connections that one machine may keep when there is no room. A sixteenth is more than a browser, a monitor or a
-  /// peer opens, and leaves room for sixteen machines that open as many as they can. A machine has a second share
-  /// for connections that post notifies.
+  /// peer opens. A machine has a second share for connections that post notifies, so there is room for at least eight
+  /// machines that open as many as they can.
   let share: Int
 
   /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse

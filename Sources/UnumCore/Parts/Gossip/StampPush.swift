@@ -30,9 +30,10 @@
 //
 // A stream also needs fewer repeats, because each write makes up for a lost push of the write before. So a stamp that
 // follows another within a tenth of a second is repeated only once, after 30 ms, and usually a newer stamp comes before
-// then. After direct mail, each receiver also pushes the stamp to one member after 10 ms. Above 100 writes a second
-// that happens only for the last write. So a member whose link to the writer has just broken follows such a stream
-// only through probes, until the writer's next probe of it shows the loss and ends direct mail.
+// then. After direct mail, each receiver also pushes the stamp to one member after 10 ms. If the mails are less than
+// 10 ms apart, which the rate limit allows with up to eight members, that happens only for the last write. So a member
+// whose link to the writer has just broken follows such a stream only through probes, until the writer's next probe of
+// it shows the loss and ends direct mail.
 //
 // Where many nodes share a processor, a node often receives a stamp from several members before it gets to push. For
 // each such duplicate it skips one random receiver, as in Trickle (RFC 6206), but never a neighbour that lacks the
@@ -180,8 +181,8 @@ struct StampPush: Equatable, Sendable {
   private static let copiesForLossy = 3
 
   /// Stamps that follow each other within this time count as a stream. In a stream, each stamp gets only the last
-  /// repeat, after 30 ms, unless a newer stamp comes first. At 34 or more writes a second there are thus no repeats,
-  /// and a write without direct mail costs a node four datagrams instead of eight. The simulation loses no write
-  /// because of this, even at 20 % packet loss. With a longer gap, isolated writes would lose their early repeat too.
+  /// repeat, after 30 ms, unless a newer stamp comes first. Without direct mail, 34 or more writes a second thus have
+  /// no repeats, and each costs a node four datagrams instead of eight. The simulation loses no write because of this,
+  /// even at 20 % packet loss. With a longer gap, isolated writes would lose their early repeat too.
   private static let streamGap: Duration = .milliseconds(100)
 }
