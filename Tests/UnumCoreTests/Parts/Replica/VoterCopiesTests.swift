@@ -100,6 +100,21 @@ struct VoterCopiesTests {
     #expect(harness.hosts.allSatisfy { $0.disk?.stamp != later })
   }
 
+  @Test func `a wait for all that is stuck does not slow a later wait for the voters' disks`() throws {
+    var harness = cluster()
+    harness.crash("f")
+    harness.handle("a", copiesWanted(.all))
+    harness.run(.milliseconds(20))
+    let later = Stamp(generation: 2, value: 8)
+    harness.set("a", later.value)
+    _ = harness.run(atMost: .seconds(1)) { $0["a"].stamp == later }
+
+    harness.handle("a", .copiesWanted(later, .count(3), within: .seconds(2), RequestID(1001)))
+    let effects = harness.run(.milliseconds(20)).map(\.effect)
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
   @Test func `in a stream of writes the voters count, although their disks never catch up`() {
     var harness = cluster()
     harness.handle("a", copiesWanted(.all))
