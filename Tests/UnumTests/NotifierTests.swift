@@ -166,6 +166,26 @@ import UnumSystem
     try await server.close()
   }
 
+  /// Six connections are more than the four that any node keeps, and take a limit of only 192 files.
+  @Test func `a node keeps as many idle connections as its process can afford`() async throws {
+    var peers: [RawHTTPServer] = []
+    for _ in 1...6 { peers.append(try await RawHTTPServer()) }
+
+    let sender = try await TestNode.start {
+      $0.notifyPeers = peers.map { "\($0.address)" }
+      $0.tuning.notifyInterval = .milliseconds(200)
+    }
+
+    try await eventually("each peer got its last three notifies on one connection") {
+      peers.allSatisfy { peer in
+        let connections = peer.requests.all.suffix(3).map(\.connection)
+        return connections.count == 3 && Set(connections).count == 1
+      }
+    }
+    try await sender.stop()
+    for peer in peers { try await peer.close() }
+  }
+
   @Test func `a member is monitored even if the idle connections are at their limit`() async throws {
     let server = try await RawHTTPServer()
     let notifier = makeNotifier(openFiles: 10)
