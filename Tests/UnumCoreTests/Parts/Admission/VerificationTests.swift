@@ -66,6 +66,31 @@ struct VerificationTests {
     #expect(verifier.deadline == start + .milliseconds(elapsedMs + waitMs))
   }
 
+  @Test func `a verification that begins later does not postpone the ping of another`() {
+    var verifier = AddressVerifier()
+    let context = Context.withPeers(2)
+    verifier.verify(Peer(1).address, because: .recordNeeded, context)
+
+    verifier.verify(Peer(9).address, because: .reported(by: Peer(2).address), after: .seconds(1), context)
+
+    #expect(verifier.deadline == start)
+  }
+
+  /// Until then, a helper's indirect ack must not list the address as one that only others can reach.
+  @Test func `a reported address has missed our pings only after both have gone unanswered`() {
+    var verifier = AddressVerifier()
+    var outbox = Outbox()
+    let address = Peer(9).address
+    verifier.verify(address, because: .reported(by: Peer(1).address), Context.withPeers(2))
+
+    // Pings are 200 ms apart.
+    for time in [0, 200] { _ = verifier.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
+    #expect(!verifier.hasMissedPings(address))
+
+    _ = verifier.advance(Context.withPeers(2, at: .milliseconds(400)), into: &outbox)
+    #expect(verifier.hasMissedPings(address))
+  }
+
   @Test func `the verification of a member ends with the ack for our ping, and not with an earlier one`() {
     var verifier = AddressVerifier()
     var outbox = Outbox()

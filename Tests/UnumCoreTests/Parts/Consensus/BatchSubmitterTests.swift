@@ -493,6 +493,19 @@ struct BatchSubmitterTests {
     #expect(voter.fixture.node.health.duplicateVoters.isEmpty)
   }
 
+  @Test(arguments: [(names: ["p0", "p1", "p2"], isInDoubt: false), (names: ["p0", "p3", "p4"], isInDoubt: true)])
+  func `a node wakes up to recheck names only while the list of voters looks wrong`(names: [String], isInDoubt: Bool) {
+    let context = Context.withPeers(2)
+    var activeVoters = ActiveVoters(VoterSet(names))
+    var outbox = Outbox()
+    _ = activeVoters.update(context)
+
+    activeVoters.verifyNames(context, into: &outbox)
+
+    let isCheckPlanned = activeVoters.nextNameCheck < .distantFuture
+    #expect(isCheckPlanned == isInDoubt)
+  }
+
   @Test func `a voter reports once that it has its seat`() {
     var voter = VoterFixture()
 

@@ -221,6 +221,15 @@ struct PollTests {
     #expect(effects.batches.map(\.operations) == [[]], "one empty batch")
   }
 
+  @Test func `a voter asks for a round when a poll shows that it has missed one, even with the same stamp`() {
+    var voter = VoterFixture.seated()
+    let response = VoterFixture.pollResponse(seat: 2, VoterFixture.state(round: 6))
+
+    let effects = voter.respondToPolls(with: response, from: Peer(2))
+
+    #expect(effects.batches.map(\.operations) == [[]], "one empty batch")
+  }
+
   @Test func `a read that is waiting for its poll is refused when the quorum is lost`() {
     var voter = VoterFixture.seated()
     voter.fixture.pollResponses = [:]
@@ -368,6 +377,22 @@ struct PollTests {
     #expect(effects.results == [.notApplied(.belowKnown)])
 
     voter.receive(.commit(VoterFixture.state(round: 6)), from: 1)
+    #expect(voter.status?.problem == nil)
+  }
+
+  @Test func `an impasse that an earlier ballot has found ends when a poll confirms our state`() throws {
+    var voter = VoterFixture.seated()
+    voter.requestNoOpRound()
+    let ballot = try voter.takeOver()
+    for seat in [1, 2] { voter.receivePromise(ballot, from: seat, disk: VoterFixture.newDisk + UInt64(seat), .blank) }
+    voter.receive(.prepare(Ballot(counter: ballot.counter + 1, seat: 1, random: 0)), from: 1)
+    #expect(voter.status?.problem == .disksLost)
+
+    // The disk of p2 is back. The next regular poll comes within a second.
+    voter.respondToPolls(with: VoterFixture.pollResponse(seat: 2, state), from: Peer(2))
+    let effects = voter.advance(by: .milliseconds(1100))
+
+    #expect(effects.commits.isEmpty)
     #expect(voter.status?.problem == nil)
   }
 

@@ -248,6 +248,7 @@ struct SuspicionTests {
   @Test func `a suspect that refutes is alive again at once, and the suspicion is forgotten`() {
     var fixture = Self.withSilentPeer()
     fixture.advance(until: Peer(1), is: .suspect, within: .seconds(5))
+    #expect(!fixture.node.detector.suspicions.isEmpty)
     let peer = Peer(1).inNextIncarnation
 
     let effects = fixture.receive(from: peer, rumours: [peer.record()])
