@@ -76,8 +76,8 @@ struct VerificationTests {
     #expect(verifier.deadline == start)
   }
 
-  /// Until then, a helper's indirect ack must not list the address as one that only others can reach.
-  @Test func `a reported address has missed our pings only after both have gone unanswered`() {
+  /// An earlier verdict would let an indirect ack list the address as one that only others can reach.
+  @Test func `a reported address has missed our pings only when the second ping has timed out`() {
     var verifier = AddressVerifier()
     var outbox = Outbox()
     let address = Peer(9).address
