@@ -1,4 +1,4 @@
-// Compares the real node with its reference model, `TwinValue`, on every short history of writes, gossip and notifies.
+// Compares the real node with its reference model, `ReferenceValue`, on every short history of writes, gossip and notifies.
 //
 // The searches have no `#expect` for each case, because tens of thousands of expectations would take minutes.
 
@@ -6,13 +6,13 @@ import Testing
 
 @testable import UnumCore
 
-private enum TwinEvent {
+private enum ReferenceEvent {
   case set(value: Int)
   case gossip(generation: Int, value: Int)
   case notify(generation: Int, value: Int)
 }
 
-/// A difference between the node and its twin. It ends the search, because more would follow from it.
+/// A difference between the node and its model. It ends the search, because more would follow from it.
 private struct Difference: Error, CustomStringConvertible {
   var description: String
 }
@@ -21,7 +21,7 @@ private func makeStamp(generation: Int, value: Int) -> Stamp {
   Stamp(generation: UInt64(generation), value: Int64(value))
 }
 
-extension TwinValue {
+extension ReferenceValue {
   fileprivate var stamp: Stamp { makeStamp(generation: generation, value: value) }
 
   fileprivate func matches(_ register: Register) -> Bool {
@@ -31,10 +31,10 @@ extension TwinValue {
   }
 }
 
-/// A real node and its twin, which get the same events. Their clocks stand still.
+/// A real node and its model, which get the same events. Their clocks stand still.
 private struct Pair {
   var fixture = NodeFixture()
-  var twin = TwinValue()
+  var model = ReferenceValue()
   var clock = Int(NodeFixture.wall)
 
   /// The node accepts writes, and has one member.
@@ -46,54 +46,54 @@ private struct Pair {
   mutating func setWallClock(_ wall: Int) {
     // The fixture adds the elapsed time again. The subtraction wraps for a wall clock of 0.
     fixture.wallAtStart = UInt64(wall) &- UInt64(fixture.time)
-    clock = TwinValue.effectiveClock(wall: wall, built: Int(Settings().released))
+    clock = ReferenceValue.effectiveClock(wall: wall, built: Int(Settings().released))
   }
 
   @discardableResult
-  mutating func apply(_ event: TwinEvent) -> (effects: [Effect], twinAccepted: Bool) {
+  mutating func apply(_ event: ReferenceEvent) -> (effects: [Effect], modelAccepted: Bool) {
     let effects: [Effect]
-    let twinAccepted: Bool
+    let modelAccepted: Bool
     switch event {
     case .set(let value):
       effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
-      twinAccepted = twin.set(value, clock: clock)
+      modelAccepted = model.set(value, clock: clock)
     case .gossip(let generation, let value):
       var peer = Peer(1)
       peer.stamp = makeStamp(generation: generation, value: value)
       effects = fixture.receive(from: peer)
-      twinAccepted = twin.receiveGossip(generation: generation, value: value, clock: clock)
+      modelAccepted = model.receiveGossip(generation: generation, value: value, clock: clock)
     case .notify(let generation, let value):
       effects = fixture.handle(.notified(makeStamp(generation: generation, value: value), by: "client", RequestID(1)))
-      twinAccepted = twin.receiveNotify(generation: generation, value: value, clock: clock)
+      modelAccepted = model.receiveNotify(generation: generation, value: value, clock: clock)
     }
-    return (effects, twinAccepted)
+    return (effects, modelAccepted)
   }
 
-  /// Applies a valid event, and returns whether the node's state and effects agree with the twin.
-  mutating func applyAndCompare(_ event: TwinEvent) -> Bool {
-    let before = twin
-    let (effects, twinAccepted) = apply(event)
+  /// Applies a valid event, and returns whether the node's state and effects agree with the model.
+  mutating func applyAndCompare(_ event: ReferenceEvent) -> Bool {
+    let before = model
+    let (effects, modelAccepted) = apply(event)
 
     let expectedResults: [RequestResult] =
       switch event {
-      case .set: [.done(twin.stamp)]
+      case .set: [.done(model.stamp)]
       case .gossip: []
       case .notify(let generation, let value): [.done(makeStamp(generation: generation, value: value))]
       }
-    let expectedPublished = twin.stamp == before.stamp ? [] : [twin.stamp]
+    let expectedPublished = model.stamp == before.stamp ? [] : [model.stamp]
     let reportedLosses = effects.reports.count { if case .writeOverwritten = $0 { true } else { false } }
-    return twinAccepted
-      && fixture.node.stamp == twin.stamp
+    return modelAccepted
+      && fixture.node.stamp == model.stamp
       && effects.results == expectedResults
       && effects.published == expectedPublished
-      && reportedLosses == twin.overwritten - before.overwritten
-      && twin.matches(fixture.node.replica.register)
+      && reportedLosses == model.overwritten - before.overwritten
+      && model.matches(fixture.node.replica.register)
   }
 }
 
-struct TwinValueTests {
-  private func allEvents(generations: ClosedRange<Int>, values: ClosedRange<Int>) -> [TwinEvent] {
-    var events = values.map { TwinEvent.set(value: $0) }
+struct ReferenceValueTests {
+  private func allEvents(generations: ClosedRange<Int>, values: ClosedRange<Int>) -> [ReferenceEvent] {
+    var events = values.map { ReferenceEvent.set(value: $0) }
     for generation in generations {
       events += values.map { .gossip(generation: generation, value: $0) }
       events += values.map { .notify(generation: generation, value: $0) }
@@ -102,21 +102,23 @@ struct TwinValueTests {
   }
 
   /// Runs every history of `depth` more events, and returns how many there were.
-  private func search(_ events: [TwinEvent], depth: Int, from pair: Pair, history: [TwinEvent] = []) throws -> Int {
+  private func search(_ events: [ReferenceEvent], depth: Int, from pair: Pair, history: [ReferenceEvent] = []) throws
+    -> Int
+  {
     guard depth > 0 else { return 1 }
     var count = 0
     for event in events {
       var next = pair
       guard next.applyAndCompare(event) else {
         let register = next.fixture.node.replica.register
-        throw Difference(description: "after \(history), \(event): the twin has \(next.twin), the node \(register)")
+        throw Difference(description: "after \(history), \(event): the model has \(next.model), the node \(register)")
       }
       count += try search(events, depth: depth - 1, from: next, history: history + [event])
     }
     return count
   }
 
-  @Test func `after every short history a node holds, returns and counts what its twin does`() throws {
+  @Test func `after every short history a node holds, returns and counts what its model does`() throws {
     // The generations cover the depth, so that a write can meet a lower, an equal and a higher stamp.
     let few = allEvents(generations: 0...3, values: 6...7)
     let deepHistories = try search(few, depth: 3, from: Pair())
@@ -128,46 +130,46 @@ struct TwinValueTests {
   }
 
   /// Runs every history of `depth` more writes and merges, and returns how many end with a difference.
-  private func countDifferences(depth: Int, _ register: Register, _ twin: TwinValue) -> Int {
-    guard depth > 0 else { return twin.matches(register) ? 0 : 1 }
+  private func countDifferences(depth: Int, _ register: Register, _ model: ReferenceValue) -> Int {
+    guard depth > 0 else { return model.matches(register) ? 0 : 1 }
     let clock = Int(NodeFixture.wall)
     var differences = 0
     for value in 0...1 {
       var register = register
-      var twin = twin
+      var model = model
       register.set(Int64(value))
-      _ = twin.set(value, clock: clock)
-      differences += countDifferences(depth: depth - 1, register, twin)
+      _ = model.set(value, clock: clock)
+      differences += countDifferences(depth: depth - 1, register, model)
     }
     for generation in 0...4 {
       for value in -2...2 {
         var register = register
-        var twin = twin
+        var model = model
         register.receive(makeStamp(generation: generation, value: value))
-        _ = twin.receiveGossip(generation: generation, value: value, clock: clock)
-        differences += countDifferences(depth: depth - 1, register, twin)
+        _ = model.receiveGossip(generation: generation, value: value, clock: clock)
+        differences += countDifferences(depth: depth - 1, register, model)
       }
     }
     return differences
   }
 
-  @Test func `after every longer history the register holds and counts what its twin does`() {
-    #expect(countDifferences(depth: 4, Register(at: start), TwinValue()) == 0)
+  @Test func `after every longer history the register holds and counts what its model does`() {
+    #expect(countDifferences(depth: 4, Register(at: start), ReferenceValue()) == 0)
   }
 
   private static let release = Int(Settings().released)
   private static let wallClocks: [Int] = [
-    0, release - 1, release + 1, release + TwinValue.day, release + 400 * TwinValue.day,
+    0, release - 1, release + 1, release + ReferenceValue.day, release + 400 * ReferenceValue.day,
   ]
 
   /// The ceiling is the highest generation that a node accepts: its clock in microseconds, plus a margin. A clock that
   /// is before the release date counts as that date.
   @Test(arguments: wallClocks)
-  func `a node and its twin refuse the same stamps at the edges of the ceiling`(wall: Int) {
+  func `a node and its model refuse the same stamps at the edges of the ceiling`(wall: Int) {
     var initial = Pair()
     initial.setWallClock(wall)
-    let notifyCeiling = initial.clock + TwinValue.day
-    let memberCeiling = initial.clock + TwinValue.memberMargin
+    let notifyCeiling = initial.clock + ReferenceValue.day
+    let memberCeiling = initial.clock + ReferenceValue.memberMargin
     var generations: [Int] = []
     for edge in [initial.clock, notifyCeiling, memberCeiling] { generations += (edge - 2)...(edge + 2) }
 
@@ -184,27 +186,27 @@ struct TwinValueTests {
 
   private func compareWrite(on pair: Pair) {
     var pair = pair
-    let (effects, twinAccepted) = pair.apply(.set(value: 3))
+    let (effects, modelAccepted) = pair.apply(.set(value: 3))
     let nodeAccepted = effects.results == [.done(pair.fixture.node.stamp)]
-    #expect(nodeAccepted == twinAccepted)
-    #expect(pair.fixture.node.stamp.generation == pair.twin.generation)
+    #expect(nodeAccepted == modelAccepted)
+    #expect(pair.fixture.node.stamp.generation == pair.model.generation)
   }
 
   private func compareNotify(generation: Int, on pair: Pair) {
     var pair = pair
-    let (effects, twinAccepted) = pair.apply(.notify(generation: generation, value: 2))
+    let (effects, modelAccepted) = pair.apply(.notify(generation: generation, value: 2))
     let nodeAccepted = effects.results == [.done(makeStamp(generation: generation, value: 2))]
     let expectedDrops: UInt64 = nodeAccepted ? 0 : 1
-    #expect(nodeAccepted == twinAccepted)
+    #expect(nodeAccepted == modelAccepted)
     #expect(pair.fixture.node.outbox.counters.dropCount(.notify) == expectedDrops)
-    #expect(pair.fixture.node.stamp.generation == pair.twin.generation)
+    #expect(pair.fixture.node.stamp.generation == pair.model.generation)
   }
 
   private func compareGossip(generation: Int, on pair: Pair) {
     var pair = pair
-    let (_, twinAccepted) = pair.apply(.gossip(generation: generation, value: 1))
+    let (_, modelAccepted) = pair.apply(.gossip(generation: generation, value: 1))
     let nodeAccepted = pair.fixture.node.outbox.counters.dropCount(.stamp) == 0
-    #expect(nodeAccepted == twinAccepted)
-    #expect(pair.fixture.node.stamp.generation == pair.twin.generation)
+    #expect(nodeAccepted == modelAccepted)
+    #expect(pair.fixture.node.stamp.generation == pair.model.generation)
   }
 }

@@ -1,20 +1,20 @@
-// A reference model (the *twin*) of the rules for claims about members. Like `TwinValue`, it shares no code with the
-// core. `TwinMemberTests` compares the real node with it.
+// A reference model of the rules for claims about members. Like `ReferenceValue`, it shares no code with the
+// core. `ReferenceMemberTests` compares the real node with it.
 
 /// A member's state. Within one incarnation, a later case outranks an earlier one.
-enum TwinState: Comparable, CaseIterable {
+enum ReferenceState: Comparable, CaseIterable {
   case alive, suspect, dead, left
 }
 
 /// A claim about a member.
-struct TwinClaim: Equatable {
+struct ReferenceClaim: Equatable {
   var incarnation: Int
-  var state: TwinState
+  var state: ReferenceState
 
   var isAccusation: Bool { state == .suspect || state == .dead }
   var isActive: Bool { state == .alive || state == .suspect }
 
-  func outranks(_ other: TwinClaim) -> Bool {
+  func outranks(_ other: ReferenceClaim) -> Bool {
     if incarnation > other.incarnation { return true }
     if incarnation < other.incarnation { return false }
     return state > other.state
@@ -22,7 +22,7 @@ struct TwinClaim: Equatable {
 }
 
 /// Who makes the claim.
-enum TwinSender: CaseIterable {
+enum ReferenceSender: CaseIterable {
   /// The member itself, from its own address.
   case itself
   /// Another active member.
@@ -32,9 +32,9 @@ enum TwinSender: CaseIterable {
 }
 
 /// What one node holds about one other member.
-struct TwinMember: Equatable {
+struct ReferenceMember: Equatable {
   /// Nil while the member is unknown.
-  var held: TwinClaim?
+  var held: ReferenceClaim?
 
   /// What the node must send because of a claim.
   enum Reaction {
@@ -46,7 +46,7 @@ struct TwinMember: Equatable {
   }
 
   /// - Parameter ceiling: our effective clock plus a day. Above it, only a first-hand record is accepted.
-  mutating func merge(_ claim: TwinClaim, from sender: TwinSender, ceiling: Int) -> Reaction {
+  mutating func merge(_ claim: ReferenceClaim, from sender: ReferenceSender, ceiling: Int) -> Reaction {
     switch sender {
     case .unverifiedPeer:
       return .nothing
@@ -60,9 +60,9 @@ struct TwinMember: Equatable {
   }
 
   /// The member has responded to our nonce at its address, so we accept its record even if it was unknown.
-  mutating func ackReceived(incarnation: Int) { accept(TwinClaim(incarnation: incarnation, state: .alive)) }
+  mutating func ackReceived(incarnation: Int) { accept(ReferenceClaim(incarnation: incarnation, state: .alive)) }
 
-  private mutating func mergeSecondHand(_ claim: TwinClaim, ceiling: Int) -> Reaction {
+  private mutating func mergeSecondHand(_ claim: ReferenceClaim, ceiling: Int) -> Reaction {
     let isAboveCeiling = claim.incarnation > ceiling
     guard let held else {
       if isAboveCeiling || claim.isActive { return .pingMember }
@@ -89,7 +89,7 @@ struct TwinMember: Equatable {
     return .nothing
   }
 
-  private mutating func accept(_ claim: TwinClaim) {
+  private mutating func accept(_ claim: ReferenceClaim) {
     guard let before = held else {
       held = claim
       return
@@ -102,7 +102,7 @@ struct TwinMember: Equatable {
 }
 
 /// A node's own incarnation.
-struct TwinSelf: Equatable {
+struct ReferenceSelf: Equatable {
   var incarnation: Int
 
   /// To *outbid* a claim is to take the incarnation after it. Claims above this limit are ignored, because outbidding
@@ -110,9 +110,9 @@ struct TwinSelf: Equatable {
   static let highestOutbid = (1 << 61) - 1
 
   /// The node outbids every claim of a member that outranks the node's own record.
-  mutating func merge(_ claim: TwinClaim, from sender: TwinSender, isLeaving: Bool = false) {
-    guard sender == .member, claim.incarnation <= TwinSelf.highestOutbid else { return }
-    let own = TwinClaim(incarnation: incarnation, state: isLeaving ? .left : .alive)
+  mutating func merge(_ claim: ReferenceClaim, from sender: ReferenceSender, isLeaving: Bool = false) {
+    guard sender == .member, claim.incarnation <= ReferenceSelf.highestOutbid else { return }
+    let own = ReferenceClaim(incarnation: incarnation, state: isLeaving ? .left : .alive)
     if claim.outranks(own) { incarnation = claim.incarnation + 1 }
   }
 }

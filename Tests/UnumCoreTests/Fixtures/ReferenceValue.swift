@@ -1,5 +1,5 @@
-// A reference model ("twin") of a node's value: the rules, written a second time from their description, as plainly as
-// possible. `TwinValueTests` compares the real node with it.
+// A reference model of a node's value: the rules, written a second time from their description, as plainly as
+// possible. `ReferenceValueTests` compares the real node with it.
 //
 // It imports nothing and uses only integers, because a model that shared the core's types would share their mistakes.
 //
@@ -7,7 +7,7 @@
 // rises faster than anyone can write.
 
 /// The value of one node: what it holds, and what became of the last write of its own clients.
-struct TwinValue {
+struct ReferenceValue {
   var generation = 0
   var value = 42
   var sets = 0
@@ -35,7 +35,7 @@ struct TwinValue {
 
   /// A client writes a value. Returns whether the write was accepted.
   mutating func set(_ newValue: Int, clock: Int) -> Bool {
-    if generation + 1 > clock + TwinValue.memberMargin { return false }
+    if generation + 1 > clock + ReferenceValue.memberMargin { return false }
     generation += 1
     value = newValue
     sets += 1
@@ -45,14 +45,14 @@ struct TwinValue {
 
   /// A notify brings a stamp. Returns false if the stamp is new and more than a day above the clock.
   mutating func receiveNotify(generation: Int, value: Int, clock: Int) -> Bool {
-    if generation > clock + TwinValue.day, isLessThan(generation: generation, value: value) { return false }
+    if generation > clock + ReferenceValue.day, isLessThan(generation: generation, value: value) { return false }
     merge(generation: generation, value: value)
     return true
   }
 
   /// A member gossips its stamp. Returns whether the stamp was accepted.
   mutating func receiveGossip(generation: Int, value: Int, clock: Int) -> Bool {
-    if generation > clock + TwinValue.memberMargin { return false }
+    if generation > clock + ReferenceValue.memberMargin { return false }
     merge(generation: generation, value: value)
     return true
   }

@@ -1,5 +1,5 @@
-// Compares a node with the reference model `TwinMember`. Both get every pair of claims from every sender, on top of
-// every record that they may hold. Claims about the node itself are compared with `TwinSelf` in the same way.
+// Compares a node with the reference model `ReferenceMember`. Both get every pair of claims from every sender, on top of
+// every record that they may hold. Claims about the node itself are compared with `ReferenceSelf` in the same way.
 
 import Testing
 
@@ -14,19 +14,19 @@ private let otherMember = Peer(3)
 private let unverifiedPeer = Peer(9)
 private let firstIncarnation = Int(subject.incarnation)
 /// The highest incarnation that the node accepts second-hand: its clock plus a day, in microseconds.
-private let ceilingAtStart = Int(NodeFixture.wall) + TwinValue.day
+private let ceilingAtStart = Int(NodeFixture.wall) + ReferenceValue.day
 
-struct TwinMemberTests {
+struct ReferenceMemberTests {
   /// What the node holds about the subject at first. Nil means that the subject is unknown.
-  private static let initialStates: [TwinState?] = [nil, .alive, .suspect, .dead, .left]
+  private static let initialStates: [ReferenceState?] = [nil, .alive, .suspect, .dead, .left]
 
   private func incarnations(around incarnation: Int) -> [Int] { [-1, 0, 1, 2].map { incarnation + $0 } }
 
   @Test(arguments: initialStates)
-  func `a node and its twin hold the same record of a member after any two claims`(state: TwinState?) {
+  func `a node and its model hold the same record of a member after any two claims`(state: ReferenceState?) {
     let claims = SentClaim.all(incarnations: incarnations(around: firstIncarnation))
-    let initial = NodeAndTwin(holding: state)
-    #expect(initial.heldByNode == initial.twin.held)
+    let initial = NodeAndReference(holding: state)
+    #expect(initial.heldByNode == initial.model.held)
 
     for first in claims {
       var afterFirst = initial
@@ -45,13 +45,13 @@ struct TwinMemberTests {
   }
 
   @Test(arguments: initialStates)
-  func `a claim far ahead of our clock is accepted only from the member itself`(state: TwinState?) {
-    let initial = NodeAndTwin(holding: state)
+  func `a claim far ahead of our clock is accepted only from the member itself`(state: ReferenceState?) {
+    let initial = NodeAndReference(holding: state)
     var incarnations = [ceilingAtStart, 1 << 60, 1 << 62]
 
     // The ceiling rises with the clock. The set-up takes one second, so the ceiling at 1.1 seconds is just too high.
     // Only the set-up of a dead subject takes longer, and has to skip this case.
-    let currentCeiling = Int(initial.fixture.now.wall) + TwinValue.day
+    let currentCeiling = Int(initial.fixture.now.wall) + ReferenceValue.day
     let laterCeiling = ceilingAtStart + Int(Duration.milliseconds(1_100).microseconds)
     if laterCeiling > currentCeiling { incarnations.append(laterCeiling) }
 
@@ -63,9 +63,9 @@ struct TwinMemberTests {
   }
 
   @Test(arguments: initialStates)
-  func `a node and its twin hold the same record of a member that acks our nonce`(state: TwinState?) throws {
+  func `a node and its model hold the same record of a member that acks our nonce`(state: ReferenceState?) throws {
     for incarnation in incarnations(around: firstIncarnation) {
-      var pair = NodeAndTwin(holding: state)
+      var pair = NodeAndReference(holding: state)
       var peer = subject
       peer.incarnation = UInt64(incarnation)
 
@@ -74,18 +74,18 @@ struct TwinMemberTests {
         #expect(pair.heldByNode == nil)
         let ping = try #require(afterJoin.sent(.ping, to: peer.address).first)
         pair.fixture.receiveAck(for: ping, from: peer)
-        pair.twin.ackReceived(incarnation: incarnation)
+        pair.model.ackReceived(incarnation: incarnation)
       } else {
         // A member that has responded to us before needs no nonce.
-        let claim = TwinClaim(incarnation: incarnation, state: .alive)
-        _ = pair.twin.merge(claim, from: .itself, ceiling: ceilingAtStart)
+        let claim = ReferenceClaim(incarnation: incarnation, state: .alive)
+        _ = pair.model.merge(claim, from: .itself, ceiling: ceilingAtStart)
       }
 
-      #expect(pair.heldByNode == pair.twin.held, "acked \(incarnation - firstIncarnation)")
+      #expect(pair.heldByNode == pair.model.held, "acked \(incarnation - firstIncarnation)")
     }
   }
 
-  @Test func `a node and its twin have the same incarnation after any two claims about the node`() {
+  @Test func `a node and its model have the same incarnation after any two claims about the node`() {
     let ownIncarnation = Int(NodeFixture.wall)
     let claims = SentClaim.all(incarnations: incarnations(around: ownIncarnation), senders: [.member, .unverifiedPeer])
     var initial = NodeFixture.withTwoMembers()
@@ -93,19 +93,19 @@ struct TwinMemberTests {
 
     for first in claims {
       var fixture = initial
-      var twin = TwinSelf(incarnation: ownIncarnation)
+      var model = ReferenceSelf(incarnation: ownIncarnation)
       fixture.receive(first, about: localNode)
-      twin.merge(first.claim, from: first.sender)
-      #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(first)")
+      model.merge(first.claim, from: first.sender)
+      #expect(fixture.ownRecord.incarnation == UInt64(model.incarnation), "\(first)")
 
       for second in claims {
         var fixture = fixture
-        var twin = twin
+        var model = model
         fixture.receive(second, about: localNode)
-        twin.merge(second.claim, from: second.sender)
+        model.merge(second.claim, from: second.sender)
         // Refutations back off, so the second one may wait for two probe periods of 400 ms.
         fixture.advance(by: .milliseconds(900))
-        #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(first), then \(second)")
+        #expect(fixture.ownRecord.incarnation == UInt64(model.incarnation), "\(first), then \(second)")
         #expect(fixture.ownRecord.state == .alive, "\(first), then \(second)")
       }
     }
@@ -120,43 +120,43 @@ struct TwinMemberTests {
 
     for sent in SentClaim.all(incarnations: incarnations(around: ownIncarnation), senders: [.member]) {
       var fixture = leaving
-      var twin = TwinSelf(incarnation: ownIncarnation)
+      var model = ReferenceSelf(incarnation: ownIncarnation)
 
       let effects = fixture.receive(sent, about: localNode)
-      twin.merge(sent.claim, from: sent.sender, isLeaving: true)
+      model.merge(sent.claim, from: sent.sender, isLeaving: true)
 
-      #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation), "\(sent)")
+      #expect(fixture.ownRecord.incarnation == UInt64(model.incarnation), "\(sent)")
       #expect(fixture.ownRecord.state == .left, "\(sent)")
-      let isOutbid = twin.incarnation > ownIncarnation
+      let isOutbid = model.incarnation > ownIncarnation
       if isOutbid { #expect(effects.rumours(about: localNode.address).contains(fixture.ownRecord), "\(sent)") }
     }
   }
 
-  @Test(arguments: [TwinSelf.highestOutbid, TwinSelf.highestOutbid + 1, 1 << 62])
-  func `a node outbids a claim about itself up to a limit, as its twin does`(incarnation: Int) {
+  @Test(arguments: [ReferenceSelf.highestOutbid, ReferenceSelf.highestOutbid + 1, 1 << 62])
+  func `a node outbids a claim about itself up to a limit, as its model does`(incarnation: Int) {
     var fixture = NodeFixture.withTwoMembers()
-    var twin = TwinSelf(incarnation: Int(fixture.ownRecord.incarnation))
-    let claim = TwinClaim(incarnation: incarnation, state: .alive)
+    var model = ReferenceSelf(incarnation: Int(fixture.ownRecord.incarnation))
+    let claim = ReferenceClaim(incarnation: incarnation, state: .alive)
 
     fixture.receive(SentClaim(claim: claim, sender: .member), about: localNode)
-    twin.merge(claim, from: .member)
+    model.merge(claim, from: .member)
 
-    #expect(fixture.ownRecord.incarnation == UInt64(twin.incarnation))
+    #expect(fixture.ownRecord.incarnation == UInt64(model.incarnation))
   }
 }
 
 /// A claim, and who sends it.
 private struct SentClaim {
-  var claim: TwinClaim
-  var sender: TwinSender
+  var claim: ReferenceClaim
+  var sender: ReferenceSender
   /// Nil unless the claim is an accusation.
   var accuser: Address?
 
-  static func all(incarnations: [Int], senders: [TwinSender] = TwinSender.allCases) -> [SentClaim] {
+  static func all(incarnations: [Int], senders: [ReferenceSender] = ReferenceSender.allCases) -> [SentClaim] {
     var all: [SentClaim] = []
     for incarnation in incarnations {
-      for state in TwinState.allCases {
-        let claim = TwinClaim(incarnation: incarnation, state: state)
+      for state in ReferenceState.allCases {
+        let claim = ReferenceClaim(incarnation: incarnation, state: state)
         for sender in senders { all += variants(of: claim, from: sender) }
       }
     }
@@ -164,7 +164,7 @@ private struct SentClaim {
   }
 
   /// The claim with each accuser that the sender may name. No member accuses itself.
-  private static func variants(of claim: TwinClaim, from sender: TwinSender) -> [SentClaim] {
+  private static func variants(of claim: ReferenceClaim, from sender: ReferenceSender) -> [SentClaim] {
     guard claim.isAccusation else { return [SentClaim(claim: claim, sender: sender)] }
     let accusers: [Peer] =
       switch sender {
@@ -187,14 +187,14 @@ private struct SentClaim {
   }
 }
 
-/// A real node and its twin, which get the same claims about the subject.
-private struct NodeAndTwin {
+/// A real node and its model, which get the same claims about the subject.
+private struct NodeAndReference {
   var fixture = NodeFixture.withTwoMembers()
-  var twin = TwinMember(held: nil)
+  var model = ReferenceMember(held: nil)
 
-  init(holding state: TwinState?) {
+  init(holding state: ReferenceState?) {
     guard let state else { return }
-    twin.held = TwinClaim(incarnation: firstIncarnation, state: state)
+    model.held = ReferenceClaim(incarnation: firstIncarnation, state: state)
     fixture.join([subject], responding: false)
     switch state {
     case .alive: break
@@ -204,42 +204,42 @@ private struct NodeAndTwin {
     }
   }
 
-  /// How the node lists the subject, in the twin's terms.
-  var heldByNode: TwinClaim? {
-    let states: [MemberStatus: TwinState] = [
+  /// How the node lists the subject, in the model's terms.
+  var heldByNode: ReferenceClaim? {
+    let states: [MemberStatus: ReferenceState] = [
       .alive: .alive, .suspect: .suspect, .dead: .dead, .left: .left, .replaced: .dead,
     ]
     guard let member = fixture.member(subject), let state = states[member.status] else { return nil }
-    return TwinClaim(incarnation: Int(member.incarnation), state: state)
+    return ReferenceClaim(incarnation: Int(member.incarnation), state: state)
   }
 
-  /// Gives the claim to both. Returns how the node departs from the twin, or nil if they agree.
+  /// Gives the claim to both. Returns how the node departs from the model, or nil if they agree.
   mutating func difference(after sent: SentClaim, checkingPing: Bool = true) -> String? {
-    let reaction = twin.merge(sent.claim, from: sent.sender, ceiling: ceilingAtStart)
+    let reaction = model.merge(sent.claim, from: sent.sender, ceiling: ceilingAtStart)
     let effects = fixture.receive(sent, about: subject)
 
-    guard heldByNode == twin.held else {
-      return "the node holds \(String(describing: heldByNode)), the twin \(String(describing: twin.held))"
+    guard heldByNode == model.held else {
+      return "the node holds \(String(describing: heldByNode)), the model \(String(describing: model.held))"
     }
     switch reaction {
     case .nothing:
       return nil
     case .correctSender:
       let rumours = effects.sent(to: reporter.address).flatMap(\.message.rumours)
-      return rumours.contains(where: isHeldByTwin) ? nil : "the sender was not corrected"
+      return rumours.contains(where: isHeldByReference) ? nil : "the sender was not corrected"
     case .pingMember:
       guard checkingPing else { return nil }
       return effects.sent(.ping, to: subject.address).isEmpty ? "the member was not pinged" : nil
     }
   }
 
-  private func isHeldByTwin(_ record: Record) -> Bool {
-    guard record.address == subject.address, let held = twin.held else { return false }
+  private func isHeldByReference(_ record: Record) -> Bool {
+    guard record.address == subject.address, let held = model.held else { return false }
     return record.incarnation == held.incarnation && record.state == held.state.recordState
   }
 }
 
-extension TwinState {
+extension ReferenceState {
   fileprivate var recordState: Record.State {
     switch self {
     case .alive: .alive
