@@ -92,10 +92,10 @@ private enum FieldSize {
 }
 
 extension Wire {
-  /// The most bytes for the operations of one batch: room for 165 additions of 1 (2 bytes each), or for 30 writes of
+  /// The most bytes for the operations of one batch: room for 164 additions of 1 (2 bytes each), or for 29 writes of
   /// the largest numbers (11 bytes each). This keeps all consensus datagrams within `safePlainSize`, so that consensus
   /// works over a path that drops large ones.
-  package static let maximumBatchBytes = 330
+  package static let maximumBatchBytes = 328
 
   static func size(of operation: ConsensusOperation) -> Int {
     let argumentsSize =

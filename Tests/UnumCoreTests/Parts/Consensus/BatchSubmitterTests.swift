@@ -52,12 +52,12 @@ struct BatchSubmitterTests {
     #expect(counts.unknown == 0)
   }
 
-  /// The first of 200 writes is sent alone. A batch has 330 bytes, and a write takes 2 bytes for the value 1, 3 bytes
+  /// The first of 200 writes is sent alone. A batch has 328 bytes, and a write takes 2 bytes for the value 1, 3 bytes
   /// for 1000, and 11 bytes for `.min` or `.max`.
   @Test(
     arguments: [
-      (values: [1], batchSizes: [1, 165, 34]),
-      (values: [.min], batchSizes: [1, 30, 30, 30, 30, 30, 30, 19]),
+      (values: [1], batchSizes: [1, 164, 35]),
+      (values: [.min], batchSizes: [1, 29, 29, 29, 29, 29, 29, 25]),
       (values: [1000, .max], batchSizes: [1, 46, 46, 46, 46, 15]),
     ] as [([Int64], [Int])])
   func `a batch holds no more than fits a small datagram, and the rest follows`(values: [Int64], batchSizes: [Int]) {

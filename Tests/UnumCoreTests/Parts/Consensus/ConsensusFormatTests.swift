@@ -188,10 +188,10 @@ struct ConsensusFormatTests {
   }
 
   @Test func `the longest messages fit a small datagram, even over IPv6, with a timer and a disk's state`() throws {
-    // Twelve additions of 27 bytes and six reads of one byte fill a batch exactly.
+    // Twelve additions of 27 bytes and four reads of one byte fill a batch exactly.
     let full =
       Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 12)
-      + Array(repeating: ConsensusOperation(.read), count: 6)
+      + Array(repeating: ConsensusOperation(.read), count: 4)
     #expect(Wire.size(of: full) == Wire.maximumBatchBytes)
 
     let longest: [ConsensusMessage] = [
