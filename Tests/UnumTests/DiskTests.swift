@@ -124,7 +124,7 @@ extension Disk {
   // MARK: Stamps
 
   @Test func `a stored stamp survives a restart, and so does the stamp given at closing`() async throws {
-    let lineage = Lineage(recent: 1, older: 2)
+    let lineage = Lineage(recent: 1, older: 2, tag: 3)
     let first = try open()
     try await first.storeAndWait(stamp, lineage)
     await first.close()

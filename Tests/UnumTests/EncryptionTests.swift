@@ -113,7 +113,7 @@ final class EncryptedNode {
   private static let golden =
     "0201f13d9f0db8d079f77d2ae988d4ed115700000000000000010000000000000007000000000000000101020304"
     + "3e7d7e8980a89387d36a0b3d66e0eb7851c848aecb4198df16133282496391687af7bf45a36b08cd781ea9ad763b"
-    + "cae9725eecf5b5405191a0b747aa9e54ffb036789a023d56c2e588c33ede927afc20de8ea8ae1e18a6200567e2163d"
+    + "cae9725eecf5b5405191a0b747aa9e54ffb036789a063752c8e497c821d4928ef1760a54890e9f1d598a95267a1b954e08"
 
   @Test(arguments: [0, Wire.maximumPlainSize])
   func `encryption hides the body, adds a fixed overhead, and is reversible`(paddedSize: Int) throws {

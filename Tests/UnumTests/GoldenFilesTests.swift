@@ -15,7 +15,7 @@ import Testing
   private static let folder = repositoryRoot + "/Tests/Golden"
   private let plain = Stamp(generation: 17, value: -2)
   private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))
-  private let lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758)
+  private let lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758, tag: 0x595A)
 
   /// Opens a copy of a data directory of 0.1.0, as a starting node does. That writes the newest record again, which
   /// must come out as 0.1.0 wrote it, so that a node can be rolled back.
@@ -92,7 +92,7 @@ import Testing
   }
 
   @Test func `a notify is signed as in the first release`() throws {
-    let golden = "wabG19TTb4hSzJd9lBqBI6Xm/ygo8B+V2QjzNjYqerE="
+    let golden = "1TEXHRVei2enaE5gAldLr2XVyPf+pjmt2ZmmMU7CvE0="
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
 
     #expect(notifyKeys.isValidSignature(golden, for: timed, lineage, by: "n1"))

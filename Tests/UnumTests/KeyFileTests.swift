@@ -83,7 +83,7 @@ import UnumText
 
 @Suite(.ownThreads) struct NotifyKeysTests {
   private static let stamp = Stamp(generation: 7, value: -5)
-  private static let lineage = Lineage(recent: 1, older: 2)
+  private static let lineage = Lineage(recent: 1, older: 2, tag: 3)
 
   @Test(arguments: [(EncryptionMode.accept, false), (.prefer, true), (.require, true)])
   func `notifies are encrypted in the same modes as datagrams`(mode: EncryptionMode, encrypts: Bool) throws {
@@ -110,6 +110,7 @@ import UnumText
     #expect(!isValid(signature, stamp: Stamp(generation: 8, value: -5)))
     #expect(!isValid(signature, stamp: Stamp(generation: 7, value: 5)))
     #expect(!isValid(signature, lineage: .unknown))
+    #expect(!isValid(signature, lineage: Lineage(recent: 1, older: 2, tag: 4)))
     #expect(!isValid(signature, notifier: "n2"))
     #expect(!isValid(signature, notifier: ""))
     for damaged in ["", "x", String(signature.dropLast()), signature + "=", flippingOneBit(of: signature)] {

@@ -26,8 +26,8 @@ package enum Event: Equatable, Sendable {
   case connectionEnded(Address)
   /// The member's HTTP port accepted or refused the connection of `Effect.dial`. There is no event for a timeout.
   case dialCompleted(Address, isOpen: Bool)
-  /// A client waits until enough members hold a stamp that this node accepted. `RequestResult.copied` follows, at the
-  /// latest after `within`.
+  /// A client waits until enough members hold the write that this node accepted with this stamp.
+  /// `RequestResult.copied` follows, at the latest after `within`.
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID, isForced: Bool = false)
   /// The client with this request is gone, or no longer waits. It gets its result now.
   case copiesUnwanted(RequestID)

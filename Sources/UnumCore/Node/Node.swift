@@ -43,7 +43,8 @@ package struct Node: Equatable, Sendable {
 
   /// Creates a node that knows no other member yet.
   /// - Parameters:
-  ///   - seed: seeds the node's random choices. An observer who sees enough of them may work it out.
+  ///   - seed: seeds the node's random choices and the tags of its writes, so each process needs its own. An observer
+  ///     who sees enough choices may work it out.
   ///   - key: generates the numbers that must be unguessable. A real node gets it from the system.
   ///   - now: the time of the start; its wall clock is the first incarnation.
   ///   - restored: the write from the last run. No effect publishes it, so read `stamp` before the first event.
@@ -68,7 +69,7 @@ package struct Node: Equatable, Sendable {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
     let isVoter = consensus?.voter != nil
-    replica = Replica(restored, timeLeft: timeLeft, isVoter: isVoter, at: start, settings)
+    replica = Replica(restored, timeLeft: timeLeft, tags: TagSource(seed: seed), isVoter: isVoter, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, expected: expected, context)
     summaries = SummaryReporter(at: start, settings)
@@ -211,7 +212,7 @@ package struct Node: Equatable, Sendable {
     // A closure that captured `self` would make the compiler copy `context`.
     let suspicions = detector.suspicions
     gossip.receive(
-      incoming, missingRecords: recordsForSender, didChangeList: didChangeList, stamp: replica.register.stamp,
+      incoming, missingRecords: recordsForSender, didChangeList: didChangeList, held: replica.register.tagged,
       addingAccuser: { suspicions.withAccuser($0) }, context, into: &outbox)
   }
 

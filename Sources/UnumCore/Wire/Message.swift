@@ -6,7 +6,7 @@
 package struct Message: Equatable, Sendable {
   package var sender: Sender
   package var stamp: Stamp
-  /// What that stamp was written on top of.
+  /// The tag of that stamp, and what it was written on top of.
   package var lineage = Lineage.unknown
   /// The time left on the stamp's timer; nil without a timer. If it is nil for a timed stamp, the encoder sends the
   /// timer's whole duration.
@@ -39,6 +39,9 @@ package struct Message: Equatable, Sendable {
     self.body = body
     self.rumours = rumours
   }
+
+  /// The write that the sender holds.
+  package var tagged: TaggedStamp { TaggedStamp(stamp, tag: lineage.tag) }
 
   /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, and a timed stamp
   /// that was sent without its timer would never expire. So such datagrams carry `Stamp.minimum` instead.
@@ -76,7 +79,7 @@ package struct Message: Equatable, Sendable {
     }
   }
 
-  /// A stamp on a disk: its generation, and its hash as in a lineage.
+  /// A write on a disk: its generation, and its hash as in a lineage.
   package struct StoredStamp: Equatable, Sendable {
     var generation: UInt64
     var hash: UInt16

@@ -21,10 +21,11 @@
 //       53     8  digest of the sender's active members
 //       61     8  nonce; 0 if no response is wanted
 //       69     8  cookie: authenticates the sender (`Cookies`)
-//       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
-//     77+A     T  16 bytes if the stamp is timed: the timer's duration in milliseconds (4), the value after the
+//       77     2  stamp: tag (`TaggedStamp`)
+//       79     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
+//     79+A     T  16 bytes if the stamp is timed: the timer's duration in milliseconds (4), the value after the
 //                 timer (8), and the milliseconds left, rounded up (4)
-//   77+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms.
+//   79+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms.
 //                 A ping never has alarms: its bit 12 asks for a stored copy, and announces no field
 //              K  by kind:
 //                   ping      address of the target
@@ -36,7 +37,7 @@
 //                   notice    1 byte: `AdvertisedAddressProblem`
 //                   consensus see `Wire+Consensus.swift`
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
-//              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
+//              D  10 bytes if the sender's flags say so: the generation on its disk, and that write's hash
 //              C  8 bytes if bit 11 says so: a challenge
 //              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. A response to an unverified peer may set
 //                 bit 12 but leave out L. Nothing may then be added in L's place, because it would be read as L.
@@ -101,7 +102,8 @@ package enum Wire {
   package static let incarnationOffset = headerSize + 3
   package static let stampOffset = headerSize + 11
   package static let cookieOffset = headerSize + 59
-  package static let addressOffset = headerSize + 67
+  package static let tagOffset = headerSize + 67
+  package static let addressOffset = headerSize + 69
   /// The bit of a generation that announces a timer, so that a stamp without one takes no extra byte.
   package static let timedBit: UInt64 = 1 << 63
   // The sizes of fields, in bytes.

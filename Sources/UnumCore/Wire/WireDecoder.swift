@@ -56,10 +56,11 @@ struct WireDecoder {
     let generationWord = try integer(UInt64.self)
     var stamp = Stamp(generation: generationWord & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
     guard stamp.generation <= Stamp.maximumGeneration else { throw DecodeError(.stamp) }
-    let lineage = Lineage(recent: try integer(), older: try integer())
+    var lineage = Lineage(recent: try integer(), older: try integer())
     let digest = try integer(UInt64.self)
     let nonce = try integer(UInt64.self)
     let cookie = try integer(UInt64.self)
+    lineage.tag = try integer()
     var sender = Message.Sender(
       address: try address(),
       incarnation: incarnation,

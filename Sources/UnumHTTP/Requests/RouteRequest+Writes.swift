@@ -164,7 +164,7 @@ extension RouteRequest {
       throw .badRequest("Not written: /notify does not support wait=. To wait for copies, write with /set.")
     }
     // Only Unum nodes send a `Lineage`. A notify from curl or from the Go tutorial's program has none.
-    let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
+    let lineage = try parameter("lineage", is: "36 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
     // Truncate a long name instead of refusing it, so that the value that comes with it is not lost.
     let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumNameLength)
     return (Stamp(generation: generation, value: value, timer: try notifiedTimer()), lineage, notifier)

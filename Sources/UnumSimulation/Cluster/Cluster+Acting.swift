@@ -90,19 +90,19 @@ extension Cluster {
       restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
   }
 
-  /// Makes a client wait for copies of the host's current stamp. The default timeout is below a second, because a trial
-  /// expects every request to be complete by then.
-  mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = .milliseconds(500)) {
+  /// Makes a client wait for copies of the host's current stamp.
+  mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = ClientWait.usualTimeout) {
     let isForced = nodes[host].replica.register.lineage.isForced
     handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest(), isForced: isForced), on: host)
   }
 
-  /// Forces a write, and waits until all members hold it. We cannot use `awaitCopies`, which waits for the published
-  /// stamp: a new write is not published until the disk has it. The node must be able to force the write at once.
-  package mutating func forceAndAwaitAll(_ change: Write.Change, on host: Int) {
-    perform(.write(host, change, isForced: true))
-    let stamp = nodes[host].replica.register.latest.stamp
-    handle(.copiesWanted(stamp, .all, within: .milliseconds(500), nextRequest(), isForced: true), on: host)
+  /// Lets the client of an accepted write wait for its copies, if it wants to, as `UnumNode` does.
+  mutating func beginPlannedWait(after request: RequestID, _ result: RequestResult, on host: Int) {
+    guard let (wait, isForced) = plannedWaits.removeValue(forKey: request) else { return }
+    guard case .done(let stamp, let notForced) = result else { return }
+    let wasForced = isForced && notForced == nil && roles == nil
+    let event = Event.copiesWanted(stamp, wait.goal, within: wait.timeout, nextRequest(), isForced: wasForced)
+    queue.add(.event(event, host: host, process: hosts[host].process), at: time)
   }
 
   /// The generation that is `distance` below the highest one that a host accepts from outside.
@@ -182,8 +182,10 @@ extension Cluster {
   private mutating func request(_ action: Action) {
     switch action {
     case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
-    case .write(let host, let change, let isForced):
-      handle(.writeRequested(change, nextRequest(), isForced: isForced), on: host)
+    case .write(let host, let change, let isForced, let wait):
+      let request = nextRequest()
+      if let wait { plannedWaits[request] = (wait, isForced) }
+      handle(.writeRequested(change, request, isForced: isForced), on: host)
     case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
     case .askStatus(let host): handle(.statusRequested, on: host)
     default: preconditionFailure("\(action) is not a client's request")
@@ -223,7 +225,8 @@ extension Cluster {
     case .slowDisk(let host, let delay): canSetSyncDelay(of: host, to: delay)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
       .askStatus(let host), .setAlarms(let host, _), .writeTogether(let host, _),
-      .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
+      .notifyNearCeiling(let host, _, _), .write(let host, _, _, _), .operate(let host, _, _, _),
+      .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
       hosts[host].activity == .running && hosts[host].borrowedAddress == nil && !hosts[host].advertisesOldAddress

@@ -27,8 +27,9 @@ extension Cluster {
     case .complete(_, .copied(let receipt)):
       lastReceipt = receipt
       if receipt.outcome == .copied { confirmedWaits += 1 }
+    case .complete(let request, let result): beginPlannedWait(after: request, result, on: host)
     case .publishStatus(let round): statusRounds[host] = round
-    case .publish, .retract, .complete, .publishState, .report, .publishMembers, .confirmFresh: break
+    case .publish, .retract, .publishState, .report, .publishMembers, .confirmFresh: break
     }
   }
 

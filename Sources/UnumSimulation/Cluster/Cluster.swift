@@ -24,6 +24,8 @@ package struct Cluster {
   package internal(set) var lastReceipt: Receipt?
   /// How many waits for copies have succeeded.
   package internal(set) var confirmedWaits = 0
+  /// The writes whose clients will wait for copies, once the write is accepted.
+  var plannedWaits: [RequestID: (wait: ClientWait, isForced: Bool)] = [:]
   /// The number of the last status poll that each host has finished.
   var statusRounds: [Int: UInt64] = [:]
   var invariants = Invariants()
@@ -150,6 +152,7 @@ package struct Cluster {
     }
     var stateBeforeDrop: NodeSnapshot?
     if case .datagramDropped = event { stateBeforeDrop = nodes.read(host, NodeSnapshot.init) }
+    let previouslyShown = nodes[host].replica.register.tagged
     var effects: [Effect] = []
     if let delivered = mutated(event, for: host) {
       record(delivered, on: host, at: now, moreFollow: moreFollow)
@@ -159,8 +162,9 @@ package struct Cluster {
     let publishedBefore = invariants.published(host)
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
-      host: host, event: event, effects: effects, shownStamp: nodes[host].replica.register.stamp,
-      latest: nodes[host].replica.register.latest.stamp, isOverdue: isOverdue,
+      host: host, event: event, effects: effects, previouslyShown: previouslyShown,
+      shownWrite: nodes[host].replica.register.tagged, latestWrite: nodes[host].replica.register.latest.tagged,
+      tags: nodes[host].replica.register.tags, isOverdue: isOverdue,
       time: time, wall: now.wall, previousSenderRecord: previousSenderRecord,
       hasVoters: hosts[host].settings.voters != nil)
     violation = nodes.read(host) { [hostsSnapshot] node in
@@ -316,7 +320,7 @@ package struct Cluster {
   // MARK: Lost writes
 
   /// How many of the writes that a host's process accepted were lost. Call this only when all nodes hold one stamp.
-  /// Returns nil if two stamps share a hash, as one pair in 65,535 does, because a node may then miscount its losses.
+  /// Returns nil if two writes share a hash, as one pair in 65,535 does, because a node may then miscount its losses.
   package func losses(of host: Int) -> Int? { invariants.losses(of: host) }
 
   /// How many of their writes the running nodes count as overwritten, and how many as unknown.

@@ -12,6 +12,8 @@ package struct Trial: Sendable {
   package var settings = Settings()
   /// Whether the seed also decides how often each kind of fault comes (see `Schedule`).
   package var drawsRates = false
+  /// Whether clients write only 0 and 1, as for a switch.
+  package var writesSwitch = false
   /// The hosts that have a disk.
   package var disks: [Int] = []
   /// The voters and followers; nil without voters.
@@ -47,7 +49,7 @@ package struct Trial: Sendable {
   /// The same trial without timed writes, forced writes, writes of single bits, or full batches.
   package var untimed: Trial {
     var trial = self
-    trial.kinds.removeAll { [.timedWrites, .forcedWrites, .fullBatches].contains($0) }
+    trial.kinds.removeAll { $0 == .timedWrites || $0 == .fullBatches || $0.forcesWrites }
     return trial
   }
 
@@ -95,7 +97,7 @@ package struct Trial: Sendable {
   func schedule(from start: Instant) -> Schedule {
     Schedule(
       seed: seed, hosts: permanentHosts, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
-      roles: roles, isWantedInTheEnd: isWantedInTheEnd)
+      writesSwitch: writesSwitch, roles: roles, isWantedInTheEnd: isWantedInTheEnd)
   }
 
   /// Waits until the cluster has converged and the faults' late effects are over. Returns the time to converge.

@@ -33,7 +33,7 @@ package struct TrialTotals: Sendable {
   package init() {}
 
   /// The trial of a seed, with every kind of fault at its own rate. The seed also decides the number of hosts, unless
-  /// that is given, and whether there are timed writes.
+  /// that is given, whether there are timed writes, and whether the value is a switch.
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var trial = Trial(seed: seed, hosts: hosts ?? TrialTotals.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
@@ -42,7 +42,8 @@ package struct TrialTotals: Sendable {
     if !hasTimers { trial = trial.untimed }
     // A forced write hides which of the plain writes before it were lost, so half of these trials have no forced
     // writes.
-    if writeDraws.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
+    if writeDraws.chance(0.5) { trial.kinds.removeAll(where: \.forcesWrites) }
+    trial.writesSwitch = writeDraws.chance(TrialTotals.shareWithSwitch)
     // This generator draws the cluster's configuration. Each unusual set-up gets a share of the trials.
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
@@ -80,6 +81,8 @@ package struct TrialTotals: Sendable {
     trial.hasIntroducer = false
     let hasTimers = trial.kinds.contains(.timedWrites)
     trial.kinds = drawFaultsWithVoters(seed: seed, hasTimers: hasTimers, using: &shape)
+    // A full batch needs other numbers than 0 and 1.
+    if trial.kinds.contains(.fullBatches) { trial.writesSwitch = false }
     // Few trials restore disks, because that voids the guarantees of Paxos, and so disables most of the checks.
     let restoresDisks = shape.chance(0.2)
     if !restoresDisks { trial.kinds.removeAll { $0 == .restoredDisk } }
@@ -117,7 +120,7 @@ package struct TrialTotals: Sendable {
     return FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: return hasTimers
-      case .forcedWrites: return false
+      case .forcedWrites, .splitForcedWrites: return false
       // Most trials leave out the next three kinds, because each crowds out other cases. With cloned disks, no new disk
       // is ever empty. Distant sites make rounds rare. Full batches take up most of a trial's steps.
       case .clonedDisk: return clonedDiskDraws.chance(0.3)
@@ -134,6 +137,9 @@ package struct TrialTotals: Sendable {
   /// The share of trials with timed writes. The check of a history is exact only in the other trials (see
   /// `ClientHistory`).
   private static let shareWithTimers = 0.4
+  /// The share of trials that write only 0 and 1. The others are needed too: with two values, a later write soon repeats
+  /// a lost one, and the check of a history is not exact.
+  private static let shareWithSwitch = 0.4
 
   /// The range of cluster sizes.
   package static let sizes = 3...20

@@ -24,8 +24,8 @@ package enum Action: Equatable, Sendable {
   case leave(Int)
   /// A client writes.
   case set(Int, Int64)
-  /// A client asks for any change that needs no voters.
-  case write(Int, Write.Change, isForced: Bool = false)
+  /// A client asks for any change that needs no voters, and may then wait for its copies.
+  case write(Int, Write.Change, isForced: Bool = false, wait: ClientWait? = nil)
   /// A client waits until enough members have the host's current stamp.
   case awaitCopies(Int, CopyGoal)
   /// A client asks this host for the cluster's status.
@@ -121,6 +121,20 @@ package enum Action: Equatable, Sendable {
 
   static func unmountDisk(_ host: Int) -> Action { .mount(host, false) }
   static func remountDisk(_ host: Int) -> Action { .mount(host, true) }
+}
+
+/// How a client waits for the copies of its write.
+package struct ClientWait: Equatable, Sendable {
+  /// It is below a second, so that the wait is over before a trial checks the next write.
+  package static let usualTimeout: Duration = .milliseconds(500)
+
+  var goal: CopyGoal
+  var timeout: Duration
+
+  package init(_ goal: CopyGoal, within timeout: Duration = usualTimeout) {
+    self.goal = goal
+    self.timeout = timeout
+  }
 }
 
 /// The condition of a client's operation.

@@ -12,13 +12,15 @@ package enum FaultKind: String, CaseIterable, Sendable {
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
-  case writes, notifies, highNotifies, copies, timedWrites, forcedWrites
+  case writes, notifies, highNotifies, copies, timedWrites, forcedWrites, splitWrites, splitForcedWrites
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
   case clonedDisk, sites, fullBatches
 
   /// The kinds that apply to a cluster without voters: all those declared before `operations`.
   package static let plain = Array(allCases.prefix { $0 != .operations })
+
+  var forcesWrites: Bool { self == .forcedWrites || self == .splitForcedWrites }
 
   /// Whether this kind restarts processes, or makes a running process start over, as a change of address does.
   var endsProcesses: Bool {

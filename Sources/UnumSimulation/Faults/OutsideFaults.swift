@@ -62,11 +62,10 @@ enum OutsideFaults {
   private static func addWaitForCopies(
     of value: Int64, on host: Int, at time: Instant, _ episodes: inout EpisodeGenerator
   ) {
-    episodes.add(.set(host, value), at: time)
+    let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
+    episodes.add(.write(host, .set(value), wait: ClientWait(goal)), at: time)
     let nextHost = (host + 1) % episodes.hosts
     if episodes.generator.chance(0.3) { episodes.add(.set(nextHost, value + 1), at: time) }
-    let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
-    episodes.add(.awaitCopies(host, goal), at: time + .microseconds(1))
     // Sometimes ask for the status too, because status polls and waits for copies share a rate limit. `value` is
     // random, so we reuse it to choose the alarms, and whether and when to ask.
     episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: time)

@@ -22,10 +22,11 @@ package struct Schedule: Sendable {
   package private(set) var counts: [(kind: FaultKind, episodes: Int)] = []
 
   /// Draws a schedule. With `drawsRates`, the seed also decides how often each kind comes: from half as often as usual
-  /// to four times. Hosts that are not `isWantedInTheEnd` may stay down after the faults.
+  /// to four times. With `writesSwitch`, all values are 0 or 1. Hosts that are not `isWantedInTheEnd` may stay down
+  /// after the faults.
   package init(
     seed: UInt64, hosts: Int, kinds: [FaultKind], start: Instant, duration: Duration, drawsRates: Bool = false,
-    roles: ConsensusRoles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
+    writesSwitch: Bool = false, roles: ConsensusRoles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
   ) {
     end = start + duration
     for kind in kinds {
@@ -37,6 +38,10 @@ package struct Schedule: Sendable {
     if roles != nil {
       // The inverted seed keeps these draws apart from those of the `operations` episodes.
       addClients(EpisodeGenerator(of: .operations, seed: ~seed, hosts: hosts, from: start, to: end, drawsRate: false))
+    }
+    if writesSwitch {
+      assignSwitchValues(seed: seed)
+    } else if roles != nil {
       assignUniqueValues()
     }
     var generator = Generator(seed: seed, for: "end")
@@ -65,6 +70,7 @@ package struct Schedule: Sendable {
     case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .forcedWrites: TimedWriteEpisodes.planForced(&episodes)
+    case .splitWrites, .splitForcedWrites: SplitWriteEpisodes.plan(isForced: kind.forcesWrites, &episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk, .clonedDisk, .fullBatches:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
@@ -98,6 +104,8 @@ package struct Schedule: Sendable {
     for index in planned.indices {
       switch planned[index].action {
       case .set(let host, _): planned[index].action = .set(host, nextValue())
+      case .write(let host, .set, let isForced, let wait):
+        planned[index].action = .write(host, .set(nextValue()), isForced: isForced, wait: wait)
       case .operate(let host, .set, let condition, let timeout):
         planned[index].action = .operate(host, .set(nextValue()), if: condition, within: timeout)
       case .operate(let host, .setTimed(_, let duration, let then), let condition, let timeout):
@@ -105,6 +113,29 @@ package struct Schedule: Sendable {
         let finalValue = then == nil ? nil : nextValue()
         let change = Write.Change.setTimed(timedValue, for: duration, then: finalValue)
         planned[index].action = .operate(host, change, if: condition, within: timeout)
+      default: break
+      }
+    }
+  }
+
+  /// Makes every planned write one of 0 or 1, or of the lowest bit. Distinct values would hide each bug that mistakes
+  /// one write for another.
+  private mutating func assignSwitchValues(seed: UInt64) {
+    var generator = Generator(seed: seed, for: "switch values")
+    for index in planned.indices {
+      let value = Int64(generator.below(2))
+      switch planned[index].action {
+      case .set(let host, _): planned[index].action = .set(host, value)
+      case .notify(let host, let ahead, _): planned[index].action = .notify(host, ahead: ahead, value)
+      case .notifyNearCeiling(let host, let gap, _): planned[index].action = .notifyNearCeiling(host, below: gap, value)
+      case .write(let host, let change, let isForced, let wait):
+        planned[index].action = .write(host, change.forSwitch, isForced: isForced, wait: wait)
+      case .operate(let host, .set, let condition, let timeout):
+        planned[index].action = .operate(host, .set(value), if: condition, within: timeout)
+      case .operate(let host, .add, let condition, let timeout):
+        planned[index].action = .operate(host, .setBit(0, to: value == 1), if: condition, within: timeout)
+      case .operate(let host, let change, let condition, let timeout):
+        planned[index].action = .operate(host, change?.forSwitch, if: condition, within: timeout)
       default: break
       }
     }
@@ -118,5 +149,17 @@ package struct Schedule: Sendable {
     planned.append((end, .start(host)))
     // Start again in case the process was in the middle of leaving, which takes a second at most.
     planned.append((lastStart, .start(host)))
+  }
+}
+
+extension Write.Change {
+  /// This change, reduced to the lowest bit of its values. Equal changes stay equal.
+  fileprivate var forSwitch: Write.Change {
+    switch self {
+    case .set(let value): .set(value & 1)
+    case .setTimed(let value, let duration, let then): .setTimed(value & 1, for: duration, then: then.map { $0 & 1 })
+    case .setBit(_, let isOn): .setBit(0, to: isOn)
+    case .add: self
+    }
   }
 }

@@ -44,8 +44,8 @@ enum TimedWriteEpisodes {
         let host = episodes.randomHost()
         let time = begin + .microseconds(episodes.generator.below(3000))
         let changeForHost = episodes.generator.chance(0.8) ? change : episodes.generator.pick(changes)
-        episodes.add(.write(host, changeForHost, isForced: true), at: time)
-        if episodes.generator.chance(0.5) { episodes.add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+        let wait = episodes.generator.chance(0.5) ? ClientWait(.majority) : nil
+        episodes.add(.write(host, changeForHost, isForced: true, wait: wait), at: time)
       }
     }
   }
@@ -84,8 +84,8 @@ extension EpisodeGenerator {
     if hasVoters {
       add(.operate(host, change, if: condition), at: time)
     } else {
-      add(.write(host, change), at: time)
-      if generator.chance(0.1) { add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+      let wait = generator.chance(0.1) ? ClientWait(.majority) : nil
+      add(.write(host, change, wait: wait), at: time)
     }
   }
 }

@@ -62,10 +62,11 @@ struct Invariants {
     let settings = machine.settings
     let isImpostor = machine.borrowedAddress != nil
     let countedVoters = settings.size == nil ? settings.voters?.names.count : nil
+    let write = node.replica.register.tagged
     let processNumber = stampHistory.addProcess(with: node.stamp)
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
-      countedVoters: countedVoters, stamps: StampRules(node.stamp),
+      countedVoters: countedVoters, stamps: StampRules(write),
       readiness: ReadinessRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
@@ -75,14 +76,14 @@ struct Invariants {
     processes[host].countdown.begin(node.stamp, timeLeft: machine.timeLeftOnDisk, at: time)
     earlyEnds.allowDrift(of: machine.clock)
     earlyEnds.recordStart(node.stamp, at: time)
-    history.linkEnd(of: node.stamp)
+    history.linkEnd(of: write)
     if let initial = settings.voters?.initial { history.allow(initial) }
     writeBases.processStarted(host, at: time)
     load.processStarted(host, at: time)
     // The voters' initial stamp is part of the cluster's identity, so every disk counts as having stored it.
     var storedStamp = disks[host].synced
     if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
-    receipts.processStarted(host, with: node.stamp, stored: storedStamp, isVoter: node.votes != nil)
+    receipts.processStarted(host, with: write, stored: storedStamp, isVoter: node.votes != nil, at: time)
     trackOwnIncarnation(of: node, host)
     processes[host].copies.trackIncarnation(of: node, &stampHistory)
   }
@@ -98,7 +99,9 @@ struct Invariants {
     let isNewCommit = voting?.markSynced(votes, on: host, &findings) == true
     if isNewCommit {
       earlyEnds.recordStart(votes.state.stamp, at: time)
-      earlyEnds.check(votes.state.stamp, at: time, &findings)
+      // A client that sets the value which was to follow makes the very stamp of the timer's end.
+      let mayBeClientsWrite = voting?.history.hasOpenSet(to: votes.state.stamp.value) == true
+      if !mayBeClientsWrite { earlyEnds.check(votes.state.stamp, at: time, &findings) }
     }
     if voting?.ledger.isCommitted(votes.state.stamp) == true { history.allow(votes.state.stamp) }
     // A blank disk counts as having accepted the initial stamp.
@@ -151,11 +154,11 @@ struct Invariants {
   /// How many writes of the host's process were lost, assuming that its stamp is final (see `Cluster.losses`).
   func losses(of host: Int) -> Int? {
     if history.hasHashCollision { return nil }
-    return processes[host].stamps.losses(history)
+    return processes[host].stamps.lossCount(history)
   }
 
   /// How many writes the host's process has reported as overwritten.
-  func overwritten(_ host: Int) -> Int { processes[host].stamps.overwritten.count }
+  func overwritten(_ host: Int) -> Int { processes[host].stamps.losses.overwritten.count }
 
   func hasPendingRequest(on host: Int) -> Bool { processes[host].results.hasPendingRequest }
 

@@ -24,9 +24,9 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's
     /// clock. A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
     case forcedWritesWin
-    /// When another value takes the generation of a write, the node that accepted the write reports it as overwritten.
+    /// As soon as a node holds a write that does not keep its own last write, the node reports the loss.
     case lossIsTold
-    /// No write is reported as overwritten by a write that was made on top of it, or reported twice.
+    /// No write is reported as overwritten by a write that keeps it, or reported twice.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
@@ -69,8 +69,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// If a node shows a stamp for a member, the member's process really held it. A node shows a member as behind only
     /// if it has heard from the member since the node's own stamp changed.
     case copiesAreShownTruly
-    /// A receipt never overstates the copies of a write, in memory or on disks; a concurrent write is not a copy. A
-    /// receipt says "overwritten" only if that is true.
+    /// A receipt never overstates the copies of a write, in memory or on disks; a concurrent write is a copy only if
+    /// a member has its value after the write. A receipt says "overwritten" only if that is true.
     case receiptsAreTrue
     /// If a node confirms a majority, more than half of all hosts held the write. So at most one side of a partition
     /// can confirm one.

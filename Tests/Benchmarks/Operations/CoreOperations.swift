@@ -104,7 +104,7 @@ struct CoreOperations {
     // Each is written on top of the one before, as nearly always.
     var lineage = Lineage.unknown
     let core = repeatOperation(count, members: members) { core, number in
-      lineage = lineage.child(of: core.node.stamp)
+      lineage = lineage.child(of: core.node.stamp, tag: 1)
       core.receive(.gossip, stamp: Stamp(generation: UInt64(number), value: 7), lineage)
     }
     guard core.node.stamp.generation == count else { fatalError("the node holds \(core.node.stamp)") }

@@ -97,7 +97,13 @@ struct FuzzInput {
   }
 
   /// Unknown, or anything.
-  mutating func lineage() -> Lineage { flag() ? Lineage(recent: integer(), older: integer()) : .unknown }
+  mutating func lineage() -> Lineage {
+    guard flag() else { return .unknown }
+    var lineage = Lineage(recent: integer(), older: integer())
+    // The oldest hash matters least, so its bytes serve as the tag too.
+    lineage.tag = UInt16(lineage.older >> 48)
+    return lineage
+  }
 
   mutating func name() -> String {
     // The bound is above the limit of 64 bytes, so names of exactly that length are common.

@@ -7,7 +7,7 @@ import UnumCore
 /// The fuzz target `notify`.
 enum NotifyBodyTarget {
   /// Every encrypted body has this size, so that the size reveals nothing.
-  private static let bodySize = 165
+  private static let bodySize = 167
 
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     guard let key = ClusterKey(Array(repeating: 7, count: ClusterKey.size)), let ring = KeyRing([key]),

@@ -64,7 +64,7 @@ def test_a_notify_is_merged_and_logged_with_its_notifier(start):
         assert reader.ask("GET /get").etag == expected_etag
 
     long_name = urllib.parse.quote("é" * 40)
-    response = node.ask(f"POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier={long_name}")
+    response = node.ask(f"POST /notify/1/4?lineage=0123456789abcdefFEDCBA98765432100a1B&notifier={long_name}")
     assert response.status == 200
 
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()))
@@ -137,7 +137,7 @@ REQUESTS_BY_PROBLEM = {
         f"POST /notify/{INT64_MAX + 1}/3",
         "POST /notify/7/3?wait=all",
         "POST /notify/7/3?lineage=0",
-        "POST /notify/7/3?lineage=" + "g" * 32,
+        "POST /notify/7/3?lineage=" + "g" * 36,
         "GET /get?after=x",
         "GET /get?after=1.1&wait=x",
         "GET /get?after=1.1&wait=301s",

@@ -31,7 +31,7 @@ NEW_KEY = base64.b64encode(secrets.token_bytes(32)).decode()
 ADMIN_TOKEN = "x" * 24
 ADMIN = f"Authorization: Bearer {ADMIN_TOKEN}"
 TOKENS = f"read {'r' * 24}\nadmin {ADMIN_TOKEN}\n"
-ENCRYPTED_NOTIFY_SIZE = 165
+ENCRYPTED_NOTIFY_SIZE = 167
 
 # The captured traffic must show none of these. They are long, so that random bytes do not contain them by chance.
 CLUSTER_NAME = "payments"
@@ -196,9 +196,12 @@ def encrypted_notify(
     """The body of an encrypted notify, as `NotifyBody.swift` describes it."""
     lineage = bytes(16)
     value_after_timer = 0
+    tag = 0
     notifier = b"far"
     # "65p" is a length byte, followed by the name padded to 64 bytes.
-    plaintext = struct.pack(">Q q 16s Q q 65p", generation, value, lineage, timer_ms, value_after_timer, notifier)
+    plaintext = struct.pack(
+        ">Q q 16s Q q H 65p", generation, value, lineage, timer_ms, value_after_timer, tag, notifier
+    )
 
     salt = secrets.token_bytes(16)
     nonce = secrets.token_bytes(12)

@@ -158,7 +158,7 @@ struct NodeFixture {
   private mutating func respond(to sent: Sent) {
     guard let index = responding.firstIndex(where: { $0.address == sent.to }) else { return }
     let request = sent.message
-    if request.stamp > responding[index].stamp {
+    if request.tagged > responding[index].message(.ack).tagged {
       responding[index].stamp = request.stamp
       responding[index].lineage = request.lineage
     }

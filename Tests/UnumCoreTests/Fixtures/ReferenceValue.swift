@@ -14,8 +14,8 @@ struct ReferenceValue {
   var overwritten = 0
   /// The number of writes that may or may not have been overwritten.
   var unknown = 0
-  /// The generations of this node's own writes since it last adopted another stamp.
-  private var ownGenerations: [Int] = []
+  /// What the node has held since the last stamp that kept nothing. `isOpen` marks own writes that are not lost.
+  private var held: [(generation: Int, value: Int, isOpen: Bool)] = []
 
   /// In microseconds, like all times here.
   static let day = 24 * 60 * 60 * 1_000_000
@@ -39,7 +39,7 @@ struct ReferenceValue {
     generation += 1
     value = newValue
     sets += 1
-    ownGenerations.append(generation)
+    held.append((generation, value, isOpen: true))
     return true
   }
 
@@ -57,13 +57,18 @@ struct ReferenceValue {
     return true
   }
 
-  /// A write is certainly overwritten if a stamp of the same generation replaces it. The fate of earlier writes is
-  /// unknown, because stamps have no lineage here. `OwnWriteOutcomesTests` covers lineages.
+  /// A stamp keeps the last write with its value, and all before that. Of the other writes, one of the stamp's own
+  /// generation is certainly overwritten. The fate of the rest is unknown, because stamps have no lineage here.
+  /// `OwnWriteOutcomesTests` covers lineages.
   private mutating func merge(generation: Int, value: Int) {
     guard isLessThan(generation: generation, value: value) else { return }
-    overwritten += ownGenerations.count { $0 == generation }
-    unknown += ownGenerations.count { $0 != generation }
-    ownGenerations = []
+    let keptCount = held.lastIndex { $0.value == value }.map { $0 + 1 } ?? 0
+    for index in keptCount..<held.count where held[index].isOpen {
+      if held[index].generation == generation { overwritten += 1 } else { unknown += 1 }
+      held[index].isOpen = false
+    }
+    if keptCount == 0 { held = [] }
+    held.append((generation, value, isOpen: false))
     self.generation = generation
     self.value = value
   }

@@ -19,7 +19,7 @@ struct GoldenDatagramsTests {
       stamp: Stamp(generation: 0x11, value: -2), digest: 0x2122_2324_2526_2728, nonce: 0x3132_3334_3536_3738,
       body: body,
       rumours: rumours)
-    message.lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758)
+    message.lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758, tag: 0x595A)
     message.sender.cookie = 0x6162_6364_6566_6768
     message.paddedSize = paddedSize
     return message
@@ -217,6 +217,7 @@ struct GoldenDatagramsTests {
         #expect(preview?.kind == message.body.kind, "\(name)")
         #expect(preview?.isAuthoritative == isAuthoritative, "\(name)")
         #expect(preview?.incarnation == message.sender.incarnation)
+        #expect(preview?.tag == message.lineage.tag)
         #expect(preview?.sender == sender)
         #expect(DatagramPreview(Array(bytes.prefix(20))) == nil)
       }

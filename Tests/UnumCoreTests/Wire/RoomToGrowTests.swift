@@ -16,8 +16,8 @@ struct RoomToGrowTests {
   private enum Offset {
     static let headerFlags = 1
     /// Two bytes. The first one also holds flags.
-    static let bodySize = 84
-    static let body = 86
+    static let bodySize = 86
+    static let body = 88
   }
 
   /// A message of each kind with records, in three variants of its sender's durability.

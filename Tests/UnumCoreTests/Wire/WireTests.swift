@@ -21,22 +21,22 @@ struct WireTests {
     static let cluster = 2
     static let incarnation = 13
     static let generation = 21
-    static let addressFamily = 77
-    static let ipAddress = 78
-    static let port = 82
-    static let bodySizeHighByte = 84
-    static let bodySizeLowByte = 85
-    static let body = 86
+    static let addressFamily = 79
+    static let ipAddress = 80
+    static let port = 84
+    static let bodySizeHighByte = 86
+    static let bodySizeLowByte = 87
+    static let body = 88
   }
 
   /// Positions in an ack with one IPv4 record that has no accuser.
   private enum RecordOffset {
-    static let count = 86
-    static let length = 87
-    static let incarnation = 95
-    static let state = 103
-    static let nameLength = 106
-    static let name = 107
+    static let count = 88
+    static let length = 89
+    static let incarnation = 97
+    static let state = 105
+    static let nameLength = 108
+    static let name = 109
   }
 
   /// Each combination of address, state and accuser, with the smallest and the largest values in the other fields.

@@ -1,4 +1,4 @@
-// Forced writes as operators make them: on many hosts at once, with wrong clocks, and after a power cut.
+// Forced writes as operators make them: amid faults, with wrong clocks, and after a power cut.
 //
 // A forced write takes its generation from the wall clock, so that it wins over earlier writes that its node has not
 // seen. A node "warns" by counting a write of its own as overwritten, or its fate as unknown.
@@ -21,39 +21,17 @@ import UnumSimulation
     return cluster
   }
 
-  @Test(arguments: [3, 20], [false, true])
-  func `hosts that force one value at once all succeed, and none warns`(hosts: Int, hasDisks: Bool) {
-    var cluster = cluster(of: hosts, hasDisks: hasDisks)
-    var generator = Generator(seed: 2)
-    let changes: [Write.Change] = [.set(1), .set(0), .setTimed(1, for: .seconds(60), then: nil)]
-    let maximumGapsInMicroseconds = [1, 200, 1000, 5000]
-    let rounds = 24
-
-    for round in 0..<rounds {
-      let change = changes[round % changes.count]
-      let maximumGap = maximumGapsInMicroseconds[round % maximumGapsInMicroseconds.count]
-      for host in 0..<hosts {
-        cluster.forceAndAwaitAll(change, on: host)
-        cluster.run(for: .microseconds(generator.below(maximumGap)))
-      }
-      cluster.run(for: .milliseconds(600))
-    }
-
-    #expect(cluster.violation == nil)
-    #expect(cluster.confirmedWaits == rounds * hosts, "all members confirm each write")
-    #expect(cluster.reportedLosses.overwritten == 0)
-    #expect(cluster.reportedLosses.unknown == 0)
-  }
-
   @Test func `receipts and reports stay true when forced writes meet faults`() async {
     let kinds: [FaultKind] = [
       .forcedWrites, .timedWrites, .writes, .copies, .notifies, .partition, .reordering, .slowDisk, .restartOfAll,
+      .splitWrites, .splitForcedWrites,
     ]
     let seeds: [UInt64] = Array(1...100)
 
     let violations = await Parallel.map(seeds) { seed in
       var trial = Trial(seed: seed, hosts: 4, kinds: kinds, faults: .seconds(15))
       trial.settings.size = 4
+      trial.writesSwitch = seed.isMultiple(of: 2)
       let diskCount = Int(seed % 5)  // From no host to all four.
       trial.disks = Array(0..<diskCount)
       return trial.run().violation

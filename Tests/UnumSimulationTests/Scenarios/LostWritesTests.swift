@@ -48,7 +48,7 @@ import UnumSimulation
     #expect(cluster.violation == nil, label)
     let reported = cluster.reportedLosses
     let realLosses = cluster.running.compactMap { cluster.losses(of: $0) }
-    // If two stamps share a hash, nodes may miscount, and `losses(of:)` returns nil.
+    // If two writes share a hash, nodes may miscount, and `losses(of:)` returns nil.
     let hasHashCollision = realLosses.count < hosts
     if !hasHashCollision {
       #expect(reported.overwritten == realLosses.reduce(0, +), label)

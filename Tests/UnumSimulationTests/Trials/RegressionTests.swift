@@ -104,31 +104,6 @@ extension Action {
     try cluster.check()
   }
 
-  // MARK: Receipts
-
-  /// A member counts as a copy of a write if it holds a stamp that the writer has made on top of that write.
-  @Test(arguments: [false, true])
-  func `a member's stamp is a copy if it equals a write that waits for our disk`(isForced: Bool) throws {
-    var cluster = Cluster.settled(hosts: 2, disks: [0])
-    cluster.partition([0], [1])
-    cluster.write(1, on: 0)
-    cluster.write(2, on: 1)
-    cluster.run(for: .milliseconds(50))
-
-    cluster.perform(.slowDisk(0, .seconds(1)))
-    // A client waits for copies of host 0's first write.
-    cluster.perform(.awaitCopies(0, .all))
-    // Both hosts write the same value, and so make the same stamp. On host 0 that write waits for the slow disk.
-    for host in [0, 1] { cluster.perform(.write(host, .set(3), isForced: isForced)) }
-    cluster.heal()
-    cluster.run(for: .milliseconds(500))
-
-    try #require(cluster.invariants.hasPendingRequest(on: 0))
-    #expect(cluster.lastReceipt?.stamp == Stamp(generation: 1, value: 1))
-    #expect(cluster.lastReceipt?.copies == 2)
-    try cluster.check()
-  }
-
   // MARK: The end of the faults
 
   /// Probes take seconds, as a slow network and poor local health can make them.

@@ -6,7 +6,8 @@ import TestHelpers
 import Testing
 import Unum
 import UnumCore
-import UnumSimulation
+
+@testable import UnumSimulation
 
 /// The seed to replay, if one is given.
 let replaySeed = TestVariable.text("UNUM_SEED").flatMap(UInt64.init)
@@ -87,6 +88,24 @@ func expectRulesHold(in trial: Trial, sourceLocation: SourceLocation = #_sourceL
     #expect(Set(sizes) == Set(TrialTotals.sizes))
     // Every sixteenth seed gives more than seven hosts.
     #expect(sizes.count { $0 > 7 } == 16)
+  }
+
+  @Test(arguments: [false, true]) func `a good share of the trials write only a switch's values`(hasVoters: Bool) {
+    let trials = (1...100 as ClosedRange<UInt64>).map {
+      hasVoters ? TrialTotals.trialWithVoters($0) : TrialTotals.trial($0)
+    }
+    let switchTrials = trials.filter(\.writesSwitch)
+
+    let actions = switchTrials.flatMap { $0.schedule(from: Instant(microseconds: 0)).planned.map(\.action) }
+    let values = actions.compactMap { action -> Int64? in
+      switch action {
+      case .set(_, let value), .write(_, .set(let value), _, _), .operate(_, .set(let value), _, _): value
+      default: nil
+      }
+    }
+
+    #expect(switchTrials.count > 20)
+    #expect(Set(values) == [0, 1])
   }
 
   @Test func `the same seed gives the same run, and another seed a different one`() {

@@ -5,18 +5,19 @@
 //        8    16  salt: random
 //       24    12  nonce: random
 //       36     n  the plaintext, encrypted with AES-256-GCM
-//     36+n    16  the tag
+//     36+n    16  the authentication tag
 //
 // Each notify has its own key, derived from the cluster's key, the hash and the salt. A single key would not do: with
 // random nonces, GCM allows only 2^32 messages per key, and a large cluster sends more.
 //
-// The plaintext always has 113 bytes, so that its size reveals nothing. A later version may append more.
+// The plaintext always has 115 bytes, so that its size reveals nothing. A later version may append more.
 //
 //        0    16  generation and value
 //       16    16  lineage
 //       32    16  the timer's milliseconds, or 0 for none, and the value that follows
-//       48     1  the length of the notifier's name
-//       49    64  the name, padded with zeros
+//       48     2  the write's tag (`TaggedStamp`)
+//       50     1  the length of the notifier's name
+//       51    64  the name, padded with zeros
 
 import Crypto
 import NIOCore
@@ -59,11 +60,12 @@ package enum NotifyBody {
     key.derived(for: "unum encrypted notify 1", cluster: cluster, salt: salt)
   }
 
-  /// The first 48 bytes of a plaintext. A signature covers the same bytes.
+  /// The first 50 bytes of a plaintext. A signature covers the same bytes.
   static func numbers(of stamp: Stamp, _ lineage: Lineage) -> [UInt8] {
     let numbers = [stamp.generation, UInt64(bitPattern: stamp.value), lineage.recent, lineage.older]
     let timer = [UInt64(stamp.timer?.milliseconds ?? 0), UInt64(bitPattern: stamp.timer?.then ?? 0)]
-    return (numbers + timer).flatMap(\.bigEndianBytes)
+    let tag = [UInt8(lineage.tag >> 8), UInt8(lineage.tag & 0xFF)]
+    return (numbers + timer).flatMap(\.bigEndianBytes) + tag
   }
 
   static func encode(_ notify: NotifyContent) -> [UInt8] {
@@ -78,7 +80,7 @@ package enum NotifyBody {
     guard let (generation, value) = buffer.readMultipleIntegers(as: (UInt64, Int64).self),
       let (recent, older) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self),
       let (milliseconds, then) = buffer.readMultipleIntegers(as: (Int64, Int64).self),
-      let nameLength = buffer.readInteger(as: UInt8.self),
+      let (tag, nameLength) = buffer.readMultipleIntegers(as: (UInt16, UInt8).self),
       let paddedName = buffer.readBytes(length: Wire.maximumNameLength)
     else { return nil }
     guard nameLength <= paddedName.count else { return nil }
@@ -86,6 +88,7 @@ package enum NotifyBody {
     let timer = Stamp.Timer(duration: .milliseconds(milliseconds), then: then)
     let isTimed = milliseconds != 0
     if isTimed, timer == nil { return nil }
-    return (Stamp(generation: generation, value: value, timer: timer), Lineage(recent: recent, older: older), name)
+    let lineage = Lineage(recent: recent, older: older, tag: tag)
+    return (Stamp(generation: generation, value: value, timer: timer), lineage, name)
   }
 }

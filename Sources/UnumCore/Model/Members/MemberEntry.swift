@@ -50,6 +50,8 @@ struct MemberEntry: Equatable, Sendable {
   private var wasLastSuspicionEarly = false
   /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
   private(set) var isFlapping = false
+  /// The tag of `storedStamp`. It is declared here to fill the padding at the end.
+  private var storedTag: UInt16 = 0
 
   init(record: Record, since: Instant, verification: Verification = .indirect) {
     self.verification = verification
@@ -75,10 +77,13 @@ struct MemberEntry: Equatable, Sendable {
   /// The greatest stamp that the member is known to have held in this incarnation; nil if none is known.
   var stamp: Stamp? { storedStamp == MemberEntry.noStamp ? nil : storedStamp }
 
-  /// False only if we know that the member holds this stamp or a greater one.
-  func mayLack(_ stamp: Stamp) -> Bool {
-    guard let knownStamp = self.stamp else { return true }
-    return knownStamp < stamp
+  /// That stamp with its tag.
+  var write: TaggedStamp? { stamp.map { TaggedStamp($0, tag: storedTag) } }
+
+  /// False only if we know that the member holds this write or a greater one.
+  func mayLack(_ write: TaggedStamp) -> Bool {
+    guard let knownWrite = self.write else { return true }
+    return knownWrite < write
   }
 
   /// Whether the member is alive or suspect, and so is probed, pushed to and part of the digest.
@@ -118,10 +123,11 @@ struct MemberEntry: Equatable, Sendable {
   /// Records that the listed incarnation has responded to a request that we sent at this time.
   mutating func extendLifespan(to sentAt: Instant) { lifespan.extend(to: sentAt) }
 
-  /// Records that the member holds this stamp, unless we know a greater one: datagrams may be reordered.
-  mutating func recordStamp(_ stamp: Stamp) {
-    if let knownStamp = self.stamp, stamp < knownStamp { return }
-    storedStamp = stamp
+  /// Records that the member holds this write, unless we know a greater one: datagrams may be reordered.
+  mutating func recordWrite(_ write: TaggedStamp) {
+    guard mayLack(write) else { return }
+    storedStamp = write.stamp
+    storedTag = write.tag
   }
 
   /// Restarts the lifetime of a dead member's tombstone when it responds to a notify, so that the notifies go on.

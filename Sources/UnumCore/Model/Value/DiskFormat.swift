@@ -21,7 +21,8 @@
 //      328    16  stamp: timer, as milliseconds and the value that follows; zeros without one
 //      344     8  the milliseconds that were left on that timer
 //      352    96  the timers of the stamps in the voter's record, in their order
-//      448    56  zeros
+//      448     8  stamp: tag (`TaggedStamp`)
+//      456    48  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
 // Rejected: a log (truncating it can be interrupted too), and renaming a new file (two more syncs for each write).
@@ -67,6 +68,7 @@ package struct DiskFormat: Sendable {
     static let timeLeft = 344
     static let acceptedTimer = 352
     static let seatTimers = 368
+    static let tag = 448
     static let checksum = 504
   }
 
@@ -177,6 +179,8 @@ package struct DiskFormat: Sendable {
     for field in last.stamp.timerWords { DiskFormat.append(field, to: &record) }
     DiskFormat.append(UInt64(last.timeLeft?.millisecondsRoundedUp ?? 0), to: &record)
     for field in last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
+    DiskFormat.pad(&record, to: Offset.tag)
+    DiskFormat.append(UInt64(last.lineage.tag), to: &record)
     DiskFormat.pad(&record, to: Offset.checksum)
     DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)
     DiskFormat.pad(&record, to: DiskFormat.blockSize)
@@ -212,6 +216,8 @@ package struct DiskFormat: Sendable {
     var timeLeft: Duration?
     if stamp.timer != nil { timeLeft = .milliseconds(word(at: Offset.timeLeft)) }
 
+    let tag = UInt16(truncatingIfNeeded: word(at: Offset.tag))
+
     let identityLow = word(at: Offset.identityLow)
     let voteWords = stride(from: Offset.votes, to: Offset.timer, by: wordSize).map(word(at:))
     var votes = VoterRecord(identity: voterIdentity(from: identityLow), words: voteWords)
@@ -226,7 +232,7 @@ package struct DiskFormat: Sendable {
       identityHigh: word(at: Offset.identityHigh),
       sequence: word(at: Offset.sequence),
       stamp: stamp,
-      lineage: Lineage(recent: word(at: Offset.recentLineage), older: word(at: Offset.olderLineage)),
+      lineage: Lineage(recent: word(at: Offset.recentLineage), older: word(at: Offset.olderLineage), tag: tag),
       timeLeft: timeLeft,
       votes: votes)
   }

@@ -1,10 +1,11 @@
-// What a stamp was written on top of: short hashes of the eight stamps before it.
+// Which write a stamp is, and what it was written on top of: its tag (see `TaggedStamp`), and short hashes of the eight
+// writes before it.
 //
 // If both sides of a partition write, one side's value wins. With the lineage, the other side finds the generation
 // where the two diverged, and so knows which of its writes were overwritten.
 //
 // Each hash has 16 bits. An ancestor always matches its hash, so it is never wrongly reported as overwritten. An
-// overwritten stamp matches by chance once in 65,535 times, and then goes unreported. Whole stamps would add 128 bytes
+// overwritten write matches by chance once in 65,535 times, and then goes unreported. Whole stamps would add 128 bytes
 // to a 100-byte ping. Fewer, longer hashes would not cover an ordinary partition, with eight writes on each side.
 //
 // Normally an entry's position gives its generation. A forced write skips generations, so its parent takes five
@@ -12,9 +13,9 @@
 // unambiguous, because otherwise only zeros follow a zero. Each later write shifts all entries by one. So the parent's
 // generation survives three more writes, and the marker with the hash survives six.
 
-/// The ancestors of a stamp, as far as they are known.
+/// A write's tag and its ancestors, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
-  /// A stamp as a lineage names it.
+  /// A write as a lineage names it.
   struct Ancestor: Equatable, Sendable {
     let generation: UInt64
     let hash: UInt16
@@ -24,14 +25,17 @@ package struct Lineage: Equatable, Hashable, Sendable {
   package static let reach: UInt64 = 8
   private static let entriesPerForcedWrite: UInt64 = 5
 
-  /// The hashes of the stamps one to four generations before, the latest in the lowest 16 bits; 0 where it is unknown.
+  /// The hashes of the writes one to four generations before, the latest in the lowest 16 bits; 0 where it is unknown.
   package var recent: UInt64
-  /// The hashes of the stamps five to eight generations before.
+  /// The hashes of the writes five to eight generations before.
   package var older: UInt64
+  /// The tag of the write itself.
+  package var tag: UInt16
 
-  package init(recent: UInt64, older: UInt64) {
+  package init(recent: UInt64, older: UInt64, tag: UInt16 = 0) {
     self.recent = recent
     self.older = older
+    self.tag = tag
   }
 
   package static let unknown = Lineage(recent: 0, older: 0)
@@ -39,34 +43,29 @@ package struct Lineage: Equatable, Hashable, Sendable {
   /// Whether this is the lineage of a forced write: it begins with the zero marker and a hash.
   package var isForced: Bool { entry(1) == 0 && entry(2) != 0 }
 
-  /// The hash by which a lineage names a stamp: 1 to 65,535.
-  package static func hash(of stamp: Stamp) -> UInt16 {
-    var mixed = Hash.mix(stamp.generation)
-    mixed = Hash.mix(mixed ^ UInt64(bitPattern: stamp.value))
-    if let timer = stamp.timer {
-      mixed = Hash.mix(mixed ^ UInt64(timer.milliseconds))
-      mixed = Hash.mix(mixed ^ UInt64(bitPattern: timer.then))
-    }
-    return UInt16(truncatingIfNeeded: mixed % 65_535) + 1
+  /// The hash by which a lineage names a write: 1 to 65,535. The tag is added last, so twins never share a hash.
+  package static func hash(of write: TaggedStamp) -> UInt16 {
+    let sum = write.stamp.mixed % 65_535 + UInt64(write.tag)
+    return UInt16(truncatingIfNeeded: sum % 65_535) + 1
   }
 
-  /// The lineage of a write on top of `stamp`, given that this is the lineage of `stamp`.
-  package func child(of stamp: Stamp) -> Lineage {
+  /// The lineage of a write with this tag on top of `stamp`, given that this is the lineage of `stamp`.
+  package func child(of stamp: Stamp, tag childTag: UInt16) -> Lineage {
     // All entries move back by one, and the parent's hash becomes the first.
-    let parentHash = UInt64(Lineage.hash(of: stamp))
+    let parentHash = UInt64(Lineage.hash(of: TaggedStamp(stamp, tag: tag)))
     let fourthEntry = recent >> 48
-    return Lineage(recent: (recent << 16) | parentHash, older: (older << 16) | fourthEntry)
+    return Lineage(recent: (recent << 16) | parentHash, older: (older << 16) | fourthEntry, tag: childTag)
   }
 
-  /// Like `child(of:)`, for a forced write. The parent's generation is at most a second above the clock in milliseconds
-  /// (see `ForcedWrite`), so it fits into the 48 bits of three entries.
-  func forcedChild(of stamp: Stamp) -> Lineage {
+  /// Like `child(of:tag:)`, for a forced write. The parent's generation is at most a second above the clock in
+  /// milliseconds (see `ForcedWrite`), so it fits into the 48 bits of three entries.
+  package func forcedChild(of stamp: Stamp, tag childTag: UInt16) -> Lineage {
     // Entry 1 stays zero, which marks the forced write.
-    let parentHash = UInt64(Lineage.hash(of: stamp)) << 16  // entry 2
+    let parentHash = UInt64(Lineage.hash(of: TaggedStamp(stamp, tag: tag))) << 16  // entry 2
     let generationLow = stamp.generation << 32  // entries 3 and 4
     let generationHigh = stamp.generation >> 32  // entry 5
     let earlierEntries = recent << 16  // entries 6 to 8
-    return Lineage(recent: generationLow | parentHash, older: earlierEntries | generationHigh)
+    return Lineage(recent: generationLow | parentHash, older: earlierEntries | generationHigh, tag: childTag)
   }
 
   /// Decodes the lineage of a stamp of this generation.
@@ -99,7 +98,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
     return (ancestors, forced)
   }
 
-  /// Decodes the entries that `forcedChild(of:)` wrote; nil if later writes have shifted some of them out.
+  /// Decodes the entries that `forcedChild(of:tag:)` wrote; nil if later writes have shifted some of them out.
   private func parentOfForcedWrite(at position: UInt64) -> Ancestor? {
     let lastPosition = position + Lineage.entriesPerForcedWrite - 1
     guard lastPosition <= Lineage.reach else { return nil }
@@ -110,7 +109,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
   }
 
   /// The entry at this position, counted from 1; 0 if it is unknown. In a lineage without forced writes, entry n is the
-  /// hash of the stamp n generations back.
+  /// hash of the write n generations back.
   func entry(_ position: UInt64) -> UInt16 {
     switch position {
     case 1...4: UInt16(truncatingIfNeeded: recent >> (16 * (position - 1)))
@@ -121,12 +120,5 @@ package struct Lineage: Equatable, Hashable, Sendable {
 }
 
 extension Lineage.Ancestor {
-  init(_ stamp: Stamp) { self.init(generation: stamp.generation, hash: Lineage.hash(of: stamp)) }
-
-  /// Whether this ancestor is `stamp`, or a later stamp with the same value and timer.
-  func repeats(_ stamp: Stamp) -> Bool {
-    guard generation >= stamp.generation else { return false }
-    let repeated = Stamp(generation: generation, value: stamp.value, timer: stamp.timer)
-    return hash == Lineage.hash(of: repeated)
-  }
+  init(_ write: TaggedStamp) { self.init(generation: write.stamp.generation, hash: Lineage.hash(of: write)) }
 }

@@ -101,9 +101,10 @@ struct Gossip: Equatable, Sendable {
   /// - Parameters:
   ///   - missingRecords: the records that the member lacks.
   ///   - didChangeList: whether the datagram has changed our list.
+  ///   - held: the write that we hold.
   ///   - addingAccuser: adds the accuser to a suspect's record before it is sent.
   mutating func receive(
-    _ incoming: Incoming, missingRecords: [Record], didChangeList: Bool, stamp: Stamp,
+    _ incoming: Incoming, missingRecords: [Record], didChangeList: Bool, held: TaggedStamp,
     addingAccuser: (Record) -> Record,
     _ context: Context, into outbox: inout Outbox
   ) {
@@ -117,7 +118,7 @@ struct Gossip: Equatable, Sendable {
         inResponseTo: incoming.message, at: incoming.replyAddress, limit: incoming.size, addingAccuser: addingAccuser,
         context)
       if let page { outbox.send(page) }
-    default: reply(to: incoming, missingRecords: missingRecords, stamp: stamp, context, into: &outbox)
+    default: reply(to: incoming, missingRecords: missingRecords, held: held, context, into: &outbox)
     }
   }
 
@@ -149,12 +150,12 @@ struct Gossip: Equatable, Sendable {
 
   /// Sends a member what it lacks: our stamp, or these records.
   private mutating func reply(
-    to incoming: Incoming, missingRecords: [Record], stamp: Stamp, _ context: Context, into outbox: inout Outbox
+    to incoming: Incoming, missingRecords: [Record], held: TaggedStamp, _ context: Context, into outbox: inout Outbox
   ) {
     let message = incoming.message
     var records = missingRecords
     if message.sender.wantsIntroduction { records.append(context.ownRecord) }
-    guard Gossip.senderNeeds(stamp, after: message) || !records.isEmpty else { return }
+    guard Gossip.senderNeeds(held, after: message) || !records.isEmpty else { return }
     guard stampPush.takeReplyToken(at: context.time) else { return }
     // If the sender may be forged, reply with no more bytes than it sent, to prevent amplification.
     let limit = incoming.isFirstHand ? nil : incoming.size
@@ -166,14 +167,14 @@ struct Gossip: Equatable, Sendable {
 
   /// Whether the sender of this message is behind, and should get our stamp in a reply.
   @inline(__always)
-  private static func senderNeeds(_ stamp: Stamp, after message: Message) -> Bool {
-    guard message.stamp < stamp else { return false }
+  private static func senderNeeds(_ held: TaggedStamp, after message: Message) -> Bool {
+    guard message.tagged < held else { return false }
     switch message.body {
     case .directMail:
       // In a stream of writes, direct mail is often slightly out of date on arrival, although its sender has caught up
       // since. Replying to it would add 50 % more datagrams.
       let toleratedLag: UInt64 = 2
-      return message.stamp.generation + toleratedLag < stamp.generation
+      return message.stamp.generation + toleratedLag < held.stamp.generation
     case .consensus(.vote), .consensus(.submit):
       // A voter that takes part in a round gets the stamp with the commit.
       return false
@@ -233,7 +234,7 @@ struct Gossip: Equatable, Sendable {
       let livePeers = ticker.tick(current, context, using: &generator, into: &outbox)
       deadMembers.tick(current, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
     }
-    let round = stampPush.advance(current.stamp, loss: loss, context, using: &generator)
+    let round = stampPush.advance(current.tagged, loss: loss, context, using: &generator)
     let body: Message.Body = round.isDirectMail ? .directMail : .gossip
     for receiver in round.receivers {
       outbox.send(Outgoing(body: body, destination: receiver))

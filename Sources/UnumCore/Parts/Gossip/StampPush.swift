@@ -91,18 +91,18 @@ struct StampPush: Equatable, Sendable {
   /// or a stream of stale datagrams would starve the pushes.
   mutating func takeReplyToken(at now: Instant) -> Bool { replyTokens.take(at: now) }
 
-  /// Starts a round of pushes, if one is due, to members that may lack this stamp.
+  /// Starts a round of pushes, if one is due, to members that may lack this write.
   /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
-    _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
+    _ write: TaggedStamp, loss: Double, _ context: Context, using generator: inout Generator
   ) -> Round {
     guard deadline <= context.time else { return Round() }
-    if usesDirectMail(loss: loss, context) { return beginDirectMail(stamp, context) }
+    if usesDirectMail(loss: loss, context) { return beginDirectMail(write, context) }
     // In a stream, one neighbour is enough to repeat a write that went to everybody.
     let repeatsStreamedMail = cause == .directMail && isStreaming && round == 1
     let fanout = repeatsStreamedMail ? 1 : context.settings.fanout
     let skippedCount = isFirstRound ? duplicates : 0
-    let peers = context.pushTargets(fanout, omitting: skippedCount, using: &generator) { $0.mayLack(stamp) }
+    let peers = context.pushTargets(fanout, omitting: skippedCount, using: &generator) { $0.mayLack(write) }
     let didBegin = begin(peers.count, at: context.time, context.settings)
     guard didBegin else { return Round() }
     return Round(receivers: peers)
@@ -118,8 +118,8 @@ struct StampPush: Equatable, Sendable {
   }
 
   /// Starts the first round of our own write. The round is empty if it has to wait for the rate limit.
-  private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> Round {
-    let receivers = StampPush.mailReceivers(of: stamp, context)
+  private mutating func beginDirectMail(_ write: TaggedStamp, _ context: Context) -> Round {
+    let receivers = StampPush.mailReceivers(of: write, context)
     guard takeTokensOrPostpone(receivers.count, at: context.time, context.settings) else { return Round() }
     lastRoundAt = context.time
     cause = .directMail
@@ -128,9 +128,9 @@ struct StampPush: Equatable, Sendable {
     return Round(receivers: receivers, isDirectMail: true)
   }
 
-  /// The members that may lack the stamp, once for each copy. Voters are left out: they get the stamp with the commit.
-  private static func mailReceivers(of stamp: Stamp, _ context: Context) -> [Address] {
-    let lacking = context.members.lacking(stamp, except: context.localAddress, copies: copiesForLossy)
+  /// The members that may lack the write, once for each copy. Voters are left out: they get its stamp with the commit.
+  private static func mailReceivers(of write: TaggedStamp, _ context: Context) -> [Address] {
+    let lacking = context.members.lacking(write, except: context.localAddress, copies: copiesForLossy)
     guard let voters = context.settings.voters else { return lacking }
     return lacking.filter { address in
       guard let record = context.record(of: address) else { return true }

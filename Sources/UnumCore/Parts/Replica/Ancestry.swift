@@ -1,8 +1,7 @@
-// The stamps that led to this node's latest one, much further back than a lineage reaches.
+// The writes that led to this node's latest one, much further back than a lineage reaches.
 //
 // `CopyWaits` needs them. Suppose that a client waits for copies of its write, and a member reports a greater stamp.
-// That stamp may be on top of the write, or concurrent with it. The member counts as a copy only if both stamps are in
-// our ancestry.
+// That stamp may be on top of the write, or concurrent with it. It is on top if both are in our ancestry.
 //
 // A lineage is too short for this check: in a stream of writes, a member is hundreds of generations further on by the
 // time it acks. And a longer lineage would enlarge every datagram.
@@ -38,9 +37,9 @@ struct Ancestry: Equatable, Sendable {
   /// Whether we know nothing of what led to the latest stamp.
   var lacksLineage: Bool { hashes.count == 1 }
 
-  /// Whether this is the latest stamp or led to it; nil if we do not know what its generation held. As with lineages,
-  /// one concurrent stamp in 65,535 is mistaken for an ancestor.
-  func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.Ancestor(stamp)) }
+  /// Whether this is the latest write or led to it; nil if we do not know what its generation held. As with lineages,
+  /// one concurrent write in 65,535 is mistaken for an ancestor.
+  func contains(_ write: TaggedStamp) -> Bool? { contains(Lineage.Ancestor(write)) }
 
   func contains(_ other: Lineage.Ancestor) -> Bool? {
     // With voters, all stamps form a single chain.
@@ -48,7 +47,7 @@ struct Ancestry: Equatable, Sendable {
     return matchesHash(other)
   }
 
-  /// Whether a stamp that was an ancestor earlier is still one. Unlike `contains(_:)`, this is also true if the stamp's
+  /// Whether a write that was an ancestor earlier is still one. Unlike `contains(_:)`, this is also true if the write's
   /// hash has been evicted.
   func stillContains(_ other: Lineage.Ancestor) -> Bool? {
     let evictedGenerations = unbrokenSince..<firstGeneration
@@ -56,10 +55,15 @@ struct Ancestry: Equatable, Sendable {
     return contains(other)
   }
 
-  /// The ancestors that are this stamp, or have its value and timer. The latest stamp counts as an ancestor.
-  func repetitions(of stamp: Stamp) -> [Lineage.Ancestor] {
-    let indices = count(below: stamp.generation)..<hashes.count
-    return indices.map { ancestor(at: $0) }.filter { $0.repeats(stamp) }
+  /// Whether this write is certain not to have led to the latest one.
+  func excludes(_ write: TaggedStamp, isForced: Bool) -> Bool {
+    guard contains(write) == false else { return false }
+    guard isForced else { return true }
+    // If a forced ancestor has skipped this write's generation, it may have repeated the write, and left it out of its
+    // lineage (see `StampWithLineage.forcing`). We cannot tell, because a hash does not show a value.
+    let next = ancestor(at: count(below: write.stamp.generation))
+    let isSkippedByAncestor = write.stamp.generation < next.generation && next.generation < lastGeneration
+    return !isSkippedByAncestor
   }
 
   /// Makes this write the latest.
@@ -68,7 +72,7 @@ struct Ancestry: Equatable, Sendable {
     let isChild = write.generation == lastGeneration + 1 && parentHash == hashes.last
     let knowsWholeLineage = isChild && hashes.count >= Lineage.reach
     if !knowsWholeLineage { adoptAncestors(of: write) }
-    append(Lineage.Ancestor(write.stamp))
+    append(Lineage.Ancestor(write.tagged))
     if hashes.count >= 2 * Ancestry.reach { evictOlderHalf() }
   }
 

@@ -5,10 +5,15 @@
 // round serves all waiting clients. A new write starts a round as soon as the rate limit allows, without waiting for
 // the acks of the last round, so a client that writes in a loop hardly waits.
 //
-// A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
-// from the size that the operator states. This is not consensus: a greater stamp may still win later. We also trust
-// what members say about their copies. Forced writes have their own rule for which stamps count (see
-// `ForcedWriteTracker`).
+// A member counts as a copy in two cases:
+//
+// - It holds the write, or one written on top of it, and both are in our `Ancestry`.
+// - It has answered a ping that we sent after the write, with the write's value and timer and no lesser stamp. So hosts
+//   that write one value at once all succeed. The ping shows that the member had the value after our write. An equal
+//   stamp alone shows nothing: its write may have been made and undone long ago, across a partition.
+//
+// A majority is counted from the size that the operator states. This is not consensus: a greater stamp may still win
+// later. We also trust what members say about their copies.
 //
 // A member with a disk counts once it would show the write after a restart. Our ping asks it to store the write now,
 // and to tell us when it has (see `CopyRequests`). A voter needs a second sync for that after its vote, because it shows
@@ -23,37 +28,41 @@
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
 
 struct CopyWaits: Equatable, Sendable {
-  struct Wait: Equatable, Sendable {
+  fileprivate struct Wait: Equatable, Sendable {
     var request: RequestID
-    var stamp: Stamp
-    /// The latest stamp that is known to be this write or on top of it. We check this stamp instead of the write if the
-    /// wait lasts so long that `Ancestry` has evicted the write.
-    var descendant: Stamp
+    var write: TaggedStamp
+    var isForced: Bool
+    /// The latest write that is known to be this one or on top of it. We check it instead if the wait lasts so long
+    /// that `Ancestry` has evicted this write.
+    var descendant: TaggedStamp
     var goal: CopyGoal
     var startedAt: Instant
     var deadline: Instant
-    /// Nil for a plain write.
-    var forced: ForcedWriteTracker?
+    /// The stamp with which each member first answered, if that stamp has the write's value but is not on top of it.
+    var answers = MemberTable<Stamp>()
 
-    /// The least stamp that a member must hold to count as a copy.
-    fileprivate var wanted: Stamp {
-      guard let keptSince = forced?.keptSince else { return stamp }
-      let leastKeepingStamp = Stamp(generation: keptSince.generation, value: .min)
-      return max(stamp, leastKeepingStamp)
+    var stamp: Stamp { write.stamp }
+
+    /// Whether the write is our latest one, or led to it.
+    func isAncestor(in ancestry: Ancestry) -> Bool {
+      if let isAncestor = ancestry.contains(write) { return isAncestor }
+      return ancestry.contains(descendant) == true
     }
 
-    /// Updates the tracker of a forced write. Returns whether a concurrent write has taken this write's place; nil if
-    /// we cannot tell.
-    fileprivate mutating func checkSuperseded(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
-      if forced != nil {
-        guard let isKept = forced?.update(ancestry, current: current) else { return nil }
-        return !isKept
-      }
-      if let isKept = ancestry.contains(stamp) { return !isKept }
-      if ancestry.contains(descendant) == true { return false }
-      return nil
+    /// Whether the other stamp has the write's value and timer, and is no lesser.
+    func isRepeated(by other: Stamp) -> Bool { other.hasSameContent(as: stamp) && other >= stamp }
+
+    /// Whether a concurrent write has taken this write's place; nil if we cannot tell.
+    func isSuperseded(in register: Register) -> Bool? {
+      if isAncestor(in: register.ancestry) || isRepeated(by: register.latest.stamp) { return false }
+      // Our stamp is on top of a repetition of the write. It may have come after the write, or long before.
+      if register.ownWrites.isKept(write) { return nil }
+      return register.ancestry.excludes(write, isForced: isForced) ? true : nil
     }
   }
+
+  /// A stamp that members still have to confirm, and their copies so far.
+  private typealias Demand = (stamp: Stamp, copies: CopyCount)
 
   private var waits: [Wait] = []
   /// What members have on their disks; kept only while a client waits.
@@ -79,21 +88,19 @@ struct CopyWaits: Equatable, Sendable {
     return min(earliestTimeout, checkAt, nextRoundAt)
   }
 
-  /// Adds a client that waits until enough members hold this stamp. Returns false if there is no room.
+  /// Adds a client that waits until enough members hold this write. Returns false if there is no room.
   mutating func add(
-    _ request: RequestID, for stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within timeout: Duration, at now: Instant,
-    limit: Int
+    _ request: RequestID, for write: TaggedStamp, isForced: Bool, _ goal: CopyGoal, within timeout: Duration,
+    at now: Instant, limit: Int
   ) -> Bool {
     guard waits.count < limit else { return false }
-    let forced = isForced ? ForcedWriteTracker(stamp) : nil
     waits.append(
       Wait(
-        request: request, stamp: stamp, descendant: stamp, goal: goal, startedAt: now, deadline: now + timeout,
-        forced: forced)
-    )
+        request: request, write: write, isForced: isForced, descendant: write, goal: goal, startedAt: now,
+        deadline: now + timeout))
     earliestTimeout = min(earliestTimeout, now + timeout)
     checkAt = now
-    if stamp != lastRoundStamp { nextRoundAt = min(nextRoundAt, nextRoundAllowedAt) }
+    if write.stamp != lastRoundStamp { nextRoundAt = min(nextRoundAt, nextRoundAllowedAt) }
     return true
   }
 
@@ -122,73 +129,88 @@ struct CopyWaits: Equatable, Sendable {
     if case .ack = message.body, let alarms = message.alarms { disks.record(alarms, of: message.sender.address) }
     switch message.sender.durability {
     case .inMemory: break
-    case .stored: disks.record(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
+    case .stored: disks.record(message.tagged, hash: Lineage.hash(of: message.tagged), of: message.sender)
     case .storing:
       // We learn only the stored stamp's generation and hash, not its value. Assuming the least value never overstates
       // what the disk has.
       if let stored = message.sender.stored {
-        disks.record(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
+        let leastWrite = TaggedStamp(Stamp(generation: stored.generation, value: .min))
+        disks.record(leastWrite, hash: stored.hash, of: message.sender)
       }
     }
   }
 
+  /// Records a member's ack for the waits that began before its ping, and whose writes it repeats.
+  mutating func pingAnswered(by ack: Message, sentAt: Instant, _ ancestry: Ancestry) {
+    for index in waits.indices where waits[index].startedAt <= sentAt && waits[index].isRepeated(by: ack.stamp) {
+      let isOnTop = waits[index].isAncestor(in: ancestry) && ancestry.contains(ack.tagged) == true
+      // Keep the first answer. In a stream of writes, a member's disk would never catch up with its latest one.
+      guard !isOnTop, waits[index].answers[ack.sender] == nil else { continue }
+      waits[index].answers.set(ack.stamp, for: ack.sender)
+    }
+  }
+
   /// Completes the waits whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
-  /// - Parameters:
-  ///   - latest: our newest stamp, which may still wait for the disk.
-  ///   - current: the stamp that clients see.
-  ///   - onOwnDisk: the stamp on our own disk; nil if we have no disk.
+  /// - Parameter onOwnDisk: the write on our own disk; nil if we have no disk.
   mutating func advance(
-    _ ancestry: Ancestry, latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, absent: AbsentMembers,
-    _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    _ register: Register, onOwnDisk: TaggedStamp?, absent: AbsentMembers, _ context: Context,
+    using generator: inout Generator, into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
     guard let oldest = waits.lazy.map(\.stamp).min() else { return }
-    let countCopies = { [disks] (forced: ForcedWriteTracker?, needsVotersDisks: Bool) in
+    let ancestry = register.ancestry
+    let countCopies = { [disks] (wait: Wait?, needsVotersDisks: Bool) in
       CopyCount(
-        context, ancestry, disks, of: forced, needsVotersDisks: needsVotersDisks, onOwnDisk: onOwnDisk,
-        oldest: forced?.write ?? oldest)
+        context, ancestry, disks, for: wait, needsVotersDisks: needsVotersDisks, onOwnDisk: onOwnDisk,
+        oldest: wait?.stamp ?? oldest)
     }
-    // Plain writes share these two counts.
+    // Waits that depend only on the ancestry share these two counts.
     lazy var copiesWithVotersDisks = countCopies(nil, true)
     lazy var majorityCopies = countCopies(nil, false)
+    var demands: [Demand] = []
+    var greatestSharing: Stamp?
     waits = waits.compactMap { wait in
       var wait = wait
-      let isSuperseded = wait.checkSuperseded(ancestry, current: current)
+      let isAncestor = wait.isAncestor(in: ancestry)
+      if isAncestor { wait.descendant = register.latest.tagged }
+      let sharesCount = isAncestor && wait.answers.isEmpty
       let copies =
-        if let forced = wait.forced {
-          countCopies(forced, wait.goal.needsVotersDisks)
-        } else if wait.goal.needsVotersDisks {
-          copiesWithVotersDisks
-        } else {
-          majorityCopies
+        switch (sharesCount, wait.goal.needsVotersDisks) {
+        case (true, true): copiesWithVotersDisks
+        case (true, false): majorityCopies
+        case (false, let needsVotersDisks): countCopies(wait, needsVotersDisks)
         }
-      if isSuperseded == false { wait.descendant = latest }
-      let isOver = copies.ends(wait, isSuperseded: isSuperseded, latest: latest)
-      guard isOver || wait.deadline <= context.time else { return wait }
-      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, absent: absent, context)
-      outbox.emit(.complete(wait.request, .copied(receipt)))
-      return nil
+      if let receipt = copies.finalReceipt(for: wait, register, absent: absent, context) {
+        outbox.emit(.complete(wait.request, .copied(receipt)))
+        return nil
+      }
+      if sharesCount {
+        greatestSharing = max(wait.stamp, greatestSharing ?? .minimum)
+      } else {
+        demands.append((wait.stamp, copies))
+      }
+      return wait
     }
     earliestTimeout = waits.map(\.deadline).min() ?? .distantFuture
-    guard let wanted = waits.map(\.wanted).max() else {
-      disks = StoredStamps()
-      return
-    }
+    if waits.isEmpty { disks = StoredStamps() }
     guard nextRoundAt <= context.time else { return }
-    let strictestCopies = waits.contains(where: \.goal.needsVotersDisks) ? copiesWithVotersDisks : majorityCopies
-    sendPings(strictestCopies, wanted, context, using: &generator, into: &outbox)
+    if let greatestSharing {
+      let strictestCopies = waits.contains(where: \.goal.needsVotersDisks) ? copiesWithVotersDisks : majorityCopies
+      demands.append((greatestSharing, strictestCopies))
+    }
+    sendPings(for: demands, context, using: &generator, into: &outbox)
   }
 
   /// Pings members that are behind, and those that have not acked since a newcomer was listed.
   private mutating func sendPings(
-    _ copies: CopyCount, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
-    into outbox: inout Outbox
+    for demands: [Demand], _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
+    guard let (wanted, copies) = demands.max(by: { $0.stamp < $1.stamp }) else { return }
     let localAddress = context.localAddress
     let lagging = context.members.random(CopyWaits.maximumPingsPerRound, using: &generator) { member in
       // Suspects are pinged anyway, and must not use up the pings that others need.
-      guard member.state == .alive, !member.isIndirectOnly else { return false }
-      return member.address != localAddress && !copies.hasCopy(member, wanted)
+      guard member.state == .alive, !member.isIndirectOnly, member.address != localAddress else { return false }
+      return demands.contains { !$0.copies.hasCopy(member, $0.stamp) }
     }
     let roomForStale = max(CopyWaits.maximumPingsPerRound - lagging.count, CopyWaits.reservedStalePings)
     let stale = copies.staleHolders(of: wanted).prefix(roomForStale)
@@ -210,7 +232,7 @@ struct CopyWaits: Equatable, Sendable {
     guard let member = context.members[address] else { return false }
     let isVoter = context.settings.voters?.seat(of: member.name) != nil
     guard isVoter else { return true }
-    return waits.contains { $0.goal.needsVotersDisks && !copies.hasCopy(member, $0.wanted) }
+    return waits.contains { $0.goal.needsVotersDisks && !copies.hasCopy(member, $0.stamp) }
   }
 
   private mutating func scheduleNextRound(for wanted: Stamp, afterPings pingCount: Int, _ context: Context) {
@@ -259,19 +281,53 @@ extension CopyGoal {
   var needsVotersDisks: Bool { self != .majority }
 }
 
-/// The stamps that members are known to have on their disks.
-private struct StoredStamps: Equatable, Sendable {
-  struct Copy: Equatable, Sendable {
-    fileprivate var address: Address
-    /// The member's incarnation, because another process may have another disk.
-    fileprivate var incarnation: UInt64
-    var stored: Stamp
-    /// The hash of the stamp on its disk, which tells an ancestor of ours from a concurrent stamp.
-    var hash: UInt16
+/// One value for each member. It is valid for one incarnation, because another process may hold something else.
+private struct MemberTable<Value: Equatable & Sendable>: Equatable, Sendable {
+  private struct Row: Equatable, Sendable {
+    let address: Address
+    let incarnation: UInt64
+    let value: Value
   }
 
   /// Sorted by address, because each datagram from a member needs a search.
-  private var copies: [Copy] = []
+  private var rows: [Row] = []
+
+  var isEmpty: Bool { rows.isEmpty }
+
+  subscript(member: MemberEntry) -> Value? { value(at: member.address, incarnation: member.incarnation) }
+
+  subscript(sender: Message.Sender) -> Value? { value(at: sender.address, incarnation: sender.incarnation) }
+
+  mutating func set(_ value: Value, for sender: Message.Sender) {
+    let row = Row(address: sender.address, incarnation: sender.incarnation, value: value)
+    let index = position(of: sender.address)
+    if index < rows.count, rows[index].address == sender.address {
+      rows[index] = row
+    } else {
+      rows.insert(row, at: index)
+    }
+  }
+
+  private func value(at address: Address, incarnation: UInt64) -> Value? {
+    let index = position(of: address)
+    guard index < rows.count, rows[index].address == address, rows[index].incarnation == incarnation else { return nil }
+    return rows[index].value
+  }
+
+  private func position(of address: Address) -> Int {
+    BinarySearch.first(below: rows.count) { rows[$0].address >= address }
+  }
+}
+
+/// The stamps that members are known to have on their disks.
+private struct StoredStamps: Equatable, Sendable {
+  struct Copy: Equatable, Sendable {
+    var stored: TaggedStamp
+    /// The hash of the write on its disk, which tells an ancestor of ours from a concurrent write.
+    var hash: UInt16
+  }
+
+  private(set) var copies = MemberTable<Copy>()
   /// The members whose last ack reported a failed disk.
   private(set) var failed: [Address] = []
 
@@ -282,32 +338,14 @@ private struct StoredStamps: Equatable, Sendable {
     if alarms.contains(StoredStamps.diskFailed) { failed.append(member) }
   }
 
-  mutating func record(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
-    let copy = Copy(address: sender.address, incarnation: sender.incarnation, stored: stored, hash: hash)
-    let index = position(of: sender.address)
-    if index == copies.count || copies[index].address != sender.address {
-      copies.insert(copy, at: index)
-      return
-    }
-    // Datagrams may be reordered, so keep the greatest stamp of an incarnation.
-    let isOtherIncarnation = copies[index].incarnation != sender.incarnation
-    if isOtherIncarnation || stored > copies[index].stored { copies[index] = copy }
-  }
-
-  /// What is on this member's disk; nil if nothing is known of its present process.
-  func copy(of member: MemberEntry) -> Copy? {
-    let index = position(of: member.address)
-    guard index < copies.count, copies[index].address == member.address else { return nil }
-    guard copies[index].incarnation == member.incarnation else { return nil }
-    return copies[index]
-  }
-
-  private func position(of address: Address) -> Int {
-    BinarySearch.first(below: copies.count) { copies[$0].address >= address }
+  mutating func record(_ stored: TaggedStamp, hash: UInt16, of sender: Message.Sender) {
+    // Datagrams may be reordered, so keep the greatest write.
+    if let known = copies[sender], stored <= known.stored { return }
+    copies.set(Copy(stored: stored, hash: hash), for: sender)
   }
 }
 
-/// A snapshot of the members that count as copies: either of any plain write, or of one forced write.
+/// A snapshot of the members that count as copies: either of any of our ancestors, or of one awaited write.
 private struct CopyCount {
   /// An active peer that safely holds an awaited stamp or a later one. *Safely* means on its disk, if that is needed.
   private struct Holder {
@@ -324,7 +362,9 @@ private struct CopyCount {
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
-  private let forced: ForcedWriteTracker?
+  /// Whether the awaited writes are our ancestors, so that our later ancestors are on top of them.
+  private let countsAncestors: Bool
+  private let answers: MemberTable<Stamp>
   /// The names of the voters, if their copies count before they are on disk; otherwise empty.
   private var votersCountedInMemory: [String] = []
   private let configuredSize: Int
@@ -341,14 +381,17 @@ private struct CopyCount {
   /// The safe stamps that are on a disk.
   private var storedStamps: [Stamp] = []
 
-  /// - Parameter oldest: the least stamp for which a client waits.
+  /// - Parameters:
+  ///   - wait: the one wait to count for; nil to count for all waits that depend only on the ancestry.
+  ///   - oldest: the least stamp for which a client waits.
   init(
-    _ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, of forced: ForcedWriteTracker?,
-    needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp
+    _ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, for wait: CopyWaits.Wait?,
+    needsVotersDisks: Bool, onOwnDisk: TaggedStamp?, oldest: Stamp
   ) {
     self.ancestry = ancestry
     self.disks = disks
-    self.forced = forced
+    countsAncestors = wait?.isAncestor(in: ancestry) ?? true
+    answers = wait?.answers ?? MemberTable()
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
     memberCount = max(configuredSize, context.members.activeCount)
@@ -356,9 +399,9 @@ private struct CopyCount {
     if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
     if let onOwnDisk, !votersCountedInMemory.contains(context.identity.name) {
       // Our own copy counts once it is on the disk.
-      if countsAsCopy(Lineage.Ancestor(onOwnDisk)) {
-        ownSafeStamp = onOwnDisk
-        storedStamps = [onOwnDisk]
+      if isCountedAncestor(Lineage.Ancestor(onOwnDisk)) || wait?.isRepeated(by: onOwnDisk.stamp) == true {
+        ownSafeStamp = onOwnDisk.stamp
+        storedStamps = [onOwnDisk.stamp]
       }
     } else {
       // In memory, we count as a copy of every write. The greatest possible stamp has that effect.
@@ -399,16 +442,22 @@ private struct CopyCount {
     member.durability == .inMemory || votersCountedInMemory.contains(member.name)
   }
 
-  /// The stamp on a member's disk, or in its memory if that is enough; nil if that is unknown or concurrent with ours.
+  /// The stamp that a member holds safely; nil if that is unknown, or is no copy.
   private func safeStamp(of member: MemberEntry) -> Stamp? {
+    guard let (stamp, name) = safeWrite(of: member) else { return nil }
+    if isCountedAncestor(name) { return stamp }
+    guard let answer = answers[member], stamp >= answer else { return nil }
+    return stamp
+  }
+
+  /// The write on a member's disk, or in its memory if that is enough; nil if that is unknown.
+  private func safeWrite(of member: MemberEntry) -> (stamp: Stamp, name: Lineage.Ancestor)? {
     if countsInMemory(member) {
-      guard let stamp = member.stamp, countsAsCopy(Lineage.Ancestor(stamp)) else { return nil }
-      return stamp
+      guard let write = member.write else { return nil }
+      return (write.stamp, Lineage.Ancestor(write))
     }
-    guard let copy = disks.copy(of: member) else { return nil }
-    let ancestor = Lineage.Ancestor(generation: copy.stored.generation, hash: copy.hash)
-    guard countsAsCopy(ancestor) else { return nil }
-    return copy.stored
+    guard let copy = disks.copies[member] else { return nil }
+    return (copy.stored.stamp, Lineage.Ancestor(generation: copy.stored.stamp.generation, hash: copy.hash))
   }
 
   /// Whether this member joined a large cluster during a wait for all members. Such a member must hold the write, but
@@ -418,9 +467,8 @@ private struct CopyCount {
     isLarge && wait.goal == .all && lifespan.start > wait.startedAt
   }
 
-  private func countsAsCopy(_ stamp: Lineage.Ancestor) -> Bool {
-    if let forced { return forced.isKept(by: stamp, ancestry) }
-    return ancestry.contains(stamp) == true
+  private func isCountedAncestor(_ write: Lineage.Ancestor) -> Bool {
+    countsAncestors && ancestry.contains(write) == true
   }
 
   func needed(for wait: CopyWaits.Wait) -> Int {
@@ -434,21 +482,26 @@ private struct CopyCount {
     }
   }
 
-  /// Whether a wait has its result, so that it need not last until its timeout. `latest` is our newest stamp.
-  func ends(_ wait: CopyWaits.Wait, isSuperseded: Bool?, latest: Stamp) -> Bool {
+  /// The receipt of a wait that is over; nil if the wait goes on.
+  func finalReceipt(for wait: CopyWaits.Wait, _ register: Register, absent: AbsentMembers, _ context: Context)
+    -> Receipt?
+  {
+    let isSuperseded = wait.isSuperseded(in: register)
+    guard ends(wait, isSuperseded: isSuperseded) || wait.deadline <= context.time else { return nil }
+    return receipt(for: wait, isSuperseded: isSuperseded, absent: absent, context)
+  }
+
+  /// Whether a wait has its result, so that it need not last until its timeout.
+  private func ends(_ wait: CopyWaits.Wait, isSuperseded: Bool?) -> Bool {
     switch isSuperseded {
-    case false?: return holderCount(of: wait.stamp) >= needed(for: wait)
-    case true?: return true
-    case nil where ancestry.lacksLineage:
-      // We cannot tell yet. A notify may have brought our stamp without its lineage, which a datagram will supply.
-      return false
-    case nil:
-      // We cannot tell whether the write survived. Give up once no lineage can reach back to the write.
-      return latest.generation > wait.stamp.generation + Lineage.reach
+    case false?: holderCount(of: wait.stamp) >= needed(for: wait)
+    case true?: true
+    // A notify may have brought our stamp without its lineage, which a datagram will supply.
+    case nil: !ancestry.lacksLineage
     }
   }
 
-  /// How many members hold this ancestor of our stamp, or a later one.
+  /// How many members count as copies of this stamp.
   func holderCount(of stamp: Stamp) -> Int { count(atLeast: stamp, in: safeStamps) }
 
   private func count(atLeast stamp: Stamp, in descendingStamps: [Stamp]) -> Int {
@@ -460,8 +513,10 @@ private struct CopyCount {
     return memberStamp >= stamp
   }
 
-  /// The result for a waiting client. Copies are counted only if its write is among our ancestors.
-  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, absent: AbsentMembers, _ context: Context) -> Receipt {
+  /// The result for a waiting client. Copies are counted only if its write is not superseded.
+  private func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, absent: AbsentMembers, _ context: Context)
+    -> Receipt
+  {
     let isKept = isSuperseded == false
     var copies = 0
     var unconfirmed: [MemberEntry] = []

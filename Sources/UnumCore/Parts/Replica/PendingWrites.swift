@@ -27,10 +27,10 @@ struct PendingWrites: Equatable, Sendable {
   private(set) var error: String?
   /// Whether we have given up waiting for a sync that may still end.
   private(set) var isHung = false
-  /// The last stamp that the disk is known to have.
-  private(set) var stored: Stamp
-  /// The stamp that the disk is storing now.
-  private var inFlight: Stamp?
+  /// The last write that the disk is known to have.
+  private(set) var stored: TaggedStamp
+  /// The write that the disk is storing now.
+  private var inFlight: TaggedStamp?
   /// Whether to store the stamp again, to update its time left.
   private var isTimeLeftStale = false
   /// When a sync that has not ended counts as failed.
@@ -38,7 +38,7 @@ struct PendingWrites: Equatable, Sendable {
   /// When we refuse the writes that wait for the cluster's stamp.
   private(set) var earlyDeadline = Instant.distantFuture
 
-  init(hasDisk: Bool, diskTimeout: Duration, stored: Stamp) {
+  init(hasDisk: Bool, diskTimeout: Duration, stored: TaggedStamp) {
     self.hasDisk = hasDisk
     self.diskTimeout = diskTimeout
     self.stored = stored
@@ -77,14 +77,14 @@ struct PendingWrites: Equatable, Sendable {
     return exchange(&early, with: [])
   }
 
-  func durability(of stamp: Stamp) -> DurabilityState {
+  func durability(of write: TaggedStamp) -> DurabilityState {
     guard hasDisk else { return .inMemory }
-    if failure == nil, stamp <= stored { return .stored }
+    if failure == nil, write <= stored { return .stored }
     return .storing
   }
 
-  /// Begins to store the latest stamp if the disk lacks it and is idle. Returns whether it began.
-  mutating func beginStoring(_ latest: Stamp, at now: Instant) -> Bool {
+  /// Begins to store the latest write if the disk lacks it and is idle. Returns whether it began.
+  mutating func beginStoring(_ latest: TaggedStamp, at now: Instant) -> Bool {
     let isDiskAvailable = hasDisk && failure == nil && inFlight == nil
     guard isDiskAvailable else { return false }
     guard latest != stored || isTimeLeftStale else { return false }
@@ -100,17 +100,17 @@ struct PendingWrites: Equatable, Sendable {
   /// Records that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
   mutating func storeCompleted() -> [Waiting<StampWithLineage>] {
     isHung = false
-    guard let stamp = inFlight else { return [] }
-    stored = stamp
+    guard let synced = inFlight else { return [] }
+    stored = synced
     inFlight = nil
     diskDeadline = .distantFuture
-    let covered = Array(awaitingDisk.prefix { $0.write.stamp <= stamp })
+    let covered = Array(awaitingDisk.prefix { $0.write.tagged <= synced })
     awaitingDisk.removeFirst(covered.count)
     return covered
   }
 
   /// Records a stamp that has reached the disk without `beginStoring`, as a voter's stamps do.
-  mutating func markStored(_ stamp: Stamp) { stored = stamp }
+  mutating func markStored(_ stamp: Stamp) { stored = TaggedStamp(stamp) }
 
   /// Records a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
   mutating func storeFailed(_ reason: String) -> [RequestID] {
@@ -130,7 +130,7 @@ struct PendingWrites: Equatable, Sendable {
   /// Keeps the sync that is under way from confirming later writes. The disk still counts as busy until the sync ends.
   private mutating func forgetStampInFlight() {
     // Every write is greater than the initial stamp, so `storeCompleted` will confirm none.
-    if inFlight != nil { inFlight = .initial }
+    if inFlight != nil { inFlight = TaggedStamp(.initial) }
   }
 
   private mutating func takeAllRequests() -> [RequestID] {

@@ -29,11 +29,14 @@ package struct Replica: Equatable, Sendable {
   /// On a voter, `Consensus` owns the disk, and stores our stamp together with its votes.
   private let isVoter: Bool
 
-  init(_ restored: StampWithLineage, timeLeft: Duration? = nil, isVoter: Bool, at now: Instant, _ settings: Settings) {
-    register = Register(restored, hasVoters: settings.voters != nil, at: now)
+  init(
+    _ restored: StampWithLineage, timeLeft: Duration? = nil, tags: TagSource, isVoter: Bool, at now: Instant,
+    _ settings: Settings
+  ) {
+    register = Register(restored, tags: tags, hasVoters: settings.voters != nil, at: now)
     self.isVoter = isVoter
     let hasDisk = isVoter || settings.hasDisk
-    writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
+    writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.tagged)
     skew = SkewReporter(at: now)
     processStart = now
     earliestExpiry = now
@@ -147,6 +150,7 @@ package struct Replica: Equatable, Sendable {
     // A plain write is on top of our earlier writes, so only a forced one can change their outcomes.
     if requested.isForced { writeAccepted(write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
+    outbox.tell(.stampChanged(.write))
     outbox.emit(.complete(request, .done(write.stamp, notForced: forceError)))
   }
 
@@ -159,17 +163,17 @@ package struct Replica: Equatable, Sendable {
   private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
     resetCountdown(context)
     outbox.emit(.publish(register.stamp))
-    outbox.tell(.stampChanged(.write))
   }
 
-  /// Lets a client wait until enough members hold its write.
+  /// Lets a client wait until enough members hold the write that we made with this stamp.
   mutating func waitForCopies(
     of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within timeout: Duration, _ request: RequestID,
     _ context: Context, into outbox: inout Outbox
   ) {
     let limit = context.settings.maximumCopyWaits
+    let write = register.tags.tagged(stamp)
     let wasAdded = copies.add(
-      request, for: stamp, isForced: isForced, goal, within: timeout, at: context.time, limit: limit)
+      request, for: write, isForced: isForced, goal, within: timeout, at: context.time, limit: limit)
     guard wasAdded else { return outbox.emit(.complete(request, .overloaded)) }
     if goal.needsVotersDisks { outbox.tell(.storedCopyWanted) }
   }
@@ -180,7 +184,7 @@ package struct Replica: Equatable, Sendable {
   private mutating func store(_ context: Context, into outbox: inout Outbox) {
     guard !isVoter else { return }
     let latest = register.latest
-    guard writes.beginStoring(latest.stamp, at: context.time) else { return }
+    guard writes.beginStoring(latest.tagged, at: context.time) else { return }
     // A write that is not accepted yet has its full duration left: its countdown begins once the disk has it.
     let isAccepted = latest.stamp == register.stamp
     let remaining = isAccepted ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
@@ -192,16 +196,17 @@ package struct Replica: Equatable, Sendable {
     let storedWrites = writes.storeCompleted()
     // A voter has no such writes, and learns what its disk has through `storedWithVotes`.
     guard !isVoter else { return }
-    let previousStamp = register.stamp
+    let previous = register.tagged
     for waiting in storedWrites {
       register.accept(waiting.write, at: context.time, clock: context.clockMilliseconds)
       writeAccepted(waiting.write, context, into: &outbox)
     }
-    if register.stamp != previousStamp { publishOwnWrite(context, into: &outbox) }
+    if register.stamp != previous.stamp { publishOwnWrite(context, into: &outbox) }
+    if register.tagged != previous { outbox.tell(.stampChanged(.write)) }
     for waiting in storedWrites {
       outbox.emit(.complete(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
     }
-    copyRequests.storeCompleted(writes.stored, current: register.stamp, into: &outbox)
+    copyRequests.storeCompleted(writes.stored, current: register.tagged, into: &outbox)
     store(context, into: &outbox)
   }
 
@@ -209,12 +214,12 @@ package struct Replica: Equatable, Sendable {
   mutating func storedWithVotes(_ stamp: Stamp, at now: Instant, into outbox: inout Outbox) {
     writes.markStored(stamp)
     copies.ownCopyStored(at: now)
-    copyRequests.storeCompleted(stamp, current: register.stamp, into: &outbox)
+    copyRequests.storeCompleted(writes.stored, current: register.tagged, into: &outbox)
   }
 
   /// Handles a member's request to store our stamp now. If there is no sync to wait for, our ack is the only response.
   private mutating func storedCopyRequested(by member: Address, into outbox: inout Outbox) {
-    guard writes.failure == nil, writes.durability(of: register.stamp) == .storing else { return }
+    guard writes.failure == nil, writes.durability(of: register.tagged) == .storing else { return }
     copyRequests.add(from: member, for: register.stamp)
     outbox.tell(.storedCopyWanted)
   }
@@ -243,7 +248,7 @@ package struct Replica: Equatable, Sendable {
   /// - Parameter isBrief: whether the message has no room for optional fields: a timer, or the stamp on our disk.
   @inline(__always)
   func addStamp(to message: inout Message, isBrief: Bool, at uptime: Instant) {
-    message.sender.durability = writes.durability(of: register.stamp)
+    message.sender.durability = writes.durability(of: register.tagged)
     if isBrief, countdown != nil {
       // A timed stamp does not fit, so we withhold it (see `Message.withholdsStamp`) until the receiver is a member.
       // Clear the flag, or the receiver would take the placeholder stamp for the cluster's value.
@@ -255,7 +260,7 @@ package struct Replica: Equatable, Sendable {
     message.timeLeft = timeLeft(at: uptime)
     guard message.sender.durability == .storing, !isBrief else { return }
     message.sender.stored = Message.StoredStamp(
-      generation: writes.stored.generation, hash: Lineage.hash(of: writes.stored))
+      generation: writes.stored.stamp.generation, hash: Lineage.hash(of: writes.stored))
   }
 
   // MARK: Other nodes
@@ -296,7 +301,7 @@ package struct Replica: Equatable, Sendable {
     if incoming.isStampAccepted(context) {
       if let senderIndex, !message.withholdsStamp {
         trackPropagation(
-          message.stamp, heldBy: senderIndex, previousStamp: incoming.previousStamp, context, into: &outbox)
+          message.tagged, heldBy: senderIndex, previousStamp: incoming.previousStamp, context, into: &outbox)
       }
       // A stamp that went to all members needs no immediate push from us. But believe that only of a member, or an
       // unverified peer could keep us from passing a stamp on.
@@ -315,6 +320,9 @@ package struct Replica: Equatable, Sendable {
     }
     if isFromMember {
       copies.messageReceived(message, at: now)
+      if message.body == .ack, let ping = incoming.request, incoming.isStampAccepted(context) {
+        copies.pingAnswered(by: message, sentAt: ping.sentAt, register.ancestry)
+      }
       if message.wantsStoredCopy { storedCopyRequested(by: incoming.sender, into: &outbox) }
     }
     let isIncarnationInFuture = message.sender.incarnation > context.ceiling.toleratedIncarnation
@@ -333,21 +341,22 @@ package struct Replica: Equatable, Sendable {
   /// Learns from a member's stamp whether our last write has a copy, whether initial values differ, and whether our
   /// stamp is spreading without our help (see `StampPush.duplicateReceived`).
   private mutating func trackPropagation(
-    _ stamp: Stamp, heldBy memberIndex: Int, previousStamp: Stamp?, _ context: Context, into outbox: inout Outbox
+    _ held: TaggedStamp, heldBy memberIndex: Int, previousStamp: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
+    let stamp = held.stamp
     if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }
     let isOtherInitialValue = stamp.generation == 0 && stamp != register.stamp
     // Keep naming the same member for as long as its value differs.
     if isOtherInitialValue, otherInitialValue(context) == nil {
       differingMember = context.members[memberIndex].address
     }
-    guard stamp == register.stamp else { return }
+    guard held == register.tagged else { return }
     // Only the first time that a member sends our stamp counts as a duplicate.
     if let previousStamp, previousStamp >= stamp { return }
     outbox.tell(.stampRepeated)
   }
 
-  /// Merges a stamp, and publishes and stores it if it is new. `timeLeft` is what its sender says of its timer.
+  /// Merges a write, and pushes and stores it if it is new. `timeLeft` is what its sender says of its timer.
   private mutating func merge(
     _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause,
     timeLeft: Duration? = nil, _ context: Context, into outbox: inout Outbox
@@ -356,15 +365,17 @@ package struct Replica: Equatable, Sendable {
     let stamp = write.stamp
     let endsTimer = isEndOfTimer(stamp, context)
     let isNew = register.merge(write, at: context.time)
-    if isNew { resetCountdown(context) }
+    // A twin changes nothing that clients see, and its timer goes on.
+    let hasNewStamp = register.stamp != previousStamp
+    if hasNewStamp { resetCountdown(context) }
     // The sender's countdown may be ahead of ours, even if we held the stamp already.
     if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
     guard isNew else { return }
     report(register.takeLosses(clock: context.clockMilliseconds), into: &outbox)
-    outbox.emit(.publish(stamp))
+    if hasNewStamp { outbox.emit(.publish(stamp)) }
     if endsTimer {
       outbox.report(.timerEnded(previousStamp))
-    } else {
+    } else if hasNewStamp {
       outbox.report(
         .valueChanged(from: previousStamp, to: stamp, notifier: notifier(), isForced: write.lineage.isForced))
     }
@@ -460,9 +471,7 @@ package struct Replica: Equatable, Sendable {
     }
     guard copies.deadline <= context.time else { return }
     let onOwnDisk = writes.hasDisk ? writes.stored : nil
-    copies.advance(
-      register.ancestry, latest: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, absent: absent,
-      context, using: &generator, into: &outbox)
+    copies.advance(register, onOwnDisk: onOwnDisk, absent: absent, context, using: &generator, into: &outbox)
   }
 
   /// Retracts a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts

@@ -21,8 +21,8 @@ extension Action {
     case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
     case .set(let host, let value): "a client sets \(value) on n\(host)"
-    case .write(let host, let change, isForced: false): "a client asks n\(host) to \(change.description)"
-    case .write(let host, let change, isForced: true): "a client asks n\(host) to \(change.description), forced"
+    case .write(let host, let change, let isForced, let wait):
+      "a client asks n\(host) to \(change.description)" + Action.description(ofForce: isForced, wait)
     case .askStatus(let host): "a client asks n\(host) for the status"
     case .setAlarms(let host, let alarms): "n\(host) has the alarms \(alarms.names)"
     case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
@@ -90,6 +90,12 @@ extension Action {
     if let expectation { text += " if \(expectation.description)" }
     if let timeout { text += " within \(timeout.formatted)" }
     return text
+  }
+
+  private static func description(ofForce isForced: Bool, _ wait: ClientWait?) -> String {
+    let force = isForced ? ", forced" : ""
+    guard let wait else { return force }
+    return "\(force), and waits for copies (\(wait.goal))"
   }
 }
 

@@ -12,7 +12,7 @@ struct TrafficRule {
   /// Consensus datagrams, and the events that may cause some.
   private var consensusSent = 0
   private var consensusCauses = 0
-  /// When a client last began to wait for copies. Such a wait lasts less than a second.
+  /// When a client last began to wait for copies. Only in its first second does a wait send many pings.
   private var copyWaitStart: Instant?
 
   init(_ settings: Settings = Settings()) { self.settings = settings }

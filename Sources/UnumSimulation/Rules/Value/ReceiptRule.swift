@@ -1,8 +1,9 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
-// A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or a
-// stamp that keeps it (see `WriteHistory`). For a majority, however, we count hosts, so that a host that has restarted
-// counts once. Two majorities share a host, so the two sides of a partition can never both confirm one.
+// A member that is counted may have crashed a moment ago. So we count every process that ever held the write or one on
+// top of it (see `WriteHistory`), or held its value and timer, with no lesser stamp, after the wait began. For a
+// majority, however, we count hosts, so that a host that has restarted counts once. Two majorities share a host, so the
+// two sides of a partition can never both confirm one.
 //
 // For any other goal, a voter is a copy only if it would show the write after a restart. Its vote is not enough.
 
@@ -13,14 +14,39 @@ struct ReceiptRule: Sendable {
   private struct Process: Sendable {
     let host: Int
     let isVoter: Bool
-    /// All stamps that the process held, oldest first.
-    var stamps: [Stamp]
+    /// All writes that the process held, oldest first, each with the time at which the next one replaced it.
+    var held: [(write: TaggedStamp, until: Instant)]
     /// The greatest stamp on its disk; nil if it had no disk.
     var stored: Stamp?
 
     func hasStored(_ stamp: Stamp) -> Bool {
       guard let stored else { return false }
       return stored >= stamp
+    }
+
+    mutating func hold(_ write: TaggedStamp, at time: Instant) {
+      guard held.last?.write != write else { return }
+      end(at: time)
+      held.append((write, .distantFuture))
+    }
+
+    mutating func end(at time: Instant) { held[held.count - 1].until = time }
+  }
+
+  private struct Wait: Sendable {
+    let write: TaggedStamp
+    let goal: CopyGoal
+    let start: Instant
+    let hasVoters: Bool
+
+    func isCopied(by process: Process, _ history: WriteHistory) -> Bool {
+      process.held.contains { held, until in
+        guard held.stamp >= write.stamp else { return false }
+        // Voters put all writes into one order.
+        if hasVoters { return true }
+        if until >= start, held.stamp.hasSameContent(as: write.stamp) { return true }
+        return history.mayBe(held, onTopOf: write)
+      }
     }
   }
 
@@ -29,14 +55,12 @@ struct ReceiptRule: Sendable {
   private var currentProcess: [Int: Int] = [:]
   /// The greatest stamp that each voter's disk has accepted. The voter may not know yet that it is committed.
   private var accepted: [Int: Stamp] = [:]
-  /// The open requests for a majority.
-  private var majorityRequests: Set<RequestID> = []
-  /// The open requests for copies of a forced write.
-  private var forcedRequests: Set<RequestID> = []
+  private var waits: [RequestID: Wait] = [:]
 
-  mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?, isVoter: Bool) {
+  mutating func processStarted(_ host: Int, with write: TaggedStamp, stored: Stamp?, isVoter: Bool, at time: Instant) {
+    if let previous = currentProcess[host] { processes[previous].end(at: time) }
     currentProcess[host] = processes.count
-    processes.append(Process(host: host, isVoter: isVoter, stamps: [stamp], stored: stored))
+    processes.append(Process(host: host, isVoter: isVoter, held: [(write, .distantFuture)], stored: stored))
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -49,24 +73,21 @@ struct ReceiptRule: Sendable {
 
   /// Checks a step's receipts. `hosts` is the true size of the cluster.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {
-    if let process = currentProcess[step.host], processes[process].stamps.last != step.shownStamp {
-      processes[process].stamps.append(step.shownStamp)
+    if let process = currentProcess[step.host] { processes[process].hold(step.shownWrite, at: step.time) }
+    if case .copiesWanted(let stamp, let goal, _, let request, _) = step.event {
+      let write = step.tags.tagged(stamp)
+      waits[request] = Wait(write: write, goal: goal, start: step.time, hasVoters: step.hasVoters)
     }
-    if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorityRequests.insert(request) }
-    if case .copiesWanted(_, _, _, let request, isForced: true) = step.event { forcedRequests.insert(request) }
     for case .complete(let request, .copied(let receipt)) in step.effects {
-      // Nodes cannot tell colliding stamps apart, so their receipts may then be wrong.
-      if history.hasHashCollision { continue }
-      let isForced = forcedRequests.remove(request) != nil
-      let keepingStamps = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
-      let holders = processes.filter { $0.stamps.contains(where: keepingStamps.contains) }
+      // Nodes cannot tell colliding writes apart, so their receipts may then be wrong.
+      guard let wait = waits.removeValue(forKey: request), !history.hasHashCollision else { continue }
+      let holders = processes.filter { wait.isCopied(by: $0, history) }
       checkCounts(in: receipt, holders, &findings)
-      if receipt.outcome == .overwritten, history.certainlyKeeps(receipt.stamp, isForced: isForced, in: step.latest) {
-        findings.broken(
-          .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
+      if receipt.outcome == .overwritten, step.hasVoters || history.certainlyKeeps(wait.write, in: step.latestWrite) {
+        findings.broken(.receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but \(step.latest) keeps it")
       }
       let holdingHosts = Set(holders.map(\.host)).count
-      let wantedMajority = majorityRequests.remove(request) != nil
+      let wantedMajority = wait.goal == .majority
       if !wantedMajority { checkVotersDisks(for: receipt, holders, &findings) }
       let isMajority = 2 * holdingHosts > hosts
       if wantedMajority, receipt.outcome == .copied, !isMajority {

@@ -29,7 +29,7 @@ struct ResultRules {
       guard case .done(let stamp, _) = result else { continue }
       guard let change else {
         // The request was not a write. If it was a notify, nodes may hold its stamp from now on.
-        if case .notified(let notified, _, _, request) = step.event { history.recordNotified(notified) }
+        if case .notified(let notified, _, _, request) = step.event { history.allow(notified) }
         continue
       }
       guard !step.hasVoters else { continue }

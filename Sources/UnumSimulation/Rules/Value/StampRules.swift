@@ -1,22 +1,18 @@
-// Checks that a process publishes only written stamps, in rising order, and accounts for its overwritten writes.
-// A write's base is the stamp that it was made on top of (see `WriteHistory`).
+// Checks that a process publishes only written stamps, in rising order, and records each of its writes with its base:
+// the write that it was made on top of (see `WriteHistory`).
 
 internal import UnumCore
 
 /// The rules of the stamps of one process.
 struct StampRules {
   private(set) var published: Stamp
-  /// The accepted writes, and which of them were reported as overwritten.
-  private var accepted: Set<Stamp> = []
-  private(set) var overwritten: Set<Stamp> = []
+  private(set) var losses = LossRules()
   /// The bases of the writes that wait for the disk, by generation.
-  private var bases: [UInt64: Stamp] = [:]
+  private var bases: [UInt64: TaggedStamp] = [:]
   /// The generations of writes that were made on top of another write of the same step.
   private var chainedGenerations: [ClosedRange<UInt64>] = []
-  /// The `Step.latest` of the previous step.
-  private var previousLatest: Stamp
-  /// The latest accepted write; nil once it was retracted, or a loss was reported.
-  private var survivingWrite: Stamp?
+  /// The `Step.latestWrite` of the previous step.
+  private var previousLatest: TaggedStamp
   /// The changes of pending requests.
   private var changes: [RequestID: Write.Change] = [:]
   /// The requests for forced writes, and the stamps that the node has said it could not force.
@@ -24,14 +20,12 @@ struct StampRules {
   private var unforcedStamps: Set<Stamp> = []
   /// The wall clock at the request of each forced write. With a disk, its result comes later.
   private var forcedAt: [RequestID: UInt64] = [:]
-  /// The accepted writes that were forced.
-  private var acceptedForced: Set<Stamp> = []
   /// For each step whose writes wait for the disk: the base of its first pending write, and its last write.
-  private var batches: [(base: Stamp, last: Stamp)] = []
+  private var batches: [(base: TaggedStamp, last: TaggedStamp)] = []
 
-  init(_ stamp: Stamp = .initial) {
-    published = stamp
-    previousLatest = stamp
+  init(_ write: TaggedStamp = TaggedStamp(.initial)) {
+    published = write.stamp
+    previousLatest = write
   }
 
   /// Checks a step's stamps. `released` is `Settings.released`, the earliest time that a correct clock can show.
@@ -41,83 +35,72 @@ struct StampRules {
     checkForced(step, released: released, history, &findings)
     rememberBase(of: step, &history)
     if case .writeRequested(let change, let request, _) = step.event { changes[request] = change }
-    var previouslyPublished = published
+    var held = step.previouslyShown.stamp
+    var heldBefore = held
+    var adopted: [TaggedStamp] = []
     for effect in step.effects {
       switch effect {
       case .publish(let stamp):
-        previouslyPublished = published
-        checkPublished(stamp, history, hasWriteWaitingForDisk: step.hasWriteWaitingForDisk, &findings)
+        heldBefore = exchange(&held, with: stamp)
+        if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
+        if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
         published = stamp
+        adopted.append(step.write(with: stamp))
       case .retract(let stamp):
         let ceiling = GenerationCeiling(wall: step.wall, released: released).forMembers
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
-        survivingWrite = nil
-      case .report(.writeOverwritten(let write, let winner)):
-        checkOverwritten(write, by: winner, step, history, &findings)
-      case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForcedStore(stamp)
+        held = stamp
+      case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForced(stamp)
       case .complete(let request, .done(let stamp, _)) where !step.hasVoters:
         // The result of a notify confirms no write of this node.
         if step.handlesNotify(request) { continue }
-        survivingWrite = overwritten.contains(stamp) ? nil : stamp
-        accepted.insert(stamp)
-        let base = bases[stamp.generation] ?? previouslyPublished
-        recordAccepted(stamp, of: request, to: base, &history, &findings)
+        let base = bases[stamp.generation] ?? step.write(with: heldBefore)
+        recordAccepted(step.tags.tagged(stamp), of: request, to: base, &history, &findings)
       case .complete(let request, _): changes[request] = nil
       default: break
       }
     }
+    // A twin is adopted without being published.
+    if step.shownWrite != step.previouslyShown { adopted.append(step.shownWrite) }
+    if step.latestWrite != previousLatest { adopted.append(step.latestWrite) }
+    previousLatest = step.latestWrite
+    for write in adopted { history.linkEnd(of: write) }
+    losses.check(step, adopted: adopted, history, &findings)
     if step.shownStamp != published {
       findings.broken(.publishedIsHeld, "holds \(step.shownStamp), published \(published)")
     }
   }
 
-  /// Checks a report that one of the process's writes was overwritten.
-  private mutating func checkOverwritten(
-    _ write: Stamp, by winner: Stamp, _ step: Step, _ history: WriteHistory, _ findings: inout ViolationCollector
-  ) {
-    if winner == write.end, history.certainlyKeeps(write, in: winner) {
-      findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
-      return
-    }
-    survivingWrite = nil
-    let isFirstReport = overwritten.insert(write).inserted
-    // A write that was overwritten while it waited for the disk is reported just before its result.
-    let wasAcceptedHere = accepted.contains(write) || step.accepts(write)
-    let isForced = acceptedForced.contains(write)
-    let isKept = winner != write && history.certainlyKeeps(write, isForced: isForced, in: winner)
-    let mayBeLost = winner >= write && !isKept
-    let isPlausible = isFirstReport && wasAcceptedHere && mayBeLost
-    if isPlausible { return }
-    findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
-  }
-
   /// Adds an accepted write to the history, on top of its base, and checks it against its request.
   private mutating func recordAccepted(
-    _ stamp: Stamp, of request: RequestID, to base: Stamp, _ history: inout WriteHistory,
+    _ write: TaggedStamp, of request: RequestID, to base: TaggedStamp, _ history: inout WriteHistory,
     _ findings: inout ViolationCollector
   ) {
+    let stamp = write.stamp
     let change = changes.removeValue(forKey: request)
     let isBaseOfNextWrite = chainedGenerations.contains { $0.contains(stamp.nextGeneration) }
-    if isBaseOfNextWrite { bases[stamp.nextGeneration] = stamp }
-    let batchBase = advanceBatch(past: stamp)
+    if isBaseOfNextWrite { bases[stamp.nextGeneration] = write }
+    let batchBase = advanceBatch(past: write, &history)
     let wasForceRequested = forcedRequests.remove(request) != nil
-    if wasForceRequested, !unforcedStamps.contains(stamp) {
-      acceptedForced.insert(stamp)
+    let isForced = wasForceRequested && !unforcedStamps.contains(stamp)
+    losses.recordAccepted(write, isForced: isForced)
+    if isForced {
+      history.recordForced(stamp)
       // A forced write skips generations, so `bases` may have no entry for it, but its batch knows the base.
-      history.recordWrite(stamp, onTopOf: batchBase ?? base, isForced: true)
-      return
+      return history.recordWrite(write, onTopOf: batchBase ?? base)
     }
-    history.recordWrite(stamp, onTopOf: base)
-    if let change { check(stamp, of: change, onTopOf: base, &findings) }
+    history.recordWrite(write, onTopOf: base)
+    if let change { check(stamp, of: change, onTopOf: base.stamp, &findings) }
   }
 
   /// Takes a confirmed write out of its batch. Returns the write's base; nil if the write is in no batch.
-  private mutating func advanceBatch(past write: Stamp) -> Stamp? {
-    var base: Stamp?
+  private mutating func advanceBatch(past write: TaggedStamp, _ history: inout WriteHistory) -> TaggedStamp? {
+    var base: TaggedStamp?
     if let index = batches.lastIndex(where: { $0.base < write && write <= $0.last }) {
       base = batches[index].base
       batches[index].base = write
+      if write < batches[index].last { history.recordPendingWrite(batches[index].last, onTopOf: write) }
     }
     batches.removeAll { $0.last <= write }
     return base
@@ -144,7 +127,7 @@ struct StampRules {
     guard case .writeRequested(_, let request, isForced: true) = step.event, !step.hasVoters else { return }
     forcedRequests.insert(request)
     forcedAt[request] = step.wall
-    let hasNewLatest = step.latest != previousLatest
+    let hasNewLatest = step.latestWrite != previousLatest
     let hasMadeWrite = step.hasWriteWaitingForDisk ? hasNewLatest : step.accepts(step.latest)
     guard hasMadeWrite, clockAllowsForcing(step.wall, step.latest) else { return }
     let clockGeneration = step.wall / 1000
@@ -156,17 +139,16 @@ struct StampRules {
 
   /// Records the base of a new write that waits for the disk. Several writes of one step are made on top of each other.
   private mutating func rememberBase(of step: Step, _ history: inout WriteHistory) {
-    defer { previousLatest = step.latest }
-    let isNewWrite = step.latest != previousLatest
+    let isNewWrite = step.latestWrite != previousLatest
     guard step.hasWriteWaitingForDisk, isNewWrite else { return }
-    let base = max(previousLatest, step.shownStamp)
-    history.recordPendingWrite(step.latest, onTopOf: base)
-    bases[base.nextGeneration] = base
-    batches.append((base, step.latest))
-    let mayHaveSeveralWrites = base.nextGeneration < step.latest.generation
-    if mayHaveSeveralWrites {
-      chainedGenerations.append((base.nextGeneration + 1)...step.latest.generation)
-    }
+    let hasRetracted = step.effects.contains { if case .retract = $0 { true } else { false } }
+    let base = hasRetracted ? step.shownWrite : max(previousLatest, step.shownWrite)
+    history.recordPendingWrite(step.latestWrite, onTopOf: base)
+    let firstGeneration = base.stamp.nextGeneration
+    bases[firstGeneration] = base
+    batches.append((base, step.latestWrite))
+    let mayHaveSeveralWrites = firstGeneration < step.latest.generation
+    if mayHaveSeveralWrites { chainedGenerations.append((firstGeneration + 1)...step.latest.generation) }
   }
 
   /// Checks the parts of a write that depend on its base: a generation above the end of the base's timer, the default
@@ -182,19 +164,6 @@ struct StampRules {
     findings.broken(.resultsAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
   }
 
-  /// Checks a published stamp.
-  private func checkPublished(
-    _ stamp: Stamp, _ history: WriteHistory, hasWriteWaitingForDisk: Bool, _ findings: inout ViolationCollector
-  ) {
-    if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
-    if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
-    // A newer write that waits for the disk keeps the earlier ones, so the node need not report a loss.
-    guard !hasWriteWaitingForDisk, let survivingWrite else { return }
-    if survivingWrite.generation == stamp.generation, survivingWrite != stamp {
-      findings.broken(.lossIsTold, "\(survivingWrite) was replaced by \(stamp)")
-    }
-  }
-
   /// Checks a retraction. A node may give up a stamp only if its generation is above the ceiling that the clock allows.
   /// The replacement is either a stamp that somebody wrote, or the old value with generation 1.
   private func checkRetracted(
@@ -208,21 +177,6 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// How many accepted writes are certainly lost, if the published stamp is final. Plain writes that precede a forced
-  /// one are not counted.
-  func losses(_ history: WriteHistory) -> Int {
-    let path = history.path(to: published)
-    let lostForced = acceptedForced.count { !history.possibleKeepers(of: $0, isForced: true).contains(published) }
-    let lostPlain = accepted.subtracting(acceptedForced).count(where: path.certainlyOmits)
-    return lostForced + lostPlain
-  }
-}
-
-extension Step {
-  /// Whether this step confirms this write to a client.
-  fileprivate func accepts(_ write: Stamp) -> Bool {
-    effects.contains { effect in
-      if case .complete(_, .done(write, _)) = effect { true } else { false }
-    }
-  }
+  /// How many accepted writes are certainly lost, if the latest write is final.
+  func lossCount(_ history: WriteHistory) -> Int { losses.count(in: previousLatest, history) }
 }

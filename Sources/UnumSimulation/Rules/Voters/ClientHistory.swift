@@ -9,7 +9,7 @@
 // - Each `.set` writes a unique multiple of `Schedule.valueSpacing`. So 3,000,002 is a set of 3,000,000 and two adds.
 // - A condition is a stamp that the history has as a result, or one that can never exist.
 //
-// Timed writes and single bits break these conventions, so `HistoryMatching` checks histories that contain them.
+// Timed writes, single bits and a switch's values break these conventions, so `HistoryMatching` checks such histories.
 
 package import UnumCore
 
@@ -58,7 +58,8 @@ package struct ClientHistory: Sendable {
     fileprivate var needsMatching: Bool {
       switch operation.change {
       case .setTimed, .setBit: true
-      case .set, .add, nil: false  // nil is a read.
+      case .set(let value): value < Schedule.valueSpacing
+      case .add, nil: false  // nil is a read.
       }
     }
   }
@@ -84,6 +85,9 @@ package struct ClientHistory: Sendable {
       return error.description
     }
   }
+
+  /// Whether a client's write of this value may take effect now.
+  func hasOpenSet(to value: Int64) -> Bool { entries.contains { $0.isOpen && $0.operation.change == .set(value) } }
 
   /// This history with each "not applied" turned into an unknown outcome.
   var treatingNotAppliedAsUnknown: ClientHistory {

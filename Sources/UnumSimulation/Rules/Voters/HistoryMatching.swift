@@ -1,5 +1,5 @@
-// Checks the linearizability of a history with timed writes or `setBit`. The sweep of `ClientHistory` cannot do that,
-// because a value no longer shows which write it descends from.
+// Checks the linearizability of a history with timed writes, `setBit` or a switch's values. The sweep of
+// `ClientHistory` cannot do that, because a value no longer shows which write it descends from.
 //
 // The generation in a result still gives the operation's place in the order. Every generation without a confirmed write
 // needs an explanation: either it is the end of a timed write, or an open write (one whose outcome is unknown) made it.

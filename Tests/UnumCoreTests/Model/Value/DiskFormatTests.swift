@@ -34,7 +34,7 @@ struct DiskFormatTests {
   }
 
   private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout DiskFormat) {
-    let lineage = Lineage(recent: stamp.generation, older: 7)
+    let lineage = Lineage(recent: stamp.generation, older: 7, tag: 9)
     write(store.next(stamp, lineage), to: &file)
   }
 
@@ -95,7 +95,7 @@ struct DiskFormatTests {
         #expect(reopened.last.lineage == .unknown)
       } else {
         #expect(reopened.last.stamp == stamp(records - 1))
-        #expect(reopened.last.lineage == Lineage(recent: UInt64(records), older: 7))
+        #expect(reopened.last.lineage == Lineage(recent: UInt64(records), older: 7, tag: 9))
       }
     }
   }
@@ -299,8 +299,9 @@ struct DiskFormatTests {
   }
 
   @Test func `a record is zero where later versions will write more`() {
-    // The bytes between the lineage and the checksum. This record has no votes and no timer to put there.
-    let reservedBytes = makeStore(records: 3).file[72..<504]
+    // The bytes between the lineage and the checksum, but for the tag. This record has no votes and no timer.
+    let file = makeStore(records: 3).file
+    let reservedBytes = file[72..<448] + file[450..<504]
     #expect(reservedBytes.allSatisfy { $0 == 0 })
   }
 }

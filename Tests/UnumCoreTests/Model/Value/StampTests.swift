@@ -15,7 +15,7 @@ struct StampTests {
 
   /// What a new register holds after it has merged `stamps` in turn.
   private static func merged(_ stamps: Stamp...) -> Stamp {
-    var register = Register(at: start)
+    var register = Register(after: [])
     for stamp in stamps { register.receive(stamp) }
     return register.stamp
   }

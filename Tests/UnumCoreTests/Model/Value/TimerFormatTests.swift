@@ -22,7 +22,7 @@ struct TimerFormatTests {
       #expect(lower < higher)
       #expect(!(higher < lower))
     }
-    #expect(Set(ascending.map(Lineage.hash)).count == ascending.count)
+    #expect(Set(ascending.map { Lineage.hash(of: TaggedStamp($0)) }).count == ascending.count)
   }
 
   @Test func `the text of a stamp includes its timer`() {

@@ -280,8 +280,7 @@ struct CorroborationTests {
     // Of the earlier members, only peer 1 confirms the write.
     fixture.responding = isReal ? [Self.newcomer] : []
     fixture.requestSet(5)
-    var peer = Peer(1)
-    peer.stamp = fixture.node.stamp
+    let peer = Peer(1).holding(fixture.currentWrite)
     fixture.receive(from: peer)
     fixture.advance(by: .milliseconds(1))
 

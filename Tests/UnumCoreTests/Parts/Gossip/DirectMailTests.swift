@@ -242,8 +242,7 @@ struct DirectMailTests {
 
     // The next round has to wait a millisecond, and meanwhile a member shows that it holds the new stamp.
     fixture.requestSet(8, id: 2)
-    var peer = Peer(3)
-    peer.stamp = fixture.status.stamp
+    let peer = Peer(3).holding(fixture.currentWrite)
     fixture.receive(from: peer)
     let sent = fixture.advance(by: .milliseconds(1)).sent(.directMail)
 

@@ -227,17 +227,11 @@ struct StampPushTests {
     fixture.responding = []
     fixture.requestSet(7)
 
-    for var peer in Self.others.dropLast(2) {
-      peer.stamp = Stamp(generation: 1, value: 7)
-      fixture.receive(from: peer)
-    }
+    for peer in Self.others.dropLast(2) { fixture.receive(from: peer.holding(fixture.currentWrite)) }
     let pushed = fixture.advance(by: .milliseconds(10)).sent(.gossip).map(\.to)
     #expect(Set(pushed) == Set(Self.others.suffix(2).map(\.address)))
 
-    for var peer in Self.others {
-      peer.stamp = Stamp(generation: 1, value: 7)
-      fixture.receive(from: peer)
-    }
+    for peer in Self.others { fixture.receive(from: peer.holding(fixture.currentWrite)) }
     let lastRound = fixture.advance(by: .milliseconds(25))
     #expect(lastRound.sent(.gossip).isEmpty)
   }
@@ -300,8 +294,7 @@ struct StampPushTests {
     let afterOlderStamp = fixture.receive(from: peer)
     #expect(afterOlderStamp.sent(.gossip).map(\.to) == [peer.address])
 
-    peer.stamp = Stamp(generation: 1, value: 7)
-    let afterSameStamp = fixture.receive(from: peer)
+    let afterSameStamp = fixture.receive(from: peer.holding(fixture.currentWrite))
     #expect(afterSameStamp.sent(.gossip).isEmpty)
   }
 

@@ -1,6 +1,6 @@
-// `Ancestry` knows which stamps led to the latest write. It is compared with a tree of all writes.
+// `Ancestry` knows which writes led to the latest write. It is compared with a tree of all writes.
 //
-// Each write carries a *lineage*: short hashes of the eight stamps before it. An ancestry joins the lineages of the
+// Each write carries a *lineage*: short hashes of the eight writes before it. An ancestry joins the lineages of the
 // writes that it follows. `contains` returns nil if it cannot tell.
 
 import Testing
@@ -8,15 +8,15 @@ import Testing
 @testable import UnumCore
 
 struct AncestryTests {
-  /// A write, and all stamps from the initial one up to its own.
+  /// A write, and all writes from the initial one up to its own.
   private struct TreeNode {
     var write = StampWithLineage.initial
-    var path: [Stamp] = [.initial]
+    var path = [TaggedStamp(.initial)]
   }
 
   private struct Tree {
     var nodes = [TreeNode()]
-    var stamps: [Stamp] { nodes.map(\.write.stamp) }
+    var writes: [TaggedStamp] { nodes.map(\.write.tagged) }
 
     /// Adds a branch on top of one of the last 20 writes, and returns its tip.
     mutating func grow(using generator: inout Generator) -> TreeNode {
@@ -26,7 +26,7 @@ struct AncestryTests {
       let maximumLength = generator.chance(0.2) ? 12 : 3
       for _ in 0...generator.below(maximumLength) {
         node.write = childWithoutHashCollision(of: node.write)
-        node.path.append(node.write.stamp)
+        node.path.append(node.write.tagged)
         nodes.append(node)
       }
       return node
@@ -34,30 +34,30 @@ struct AncestryTests {
 
     private func childWithoutHashCollision(of parent: StampWithLineage) -> StampWithLineage {
       let sameGeneration = nodes.filter { $0.write.generation == parent.generation + 1 }
-      let usedHashes = sameGeneration.map { Lineage.hash(of: $0.write.stamp) }
-      var value = Int64(nodes.count)
-      while usedHashes.contains(Lineage.hash(of: parent.next(value).stamp)) { value += 1 }
-      return parent.next(value)
+      let usedHashes = sameGeneration.map { Lineage.hash(of: $0.write.tagged) }
+      // All writes of a generation are twins, so only their tags tell them apart.
+      let candidates = (UInt64(nodes.count)...).lazy.map { parent.next(1, tags: TagSource(seed: $0)) }
+      return candidates.first { !usedHashes.contains(Lineage.hash(of: $0.tagged)) }!
     }
   }
 
   /// What an ancestry should know, derived from the true paths.
   private struct Model {
-    private var ancestors: Set<Stamp> = [.initial]
+    private var ancestors: Set = [TaggedStamp(.initial)]
     private var knownGenerations: Set<UInt64> = [0]
 
     mutating func follow(_ node: TreeNode) {
-      let lineageLength = node.write.lineage == .unknown ? 0 : Int(Lineage.reach)
+      let lineageLength = node.write.lineage.recent == 0 ? 0 : Int(Lineage.reach)
       let revealed = node.path.suffix(lineageLength + 1)  // The lineage, and the write's own stamp.
       // Older ancestors stay known only if the revealed stamps connect to them.
       if ancestors.isDisjoint(with: revealed) { ancestors = [] }
       ancestors = ancestors.intersection(node.path).union(revealed)
-      knownGenerations = Set(ancestors.map(\.generation))
+      knownGenerations = Set(ancestors.map(\.stamp.generation))
     }
 
-    func contains(_ stamp: Stamp) -> Bool? {
-      guard knownGenerations.contains(stamp.generation) else { return nil }
-      return ancestors.contains(stamp)
+    func contains(_ write: TaggedStamp) -> Bool? {
+      guard knownGenerations.contains(write.stamp.generation) else { return nil }
+      return ancestors.contains(write)
     }
   }
 
@@ -69,13 +69,17 @@ struct AncestryTests {
     var model = Model()
     for _ in 0..<40 {
       var tip = tree.grow(using: &generator)
-      if generator.chance(0.1) { tip.write.lineage = .unknown }
+      if generator.chance(0.1) { tip.write.lineage = Lineage(recent: 0, older: 0, tag: tip.write.lineage.tag) }
       ancestry.follow(tip.write)
       model.follow(tip)
 
-      let mismatches = tree.stamps.filter { ancestry.contains($0) != model.contains($0) }
+      let mismatches = tree.writes.filter { ancestry.contains($0) != model.contains($0) }
       #expect(mismatches == [], "at \(tip.write.stamp)")
     }
+  }
+
+  private func peersWrite(generation: UInt64) -> TaggedStamp {
+    TagSource.peer.tagged(Stamp(generation: generation, value: 42))
   }
 
   @Test func `an ancestry forgets its older half when it grows to twice its reach`() {
@@ -87,13 +91,13 @@ struct AncestryTests {
       write = write.next(42)
       ancestry.follow(write)
     }
-    #expect(ancestry.contains(.initial) == true)
+    #expect(ancestry.contains(TaggedStamp(.initial)) == true)
 
     ancestry.follow(write.next(42))
-    #expect(ancestry.contains(Stamp(generation: reach - 1, value: 42)) == nil)
-    #expect(ancestry.contains(Stamp(generation: reach, value: 42)) == true)
-    #expect(ancestry.contains(Stamp(generation: lastGeneration, value: 42)) == true)
-    #expect(ancestry.contains(Stamp(generation: lastGeneration + 1, value: 42)) == nil)
+    #expect(ancestry.contains(peersWrite(generation: reach - 1)) == nil)
+    #expect(ancestry.contains(peersWrite(generation: reach)) == true)
+    #expect(ancestry.contains(peersWrite(generation: lastGeneration)) == true)
+    #expect(ancestry.contains(peersWrite(generation: lastGeneration + 1)) == nil)
   }
 
   /// A forced write skips generations. The older half ends at write 32,000, which is forced only with the first
@@ -103,7 +107,7 @@ struct AncestryTests {
     let generationJump: UInt64 = 1 << 36
     var write = StampWithLineage.initial
     var ancestry = Ancestry(of: .initial)
-    var path = [Stamp.initial]
+    var path = [TaggedStamp(.initial)]
 
     for number in 1..<2 * Ancestry.reach {
       if number.isMultiple(of: forceInterval) {
@@ -112,7 +116,7 @@ struct AncestryTests {
         write = write.next(2)
       }
       ancestry.follow(write)
-      path.append(write.stamp)
+      path.append(write.tagged)
     }
     #expect(ancestry.contains(path[Ancestry.reach - 1]) == nil)
 
@@ -121,7 +125,7 @@ struct AncestryTests {
 
     // The 40th forced write is in the newer half.
     let recentForcedWrite = path[40 * forceInterval]
-    let skipped = Stamp(generation: recentForcedWrite.generation - 1, value: 1)
+    let skipped = peersWrite(generation: recentForcedWrite.stamp.generation - 1)
     #expect(ancestry.contains(skipped) == false)
   }
 
@@ -131,7 +135,7 @@ struct AncestryTests {
     var ancestry = Ancestry(of: .initial)
     ancestry.follow(write)
 
-    #expect(ancestry.contains(write.stamp) == true)
-    #expect(ancestry.contains(.initial) == false)
+    #expect(ancestry.contains(write.tagged) == true)
+    #expect(ancestry.contains(TaggedStamp(.initial)) == false)
   }
 }

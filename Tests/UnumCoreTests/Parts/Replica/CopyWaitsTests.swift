@@ -32,7 +32,7 @@ extension NodeFixture {
     nonce: UInt64 = 0, rumours: [Record] = []
   ) -> [Effect] {
     var message = peer.message(body, nonce: nonce, rumours: rumours)
-    message.stamp = stamp
+    message.holdFixturesWrite(stamp)
     message.sender.durability = durability
     return receive(message: message)
   }
@@ -289,10 +289,8 @@ struct CopyWaitsTests {
     fixture.join([Peer(9)])
     fixture.advance(by: .seconds(5))
     fixture.writeAndWait(for: .all, within: .seconds(1))
-    var peer = Peer(2)
-    peer.stamp = written
 
-    fixture.receive(from: peer)
+    fixture.receive(from: Peer(2).holding(fixture.currentWrite))
     let effects = fixture.advance(by: .milliseconds(100))
 
     #expect(effects.receipts.map(\.copies) == [4])
@@ -486,15 +484,16 @@ struct CopyWaitsTests {
     var fixture = waiting(.all)
     for request: UInt64 in 3...10 { _ = fixture.handle(.setRequested(5, RequestID(request))) }
     var message = Peer(1).message(.gossip)
-    message.stamp = fixture.node.stamp
+    message.holdFixturesWrite(fixture.node.stamp)
     message.sender.durability = .storing
+    let later = TagSource.fixture.tagged(Stamp(generation: 2, value: 5))
 
     // The datagram does not say which value is on the disk, so the write's own generation is not enough.
-    message.sender.stored = .init(generation: 1, hash: Lineage.hash(of: written))
+    message.sender.stored = .init(generation: 1, hash: Lineage.hash(of: TagSource.fixture.tagged(written)))
     var effects = fixture.receive(message: message)
     #expect(effects.receipts.isEmpty)
 
-    message.sender.stored = .init(generation: 2, hash: Lineage.hash(of: Stamp(generation: 2, value: 5)))
+    message.sender.stored = .init(generation: 2, hash: Lineage.hash(of: later))
     effects = fixture.receive(message: message)
     #expect(!effects.receipts.isEmpty)
   }

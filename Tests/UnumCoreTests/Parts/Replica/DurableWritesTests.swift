@@ -76,7 +76,7 @@ struct DurableWritesTests {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
 
-    let onTopOfInitial = Lineage.unknown.child(of: .initial)
+    let onTopOfInitial = Lineage.unknown.child(of: .initial, tag: 1)
     let winner = fixture.handle(.notified(Stamp(generation: 1, value: 8), onTopOfInitial, by: "other", RequestID(2)))
     #expect(winner.published == [Stamp(generation: 1, value: 8)])
     #expect(fixture.status.overwrittenWrites == 0, "the disk may still refuse it")

@@ -2,27 +2,15 @@
 //
 // A lost write is *replaced* if a later forced write took its place on purpose, *overwritten* if a concurrent write
 // won, and *unknown* if the winner's lineage cannot tell. A *lineage* has eight entries for a stamp's latest ancestors.
-// A plain write takes one entry, and a forced write takes five. A stamp *keeps* a forced write if it is on top of it,
-// or repeats its value and timer, or follows from it by several such steps.
+// A plain write takes one entry, and a forced write takes five. `OwnWriteOutcomes` says which writes *keep* another.
 
 import Testing
 
 @testable import UnumCore
 
-/// How many of a node's own writes were lost, in each way.
-struct LostWrites: Equatable {
-  var replaced: UInt64 = 0
-  var overwritten: UInt64 = 0
-  var unknown: UInt64 = 0
-}
-
 extension NodeFixture {
   /// The wall clock in milliseconds, which is the generation that a forced write takes.
   fileprivate var clock: UInt64 { node.context.clockMilliseconds }
-  fileprivate var currentWrite: StampWithLineage { node.replica.register.current }
-  fileprivate var lostWrites: LostWrites {
-    LostWrites(replaced: status.replacedWrites, overwritten: status.overwrittenWrites, unknown: status.unknownWrites)
-  }
 
   @discardableResult
   fileprivate mutating func force(_ change: Write.Change) -> [Effect] {
@@ -39,11 +27,13 @@ extension NodeFixture {
   }
 
   fileprivate mutating func receiveGossip(_ write: StampWithLineage, from peer: Peer) -> [Effect] {
-    var peer = peer
-    peer.stamp = write.stamp
-    peer.lineage = write.lineage
-    peer.timeLeft = write.stamp.timer?.duration
-    return receive(from: peer)
+    receive(from: peer.holding(write))
+  }
+
+  /// From now on these peers hold this write, and answer pings.
+  fileprivate mutating func answerPings(from peers: [Peer], holding write: StampWithLineage) -> [Effect] {
+    responding = peers.map { $0.holding(write) }
+    return advance(by: .milliseconds(20))
   }
 }
 
@@ -111,7 +101,7 @@ struct ForcedWritesTests {
   ) {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(times: 3)
-    let firstWrite = StampWithLineage.initial.next(5)
+    let firstWrite = StampWithLineage.initial.next(5, tags: .fixture)
 
     fixture.receiveNotify(firstWrite.forcing(Stamp(generation: fixture.clock + millisecondsAhead, value: 1)))
 
@@ -134,45 +124,53 @@ struct ForcedWritesTests {
     }
   }
 
-  /// A series of writes, either on top of our forced write or on top of the initial stamp.
+  /// A series of writes.
   struct Branch {
-    var isOnOurs: Bool
+    enum Base { case ours, initial, previousBranch }
+
+    var base: Base
     var steps: [Step]
 
-    static func onOurs(_ steps: Step...) -> Branch { Branch(isOnOurs: true, steps: steps) }
-    static func onInitial(_ steps: Step...) -> Branch { Branch(isOnOurs: false, steps: steps) }
+    static func onOurs(_ steps: Step...) -> Branch { Branch(base: .ours, steps: steps) }
+    static func onInitial(_ steps: Step...) -> Branch { Branch(base: .initial, steps: steps) }
+    static func onPrevious(_ steps: Step...) -> Branch { Branch(base: .previousBranch, steps: steps) }
   }
 
-  /// The branches that a member gossips after our forced write of the value 1, and the outcome of that write.
-  private static let histories: [([Branch], Receipt.Outcome)] = [
-    // The last stamp keeps our write.
+  /// What the node says of a write, in its receipt and in its counters.
+  enum Fate {
+    case copied, overwritten, unknown
+    /// The write is kept by a repetition, but no member can confirm it any more.
+    case keptWithoutCopies
+  }
+
+  /// The branches that a member gossips after our forced write of the value 1, and the fate of that write.
+  private static let histories: [([Branch], Fate)] = [
+    // The last write is on top of ours, or has its value.
     ([.onOurs(.forced(1))], .copied),
     ([.onOurs(.forced(2))], .copied),
     ([.onOurs(.plain(2), .plain(3), .forced(4), .plain(5))], .copied),
     ([.onOurs(.forced(2), .forced(2), .forced(2))], .copied),
     ([.onInitial(.forced(1))], .copied),
     ([.onInitial(.forced(2), .forced(3), .forced(1))], .copied),
-    ([.onInitial(.forced(1), .plain(2))], .copied),
-    ([.onInitial(.forced(1), .forced(2))], .copied),
     ([.onInitial(.forced(2), .plain(1))], .copied),
-    ([.onOurs(.forced(2)), .onInitial(.forced(2))], .copied),
     ([.onInitial(.forced(1)), .onOurs(.forced(2))], .copied),
     ([.onOurs(.forcedTimed(1))], .copied),
-    (
-      [
-        .onOurs(.forced(2)), .onOurs(.forced(3)), .onOurs(.forced(4)), .onOurs(.forced(5)), .onOurs(.forced(6)),
-        .onInitial(.forced(6)),
-      ], .copied
-    ),
-    // The lineage shows that the last stamp does not keep our write.
+    // The last write keeps ours only through a write that we have held.
+    ([.onInitial(.forced(1)), .onPrevious(.plain(2))], .keptWithoutCopies),
+    ([.onInitial(.forced(1)), .onPrevious(.forced(2))], .keptWithoutCopies),
+    ([.onOurs(.forced(2)), .onInitial(.forced(2))], .keptWithoutCopies),
+    // The lineage shows that the last write does not keep ours.
     ([.onInitial(.forced(2))], .overwritten),
     ([.onInitial(.forcedTimed(1))], .overwritten),
-    ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3))], .overwritten),
     ([.onInitial(.forced(1)), .onInitial(.forced(2))], .overwritten),
-    ([.onOurs(.plain(2)), .onInitial(.forced(2))], .overwritten),
+    ([.onOurs(.plain(2)), .onInitial(.forced(3))], .overwritten),
+    // There is a greater forced ancestor that we never held. It may have had our value, just now or long ago.
+    ([.onInitial(.forced(1), .plain(2))], .unknown),
+    ([.onInitial(.forced(1), .forced(2))], .unknown),
+    ([.onOurs(.forced(1), .plain(2))], .unknown),
+    ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3))], .unknown),
     // The lineage does not reach back far enough to tell.
     ([.onInitial(.forced(2), .plain(3), .plain(3), .plain(3), .plain(3))], .unknown),
-    ([.onInitial(.forced(2), .forced(3))], .unknown),
     ([.onOurs(.forced(2), .forced(3))], .unknown),
     ([.onInitial(.forcedTimed(2), .forcedTimed(3))], .unknown),
     ([.onInitial(.forcedTimed(2), .plain(3))], .unknown),
@@ -180,9 +178,7 @@ struct ForcedWritesTests {
   ]
 
   @Test(arguments: histories)
-  func `the receipt and the counters agree on the outcome of a forced write`(
-    branches: [Branch], outcome: Receipt.Outcome
-  ) {
+  func `the receipt and the counters tell the fate of a forced write`(branches: [Branch], fate: Fate) {
     var fixture = waiting(peers: 2)
     let ours = fixture.currentWrite
     var clock = ours.generation
@@ -190,7 +186,8 @@ struct ForcedWritesTests {
     var effects = [Effect]()
 
     for branch in branches {
-      tip = branch.isOnOurs ? ours : .initial
+      if branch.base == .ours { tip = ours }
+      if branch.base == .initial { tip = .initial }
       for step in branch.steps {
         clock += 20  // Milliseconds between writes.
         tip = step.apply(to: tip, clock: clock)
@@ -199,31 +196,29 @@ struct ForcedWritesTests {
     }
     #expect(!effects.receiptOutcomes.contains(.copied), "p2 has no copy yet")
 
-    effects += fixture.receiveGossip(tip, from: Peer(2))
-    #expect(effects.receiptOutcomes == [outcome])
-
-    switch outcome {
-    case .overwritten: #expect(fixture.lostWrites == LostWrites(overwritten: 1))
-    case .unknown: #expect(fixture.lostWrites == LostWrites(unknown: 1))
-    default: #expect(fixture.lostWrites == LostWrites())
-    }
+    effects += fixture.answerPings(from: [Peer(1), Peer(2)], holding: tip)
+    let expected: (outcome: Receipt.Outcome, lost: LostWrites) =
+      switch fate {
+      case .copied: (.copied, LostWrites())
+      case .keptWithoutCopies: (.unknown, LostWrites())
+      case .overwritten: (.overwritten, LostWrites(overwritten: 1))
+      case .unknown: (.unknown, LostWrites(unknown: 1))
+      }
+    #expect(effects.receiptOutcomes == [expected.outcome])
+    #expect(fixture.lostWrites == expected.lost)
   }
 
-  @Test func `a member counts only if its own stamp keeps the write`() {
+  @Test func `a member does not count for an ancestor of a repetition`() {
     var fixture = waiting(peers: 2)
     let ours = fixture.currentWrite
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
     let ourValueAgain = rival.forcing(Stamp(generation: ours.generation + 2, value: 1))
 
-    var effects = fixture.receiveGossip(ourValueAgain, from: Peer(1))
+    var effects = fixture.answerPings(from: [Peer(1)], holding: ourValueAgain)
+    effects += fixture.receiveGossip(rival, from: Peer(2))
     #expect(effects.receiptOutcomes == [])
 
-    // Two alternatives: p2 holds the rival, or it holds our write.
-    var fork = fixture
-    effects = fixture.receiveGossip(rival, from: Peer(2))
-    #expect(effects.receiptOutcomes == [])
-
-    effects = fork.receiveGossip(ours, from: Peer(2))
+    effects = fixture.answerPings(from: [Peer(2)], holding: ourValueAgain)
     #expect(effects.receiptOutcomes == [.copied])
   }
 
@@ -258,7 +253,7 @@ struct ForcedWritesTests {
     #expect(effects.receiptOutcomes == [])
     #expect(fixture.lostWrites == expected)
 
-    effects = fixture.receiveGossip(next, from: Peer(1))
+    effects = fixture.answerPings(from: [Peer(1)], holding: next)
     #expect(effects.receiptOutcomes == [.copied])
   }
 
@@ -269,7 +264,7 @@ struct ForcedWritesTests {
   func `a forced write is a copy of a plain write only if it is on top of it`(isOnTop: Bool, outcome: Receipt.Outcome) {
     var fixture = waiting(peers: 1, isForced: false)
     let parent = isOnTop ? fixture.currentWrite : .initial
-    let forced = parent.forcing(Stamp(generation: fixture.clock, value: 1))
+    let forced = parent.forcing(Stamp(generation: fixture.clock, value: 2))
 
     let effects = fixture.receiveGossip(forced, from: Peer(1))
 
@@ -278,14 +273,24 @@ struct ForcedWritesTests {
 
   @Test func `lost forced writes never count as replaced, even below many plain writes`() {
     var fixture = NodeFixture.settled(peers: 1)
-    for _ in 0..<12 { fixture.force(.set(1)) }
+    for _ in 0..<15 { fixture.force(.set(1)) }
 
     fixture.write(times: 20)
     #expect(fixture.lostWrites == LostWrites())
 
     fixture.receiveNotify(StampWithLineage.initial.forcing(Stamp(generation: fixture.clock + 500, value: 0)))
-    // The node tracks its last nine forced writes one by one. The three before them are unknown.
-    #expect(fixture.lostWrites == LostWrites(replaced: 20, overwritten: 9, unknown: 3))
+    // The node tracks its last 32 writes one by one. The three before them are unknown.
+    #expect(fixture.lostWrites == LostWrites(replaced: 20, overwritten: 12, unknown: 3))
+  }
+
+  @Test func `a forced write stays kept when many plain writes on top of it are replaced`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.force(.set(1))
+    fixture.write(times: 50)
+
+    fixture.receiveNotify(fixture.currentWrite.forcing(Stamp(generation: fixture.clock + 500, value: 0)))
+
+    #expect(fixture.lostWrites == LostWrites(replaced: 50))
   }
 
   @Test(arguments: [true, false])

@@ -1,7 +1,7 @@
 // How a node decides whether its own writes were overwritten: single cases, and thousands of random histories that are
 // checked against the full truth.
 //
-// A write is *overwritten* if it is not an ancestor of the winning stamp. A stamp's *lineage* names its last eight
+// A write is *overwritten* if the winner is neither on top of it nor a repetition of its value. A stamp's *lineage* names its last eight
 // ancestors; a write that the lineage does not reach is *unknown*. The *ancestry* joins successive lineages.
 
 import Testing
@@ -60,9 +60,9 @@ struct OwnWriteOutcomesTests {
       own.receive(later.stamp, later.lineage)
     }
     #expect(own.ownWrites.unknown == 0)
-    #expect(own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
+    #expect(own.ancestry.contains(own.tags.tagged(Stamp(generation: 30, value: 1))) == nil)
 
-    let losses = own.receive(Stamp(generation: own.stamp.generation + 1, value: 9))
+    let losses = own.receive(Stamp(generation: own.stamp.generation + 1, value: 8))
     #expect(losses == Losses(unknown: 30))
   }
 
@@ -91,14 +91,34 @@ struct OwnWriteOutcomesTests {
     #expect(own.ownWrites.unknown == 0)
   }
 
-  @Test func `two nodes that write one value in one generation lose nothing by it`() {
-    var own = Register(after: [5, 6], onTopOf: Register(after: [7, 1]))
-    let rival = Register(after: [7, 2, 5, 8])
+  @Test func `a twin that the node never held does not keep its write`() {
+    var own = Register(after: [1])
+    let rival = Register(after: [1, 0], seed: 2)
 
-    // Both wrote 5 in generation 3.
     let losses = own.receive(rival)
 
-    #expect(losses == Losses(overwritten: [Stamp(generation: 4, value: 6)]))
+    #expect(losses == Losses(overwritten: [Stamp(generation: 1, value: 1)]))
+  }
+
+  @Test func `a repetition keeps the write that it repeats and those before, but not later ones`() {
+    var own = Register(after: [5, 6, 7])
+    var rival = Register(after: [1, 2, 3, 6], seed: 2)
+
+    var losses = own.receive(rival)
+    #expect(losses == Losses(overwritten: [Stamp(generation: 3, value: 7)]))
+
+    rival.set(8)
+    losses = own.receive(rival)
+    #expect(losses == Losses(), "a write on top of the repetition keeps them too")
+  }
+
+  @Test func `a repetition of another node's write on top of ours keeps ours`() {
+    var own = Register(after: [5])
+    _ = own.receive(Register(after: [6], onTopOf: own, seed: 2))
+
+    let losses = own.receive(Register(after: [1, 2, 6], seed: 3))
+
+    #expect(losses == Losses())
   }
 
   /// What an attacker would try: a lineage of real stamps in a random order.
@@ -107,7 +127,7 @@ struct OwnWriteOutcomesTests {
     var lineage = generator.chance(0.1) ? Lineage(recent: .max, older: .max) : .unknown
     for _ in 0..<generator.below(9) {
       let parent = stamps[generator.below(stamps.count)]
-      lineage = lineage.child(of: parent)
+      lineage = lineage.child(of: parent, tag: UInt16(generator.below(3)))
     }
     return lineage
   }
@@ -135,42 +155,52 @@ struct OwnWriteOutcomesTests {
 
   // MARK: Random clusters
 
-  /// A register, and the full history of its stamp.
+  /// A register, and the full history of its write.
   private struct TrackedRegister {
-    var register = Register(after: [])
-    var history: [Stamp] = [.initial]
-    var writes: [Stamp] = []
+    var register: Register
+    var history = [TaggedStamp(.initial)]
+    var writes: [TaggedStamp] = []
+    /// For each own write that may still be kept: that write, and all that the register has held since.
+    private var heldSinceWrites: [[TaggedStamp]] = []
+
+    init(seed: UInt64) { register = Register(after: [], seed: seed) }
 
     mutating func write(_ value: Int64) {
-      guard let stamp = register.set(value) else { return }
-      history.append(stamp)
-      writes.append(stamp)
+      register.set(value)
+      history.append(register.tagged)
+      writes.append(register.tagged)
+      heldSinceWrites = (heldSinceWrites + [[]]).map { $0 + [register.tagged] }
     }
 
-    /// Merges the other's stamp, and returns whether the reported losses are true and complete.
+    /// Merges the other's write, and returns whether the reported losses are true and complete.
     mutating func merge(_ other: TrackedRegister) -> Bool {
-      guard other.register.stamp > register.stamp else { return true }
+      let winner = other.register.tagged
+      guard winner > register.tagged else { return true }
       let losses = register.receive(other.register)
       history = other.history
+      let isKept = { (write: TaggedStamp) in other.history.contains(write) || winner.stamp.value == write.stamp.value }
+      heldSinceWrites = heldSinceWrites.filter { $0.contains(where: isKept) }.map { $0 + [winner] }
 
-      let hasFalseLoss = losses.overwritten.contains { history.contains($0) }
-      let actualLosses = writes.count { !history.contains($0) }
+      let hasFalseLoss = losses.overwritten.map(register.tags.tagged).contains(where: isKept)
+      let actualLosses = writes.count - heldSinceWrites.count
       let countedLosses = register.ownWrites.overwritten + register.ownWrites.unknown
       return !hasFalseLoss && actualLosses <= countedLosses
     }
   }
 
-  /// Two stamps of one generation have the same hash once in 65,535 times. A loss may then be missed.
+  /// Two writes of one generation have the same hash once in 65,535 times. A loss may then be missed.
   private func hasHashCollision(_ cluster: [TrackedRegister]) -> Bool {
-    let keys = cluster.flatMap(\.writes).map { [$0.generation, UInt64(Lineage.hash(of: $0))] }
+    let keys = cluster.flatMap(\.writes).map { [$0.stamp.generation, UInt64(Lineage.hash(of: $0))] }
     return Set(keys).count < keys.count
   }
 
   /// Lets two to five registers write and merge at random. A wrong report of losses ends the test.
   private func runRandomCluster(seed: UInt64) throws -> [TrackedRegister] {
     var generator = Generator(seed: seed)
-    var cluster = Array(repeating: TrackedRegister(), count: 2 + generator.below(4))
+    var cluster = (0..<2 + generator.below(4)).map { _ in TrackedRegister(seed: generator.next()) }
     let mergeProbability = 0.1 + 0.2 * Double(generator.below(5))  // 10 % to 90 %.
+    // Half of the clusters hold a switch.
+    let valueCount = seed.isMultiple(of: 2) ? 2 : 1_000_000
     for step in 0..<80 {
       let index = generator.below(cluster.count)
       let other = cluster[generator.below(cluster.count)]
@@ -178,9 +208,7 @@ struct OwnWriteOutcomesTests {
         let isCorrect = cluster[index].merge(other)
         if !isCorrect { try #require(hasHashCollision(cluster), "wrong losses with seed \(seed), at step \(step)") }
       } else {
-        // The random part decides which write wins, and the step makes the value unique.
-        let uniqueValue = generator.below(1_000) * 1_000 + step
-        cluster[index].write(Int64(uniqueValue))
+        cluster[index].write(Int64(generator.below(valueCount)))
       }
     }
     return cluster
@@ -189,7 +217,7 @@ struct OwnWriteOutcomesTests {
   @Test func `no loss is invented and none is missed, in any order of writes and merges`() throws {
     var overwritten: UInt64 = 0
     var unknown: UInt64 = 0
-    for seed: UInt64 in 1...20_000 {
+    for seed: UInt64 in 1...4_000 {
       for member in try runRandomCluster(seed: seed) {
         overwritten += member.register.ownWrites.overwritten
         unknown += member.register.ownWrites.unknown

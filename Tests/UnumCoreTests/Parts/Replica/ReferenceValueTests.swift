@@ -154,7 +154,7 @@ struct ReferenceValueTests {
   }
 
   @Test func `after every longer history the register holds and counts what its model does`() {
-    #expect(countDifferences(depth: 4, Register(at: start), ReferenceValue()) == 0)
+    #expect(countDifferences(depth: 4, Register(after: []), ReferenceValue()) == 0)
   }
 
   private static let release = Int(Settings().released)

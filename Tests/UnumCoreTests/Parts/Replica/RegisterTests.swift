@@ -6,8 +6,8 @@ import Testing
 
 extension Register {
   /// A register after writes of these values, on top of another one's stamp.
-  init(after values: [Int64], onTopOf other: Register? = nil) {
-    self.init(at: Instant(microseconds: 0))
+  init(after values: [Int64], onTopOf other: Register? = nil, seed: UInt64 = 1) {
+    self.init(tags: TagSource(seed: seed), at: Instant(microseconds: 0))
     if let other { receive(other.stamp, other.lineage) }
     for value in values { set(value) }
   }
@@ -34,29 +34,41 @@ extension Register {
 struct RegisterTests {
   @Test func `a lineage that arrives after its stamp is adopted`() {
     var register = Register(after: [7])
-    let first = register.stamp
+    let first = register.current
     let stamp = Stamp(generation: 2, value: 0)
 
     register.receive(stamp)
     #expect(register.lineage == .unknown)
-    #expect(register.ancestry.contains(first) == nil)
+    #expect(register.ancestry.contains(first.tagged) == nil)
 
-    let lineage = Lineage.unknown.child(of: first)
+    let lineage = first.next(0).lineage
     register.receive(stamp, lineage)
     register.receive(stamp, .unknown)
     #expect(register.lineage == lineage)
-    #expect(register.ancestry.contains(first) == true)
+    #expect(register.ancestry.contains(first.tagged) == true)
   }
 
-  @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
+  @Test func `the time of the last change is set when a stamp is adopted, not when it or a twin arrives again`() {
     var register = Register(after: [])
     let write = StampWithLineage(Stamp(generation: 3, value: 1))
     let firstMergeChanged = register.merge(write, at: Instant(microseconds: 10))
     let secondMergeChanged = register.merge(write, at: Instant(microseconds: 20))
+    _ = register.merge(write.twin(tagDifference: 1), at: Instant(microseconds: 30))
 
     #expect(firstMergeChanged)
     #expect(!secondMergeChanged)
     #expect(register.changedAt == Instant(microseconds: 10))
+  }
+
+  @Test func `a stamp that is made again after a retraction is another write`() {
+    var register = Register(after: [1])
+    let first = register.tagged
+
+    _ = register.retract(to: .initial, at: Instant(microseconds: 0))
+    register.set(1)
+
+    #expect(register.stamp == first.stamp)
+    #expect(register.tagged != first)
   }
 
   @Test func `a restored node holds its stamp from the start, and writes on top of it`() {

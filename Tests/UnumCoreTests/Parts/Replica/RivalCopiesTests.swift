@@ -8,7 +8,7 @@ import Testing
 @testable import UnumCore
 
 struct RivalCopiesTests {
-  private static let ours = StampWithLineage.initial.next(5)
+  private static let ours = StampWithLineage.initial.next(5, tags: .fixture)
   private static let rival = StampWithLineage.initial.next(9)
 
   /// A node with one silent peer, and a client that waits until the peer holds its write.
@@ -35,7 +35,7 @@ struct RivalCopiesTests {
     effects = fork.advance(by: .milliseconds(100))
     #expect(effects.receiptOutcomes == [.tooFewCopies])
 
-    effects = fixture.receiveGossip(Self.ours.next(5), durability)
+    effects = fixture.receiveGossip(fixture.currentWrite, durability)
     #expect(effects.receiptOutcomes == [.copied])
   }
 
@@ -156,7 +156,9 @@ struct RivalCopiesTests {
   ) throws {
     var fixture = Self.waiting()
     fixture.write(times: 1 + jump)
-    let message = try Self.gossip(stored: disk.base.followed(by: 1), storing: fixture.node.replica.register.latest)
+    // On top of `ours`, this is the node's own second write.
+    let stored = disk.base.next(5, tags: disk.base == Self.ours ? .fixture : .peer)
+    let message = try Self.gossip(stored: stored, storing: fixture.node.replica.register.latest)
 
     let effects = fixture.receive(message: message)
 
@@ -165,10 +167,10 @@ struct RivalCopiesTests {
 }
 
 extension StampWithLineage {
-  /// The result of `count` more writes of the same value on top of this one.
+  /// The result of `count` more writes on top of this one. They have another value, so none repeats it.
   fileprivate func followed(by count: Int) -> StampWithLineage {
     var write = self
-    for _ in 0..<count { write = write.next(stamp.value) }
+    for _ in 0..<count { write = write.next(stamp.value + 1) }
     return write
   }
 }
@@ -187,10 +189,7 @@ extension NodeFixture {
   fileprivate mutating func receiveGossip(_ write: StampWithLineage, _ durability: DurabilityState = .inMemory)
     -> [Effect]
   {
-    var peer = Peer(1)
-    peer.stamp = write.stamp
-    peer.lineage = write.lineage
-    var message = peer.message(.gossip)
+    var message = Peer(1).holding(write).message(.gossip)
     message.sender.durability = durability
     return receive(message: message)
   }
