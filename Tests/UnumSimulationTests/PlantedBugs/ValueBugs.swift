@@ -60,6 +60,24 @@ enum ValueBugs {
         receipt.copies = PlantedBug.hosts
       }
     },
+    PlantedBug(
+      "a write on top of a twin passes for a write on top of ours",
+      breaks: .receiptsAreTrue, under: [.splitWrites], for: .seconds(30), hasSize: true
+    ) { bug in
+      bug.confirmLostWrites { own, winnersBase in winnersBase == own }
+    },
+    PlantedBug(
+      "a greater forced ancestor with our value passes for a repetition of our write",
+      breaks: .receiptsAreTrue, under: [.splitForcedWrites], for: .seconds(30), hasSize: true
+    ) { bug in
+      bug.confirmLostWrites { own, winnersBase in winnersBase > own && winnersBase.hasSameContent(as: own) }
+    },
+    PlantedBug(
+      "lineages name stamps, so a lost twin is not reported",
+      breaks: .lossIsTold, under: [.splitWrites], for: .seconds(30)
+    ) { bug in
+      bug.nameStampsInLineages()
+    },
     PlantedBug("a write that is kept is called overwritten", breaks: .receiptsAreTrue, under: [.copies]) { bug in
       bug.changeReceipts { $0.isSuperseded = true }
     },
@@ -222,6 +240,49 @@ extension Mutation {
       let firstArrival = firstArrivals[message.stamp] ?? now
       firstArrivals[message.stamp] = firstArrival
       if now - firstArrival < delay { message.stamp = .initial }
+    }
+  }
+
+  /// Confirms a lost write if the node mistakes the base of its present stamp for that write.
+  fileprivate mutating func confirmLostWrites(when isMistaken: @escaping (_ own: Stamp, _ winnersBase: Stamp) -> Bool) {
+    var held: [Int: Stamp] = [:]
+    var bases: [Stamp: Stamp] = [:]
+
+    effects = { host, event, effects in
+      for case .publish(let stamp) in effects {
+        if case .writeRequested = event { bases[stamp] = held[host] }
+        held[host] = stamp
+      }
+      return effects.changingResults { _, result in
+        guard case .copied(var receipt) = result, receipt.isSuperseded != false else { return result }
+        guard let winner = held[host], let base = bases[winner], isMistaken(receipt.stamp, base) else { return result }
+        receipt.isSuperseded = false
+        receipt.copies = receipt.needed
+        return .copied(receipt)
+      }
+    }
+  }
+
+  /// Lets a node that holds a stamp see a write on top of any twin of that stamp as a write on top of its own.
+  fileprivate mutating func nameStampsInLineages() {
+    var held: [Int: StampWithLineage] = [:]
+    var bases: [Stamp: Stamp] = [:]
+
+    effects = { host, event, effects in
+      for case .publish(let stamp) in effects {
+        if case .writeRequested = event { bases[stamp] = held[host]?.stamp }
+      }
+      for case .send(let bytes, _) in effects {
+        guard let message = try? Wire.decode(bytes, cluster: defaultClusterHash) else { continue }
+        held[host] = StampWithLineage(message.stamp, message.lineage)
+      }
+      return effects
+    }
+    event = { host, event in
+      event.rewritten { message in
+        guard let own = held[host], bases[message.stamp] == own.stamp else { return }
+        message.lineage = own.lineage.child(of: own.stamp, tag: message.lineage.tag)
+      }
     }
   }
 
