@@ -234,20 +234,12 @@ struct AddressSelectorTests {
     #expect(rerouted == nil)
   }
 
-  /// Each letter is a check that proposes the tunnel or the bridge. A dash is a check that proposes nothing.
-  @Test(arguments: [
-    (checks: "ttttt", isSteady: false),
-    (checks: "tttttt", isSteady: true),
-    (checks: "ttttt-ttttt", isSteady: false),
-    (checks: "tttttb", isSteady: false),
-    (checks: "------", isSteady: false),
-  ])
-  func `a new route is steady after six checks in a row`(checks: String, isSteady: Bool) {
-    let proposals: [Character: Address] = ["t": tunnel.address, "b": bridge.address]
-    var debouncer = RouteDebouncer()
+  @Test func `only remote seeds of the node's family can confirm a new route`() {
+    let seeds = ["10.0.0.2", "127.0.1.1", "fd00::1", "10.8.0.1"].map { ($0, [ip($0)]) }
+    let selector = AddressSelector(bound: ip("::"), port: 7946, seeds: seeds, members: [ip("10.8.0.3")])
 
-    for check in checks { debouncer.record(proposals[check]) }
+    let remoteSeeds = selector.remoteSeeds(inFamilyOf: current, on: [ethernet, stableIPv6, tunnel])
 
-    #expect(debouncer.isSteady == isSteady)
+    #expect(remoteSeeds == [ip("10.8.0.1")])
   }
 }

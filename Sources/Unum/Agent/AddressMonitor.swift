@@ -3,8 +3,8 @@
 // A detected address can go out of date: DHCP assigns a new one, the network comes up late, or a seed's name resolves
 // only after the node has chosen the default route's address. A node that moves becomes a new member, and the others
 // declare the old member dead. So a node moves at once only if its address is useless. It leaves a working address
-// only if the routes to all seeds have used another interface for 10 s. Without that rule, a node whose tunnel restarts
-// or comes late would stay outside the tunnel.
+// only if the routes to all seeds have used another interface for 10 s, and a seed has answered there (see
+// `RouteVerifier`). Without that rule, a node whose tunnel restarts or comes late would stay outside the tunnel.
 //
 // The monitor polls. The kernel's change notifications (netlink) exist only on Linux, and would not tell us that
 // members cannot reach the address.
@@ -14,11 +14,15 @@ import NIOPosix
 import UnumCore
 
 struct AddressMonitor: Sendable {
-  private typealias Move = (address: AdvertisedAddress, reason: MoveReason)
+  private struct Move {
+    let address: AdvertisedAddress
+    let reason: MoveReason
+    /// The seeds whose routes select the address, if that is the reason.
+    var seeds: [Address] = []
+  }
 
   private var current: AdvertisedAddress
   private let resolver: NameResolver
-  private var debouncer = RouteDebouncer()
 
   /// How often to check the address: about the time that others take to declare the old one dead. A check only reads
   /// the list of addresses and one route, so an idle node stays idle.
@@ -45,11 +49,17 @@ struct AddressMonitor: Sendable {
   }
 
   private mutating func checkCompleted(with move: Move?, _ agent: Agent) {
-    debouncer.record(move?.address.address)
+    let reroutedAddress = move?.reason == .rerouted ? move?.address.address : nil
+    agent.routeVerifier.value.record(reroutedAddress)
     guard let move else { return }
-    if move.reason == .rerouted, !debouncer.isSteady { return }
+    if move.reason == .rerouted, !agent.routeVerifier.value.isVerified { return sendJoins(to: move.seeds, agent) }
     agent.move(from: current.address, to: move.address, because: move.reason)
     current = move.address
+  }
+
+  private func sendJoins(to seeds: [Address], _ agent: Agent) {
+    let joins = agent.routeVerifier.value.joins(from: current.address, to: seeds, among: agent.activePeers)
+    agent.sendOnLoop(joins, mustArmTimer: false)
   }
 
   /// Returns where to move, and why; nil if the node should stay, or if the addresses cannot be listed.
@@ -66,12 +76,13 @@ struct AddressMonitor: Sendable {
     guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
       let selector = makeSelector(for: agent, members: [])
       let rerouted = selector.reroutedAddress(from: current, on: localAddresses, route: SocketCalls.source)
-      return rerouted.map { ($0, .rerouted) }
+      let seeds = selector.remoteSeeds(inFamilyOf: current, on: localAddresses)
+      return rerouted.map { Move(address: $0, reason: .rerouted, seeds: seeds) }
     }
     let members = agent.read { $0.node?.lastSeen } ?? []
     let selector = makeSelector(for: agent, members: members.map(\.address))
     let successor = selector.successor(of: current, on: localAddresses, route: SocketCalls.source)
-    return successor.map { ($0, reason) }
+    return successor.map { Move(address: $0, reason: reason) }
   }
 
   private func makeSelector(for agent: Agent, members: [Address]) -> AddressSelector {
@@ -87,22 +98,5 @@ struct AddressMonitor: Sendable {
     let sameFamily = addresses.filter { $0.isIPv4 == current.address.isIPv4 }
     let otherFamily = addresses.filter { $0.isIPv4 != current.address.isIPv4 }
     return sameFamily.sorted() + otherFamily.sorted()
-  }
-}
-
-/// Counts the checks in a row that have proposed the same address, so that a flapping route moves no node.
-struct RouteDebouncer: Sendable {
-  /// Six checks span 10 s, in which a tunnel can set up its routes. More would keep a node outside it for longer.
-  private static let requiredChecks = 6
-
-  private var lastProposal: Address?
-  private var checkCount = 0
-
-  var isSteady: Bool { lastProposal != nil && checkCount >= Self.requiredChecks }
-
-  /// Records the address that a check has proposed; nil if it has proposed none.
-  mutating func record(_ proposal: Address?) {
-    checkCount = proposal == lastProposal ? checkCount + 1 : 1
-    lastProposal = proposal
   }
 }

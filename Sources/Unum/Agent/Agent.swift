@@ -22,6 +22,7 @@ final class Agent: Sendable {
   let tracer: Tracer
   let datagrams: UDPTransport
   let joinSockets: EphemeralJoinSockets
+  let routeVerifier: NIOLoopBoundBox<RouteVerifier>
   let encryption: DatagramEncryption
   let disk: Disk?
   let historyFile: HistoryFile?
@@ -61,6 +62,8 @@ final class Agent: Sendable {
       AgentState(published: published, recorder: EventRecorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinSockets = EphemeralJoinSockets(beside: datagrams)
+    let clusterHash = Hash.of(configuration.settings.clusterIdentity)
+    routeVerifier = .makeBoxSendingValue(RouteVerifier(cluster: clusterHash), eventLoop: datagrams.loop)
     datagramAddress = datagrams.localAddress
     tracer = Tracer(log: log)
     // The HTTP port is not known yet. `install` replaces this identity.
@@ -128,6 +131,12 @@ extension Agent {
 
   /// Reads the node's state. The protocol waits meanwhile, so the query must be short, and must not call the agent.
   func read<Value>(_ query: (AgentState) -> Value) -> Value { core.withLockedValue { query($0) } }
+
+  /// The addresses of the other active members. It takes time in proportion to their number.
+  var activePeers: Set<Address> {
+    let members = read { $0.node?.lastSeen } ?? []
+    return Set(members.filter { $0.lost == nil }.map(\.address))
+  }
 
   /// Returns once the node's lock is free.
   func checkLiveness() { core.withLockedValue { _ in } }
@@ -248,6 +257,8 @@ extension Agent {
       joinSockets.keepUsualPort(for: source)
       handle(.datagramDropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
+      // The node may have postponed its timers for this datagram.
+      if routeVerifier.value.consume(plain) { return handle(.timePassed, moreFollow: moreFollow) }
       let work = core.withLockedValue { $0.handle(.received(plain, from: source), moreFollow: moreFollow) }
       if let work { perform(work, received: bytes) }
     }
@@ -370,7 +381,7 @@ extension Agent {
   }
 
   /// Hops to the loop if necessary, to send the datagrams and to set the timer.
-  private func sendOnLoop(_ outgoing: [(bytes: [UInt8], to: Address)], mustArmTimer: Bool) {
+  func sendOnLoop(_ outgoing: [(bytes: [UInt8], to: Address)], mustArmTimer: Bool) {
     guard !outgoing.isEmpty || mustArmTimer else { return }
     guard loop.inEventLoop else {
       return loop.execute { [self] in sendOnLoop(outgoing, mustArmTimer: mustArmTimer) }
@@ -386,10 +397,8 @@ extension Agent {
   /// Only joins to these addresses may leave from a temporary port. A join to a member also tests our advertised
   /// address. The member reports a failed test to only one of our ports, so that join must use the usual port.
   private func nonMemberSeeds() -> Set<Address> {
-    let members = core.withLockedValue { $0.node?.lastSeen } ?? []
-    let activeMembers = members.filter { $0.lost == nil }
     let seedAddresses = workers?.resolver.addresses ?? []
-    return Set(seedAddresses.joined()).subtracting(activeMembers.map(\.address))
+    return Set(seedAddresses.joined()).subtracting(activePeers)
   }
 }
 

@@ -185,16 +185,23 @@ def test_a_node_moves_to_the_new_address_of_its_interface_and_keeps_its_value(ne
     assert node.log().count("Moving from") == 1
 
 
-def test_a_node_moves_into_a_tunnel_that_comes_up_late(network):
+@pytest.mark.parametrize("has_key", [False, True])
+def test_a_node_moves_into_a_tunnel_that_comes_up_late(network, has_key):
+    keys = run([PROGRAM, "keygen"]) if has_key else None
+    # The seed is also the gateway of the outer network, so it has no complaint about the node's outer address.
+    seed_host = network.host("10.0.0.1/24")
+    seed_host.add_interface("192.168.0.1/24", interface="outer", bridge="outside")
+    seed = seed_host.start("--advertise", seed_host.address, keys=keys)
     host = network.host("192.168.0.2/24", bridge="outside")
     host.run("ip route add default via 192.168.0.1")
-    # The seed does not run, so no member reports the outer address as unreachable.
-    node = host.start("--join", "10.0.0.1")
-    assert node.advertised_address() == "192.168.0.2:7946"
+    host.drop("udp dport != 7946")
+    node = host.start("--join", seed.address, keys=keys)
+    until(lambda: seed.alive_addresses() == node.alive_addresses() == {"10.0.0.1:7946", "192.168.0.2:7946"})
 
     host.add_interface("10.0.0.2/24", interface="wg0")
 
-    until(lambda: node.advertised_address() == "10.0.0.2:7946", timeout=REROUTE_DELAY + DEFAULT_TIMEOUT)
+    until(lambda: "10.0.0.2:7946" in seed.alive_addresses(), timeout=REROUTE_DELAY + DEFAULT_TIMEOUT)
+    assert "because the routes to all seeds use another interface now" in node.log()
 
 
 def test_a_node_without_seeds_prefers_the_route_to_its_members_to_the_default_route(network):

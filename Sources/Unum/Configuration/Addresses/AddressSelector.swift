@@ -151,8 +151,7 @@ package struct AddressSelector: Sendable {
   package func reroutedAddress(
     from current: AdvertisedAddress, on localAddresses: [InterfaceAddress], route: (Address) -> Address?
   ) -> AdvertisedAddress? {
-    let remoteSeeds = peers.filter { $0.isSeed && !$0.isLocal(on: localAddresses) }
-    let seeds = remoteSeeds.filter { $0.address.isIPv4 == current.address.isIPv4 }
+    let seeds = remoteSeedTargets(inFamilyOf: current, on: localAddresses)
     guard let firstSeed = seeds.first else { return nil }
     guard let candidate = detect(towards: firstSeed, on: localAddresses, route: route) else { return nil }
     let currentInterfaces = localAddresses.filter { $0.address == current.address.with(port: 0) }.map(\.interface)
@@ -160,6 +159,18 @@ package struct AddressSelector: Sendable {
     let samples = repeatElement(seeds, count: AddressSelector.routeSamples).joined()
     let isUnanimous = samples.allSatisfy { detect(towards: $0, on: localAddresses, route: route) == candidate }
     return isUnanimous ? advertised(candidate, source: firstSeed.source) : nil
+  }
+
+  /// The addresses whose routes `reroutedAddress` compares.
+  func remoteSeeds(inFamilyOf current: AdvertisedAddress, on localAddresses: [InterfaceAddress]) -> [Address] {
+    remoteSeedTargets(inFamilyOf: current, on: localAddresses).map(\.address)
+  }
+
+  private func remoteSeedTargets(inFamilyOf current: AdvertisedAddress, on localAddresses: [InterfaceAddress])
+    -> [Target]
+  {
+    let remoteSeeds = peers.filter { $0.isSeed && !$0.isLocal(on: localAddresses) }
+    return remoteSeeds.filter { $0.address.isIPv4 == current.address.isIPv4 }
   }
 
   /// Whether to wait for the network rather than accept `found`, the result of `best`. That is the case if the cluster
