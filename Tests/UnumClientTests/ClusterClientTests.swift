@@ -55,6 +55,25 @@ import UnumClient
     #expect(second.writeCount == 0)
   }
 
+  @Test func `a write is sent again to a node that refuses its old connections after a stall`() async throws {
+    let replies = NIOLockedValueBox<[FakeNode.Reply]>([.problem(503, "stalled"), .problem(503, "stalled"), .value(5)])
+    let node = try await FakeNode { _ in replies.withLockedValue { $0.removeFirst() } }
+
+    let written = try await client(node.address).set(5)
+
+    #expect(written.stamp.value == 5)
+    #expect(node.writeCount == 3)
+  }
+
+  @Test func `a write goes to the next node if one says again and again that it has stalled`() async throws {
+    let stalled = try await FakeNode(.problem(503, "stalled"))
+    let good = try await FakeNode(.value(5))
+
+    try await client(stalled.address, good.address).set(5)
+
+    #expect(good.writeCount == 1)
+  }
+
   @Test func `a write that certainly was not applied goes to the next node`() async throws {
     // The proxy already fails the probe, so it never gets the write.
     let proxy = try await FakeNode(always: .notANode(502))

@@ -110,6 +110,9 @@ public final class ClusterClient: ValueStore, Service {
   /// The pause before nodes that were behind or unready are asked again. They may respond at once, and we must not retry
   /// in a tight loop.
   private static let retryPause: Duration = .milliseconds(250)
+  /// How often a write is sent again to a node that has stalled. Each refusal closes one old connection, and the pool
+  /// keeps eight by default. A higher limit would only prolong the exchange with a server that always refuses.
+  private static let maximumResends = 16
 
   /// Makes a client, without any I/O.
   /// - Parameters:
@@ -334,7 +337,7 @@ public final class ClusterClient: ValueStore, Service {
       // them.
       if write.isForced, !write.needsVoters { request.query["force"] = "" }
       let totalTimeout = timeout + (write.timeLimit ?? .zero)
-      let response = try await ask(node, request, within: totalTimeout)
+      let response = try await askResendingAfterStall(node, request, within: totalTimeout)
       let result = try response.result(of: write)
       recordStamp(result.stamp, fromCluster: response.head.cluster, after: seen)
       return (result, response.head.state)
@@ -345,6 +348,22 @@ public final class ClusterClient: ValueStore, Service {
       if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
       return error
     }
+  }
+
+  /// Sends a write, and again if the node refuses it after a stall, because the node cannot know that we still wait.
+  /// No resend begins once `time` has passed.
+  private func askResendingAfterStall(_ node: Endpoint, _ request: ClientRequest, within time: Duration)
+    async throws(NodeError) -> ClientResponse
+  {
+    let deadline = ContinuousClock.now + time
+    for _ in 0..<Self.maximumResends {
+      do {
+        return try await ask(node, request, within: time)
+      } catch {
+        guard error.isStalled, .now < deadline else { throw error }
+      }
+    }
+    return try await ask(node, request, within: time)
   }
 
   // MARK: What the client has seen

@@ -267,6 +267,9 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   }
   /// Whether the node refused because its stamp is older than the one that we sent as `seen=`.
   var isBehind: Bool { refusal?.reason == "behind" }
+
+  /// Whether the node has refused a write only because its connection is older than a stall.
+  var isStalled: Bool { refusal?.reason == "stalled" }
   /// Whether the node refused because the request itself is wrong.
   var isFinalRefusal: Bool { refusal?.isFinal == true }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
