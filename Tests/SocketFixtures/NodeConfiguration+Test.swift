@@ -11,6 +11,7 @@ extension UnumNode.Configuration {
     if let address = seed?.address { configuration.seeds = ["\(address)"] }
     configuration.leaveTimeout = .longerThanAnyTest
     configuration.diskCloseTimeout = .longerThanAnyTest
+    configuration.longStallThreshold = .longerThanAnyTest
     configuration.tuning.lookUpTimeout = .longerThanAnyTest
     configuration.tuning.joinTimeout = .longerThanAnyTest
     configuration.tuning.suspicionMinimum = .longerThanAnyTest

@@ -126,6 +126,7 @@ struct ConnectionStateMachineTests {
       "stalled": .turnEnded(mayBeStale: true),
       "requestFailed": .requestFailed(.bodyTooLong),
       "holdEnded": .holdEnded,
+      "longStallEnded": .longStallEnded,
       "responseReady": .responseReady(.whole),
       "streamReady": .responseReady(.stream),
       "streamEnded": .streamEnded,
@@ -360,6 +361,17 @@ struct ConnectionStateMachineTests {
 
     #expect(connection.handle(.holdEnded) == ["refuse 503 last", "flush"])
     #expect(connection.handle(.flushed) == ["close"])
+  }
+
+  @Test(arguments: [ConnectionState.receiving, .held])
+  func `after a long stall, a write that has not begun is refused although its client waits`(state: ConnectionState) {
+    var connection = Connection.inState(state)
+
+    connection.handle(.longStallEnded)
+    connection.handle(.requestDecoded)
+
+    #expect(connection.handle(.turnEnded(mayBeStale: false)) == ["hold"])
+    #expect(connection.handle(.holdEnded) == ["refuse 503 last", "flush"])
   }
 
   @Test func `a read that is aborted is refused, because only a write may have taken effect`() {

@@ -1,11 +1,12 @@
-// How a stop and a full server treat the connections of clients and of members, without sockets.
+// How a stop, a stall and a full server treat the connections of clients and of members, without sockets.
 
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 import TestHelpers
 import Testing
 import Unum
-import UnumTypes
+import UnumCore
 
 @testable import UnumHTTP
 
@@ -13,6 +14,9 @@ struct ConnectionTableTests {
   private static let notify = "POST /notify/42/0?cluster=other HTTP/1.1\r\nHost: localhost\r\n\r\n"
   private static let probe = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
   private static let unfinishedRequest = "POST /set"
+  /// The routes answer this write at once, with 400, so it needs no running node.
+  private static let write = "POST /set/x HTTP/1.1\r\nHost: localhost\r\n\r\n"
+  private static let longStall = Duration.milliseconds(5001)
 
   @Test(arguments: [
     (sent: notify, isClosed: true),
@@ -72,6 +76,51 @@ struct ConnectionTableTests {
 
     #expect(channels.map(\.isActive) == [true, false, true])
   }
+
+  // MARK: Stalls
+
+  @Test(arguments: [
+    (stall: Duration.seconds(5), sent: write, statuses: [400]),
+    (stall: longStall, sent: write, statuses: [503]),
+    (stall: longStall, sent: probe + write + write, statuses: [200, 503]),
+    (stall: longStall, sent: notify + probe, statuses: [409, 200]),
+  ])
+  func `a long stall ends an older connection at its next write, even before a sweep`(
+    stall: Duration, sent: String, statuses: [Int]
+  ) throws {
+    let server = EmbeddedServer()
+    defer { server.close() }
+    let channel = try server.connect(sending: "")
+
+    server.stall(for: stall)
+
+    #expect(try server.statuses(after: sent, on: channel) == statuses)
+  }
+
+  @Test func `long after a long stall, a write is refused only on an older connection`() throws {
+    let server = EmbeddedServer()
+    defer { server.close() }
+    let older = try server.connect(sending: "")
+    server.stall(for: Self.longStall)
+    server.table.sweep()
+    let newer = try server.connect(sending: "")
+
+    server.idle(seconds: 60)
+
+    #expect(try server.statuses(after: Self.write, on: older) == [503])
+    #expect(try server.statuses(after: Self.write, on: newer) == [400])
+  }
+
+  @Test func `a write is refused if a long stall comes while it is held after a short one`() throws {
+    let server = EmbeddedServer()
+    defer { server.close() }
+    server.stall(for: .seconds(3))
+    let channel = try server.connect(sending: Self.write)
+
+    server.stall(for: Self.longStall)
+
+    #expect(try server.statuses(after: "", on: channel) == [503])
+  }
 }
 
 /// A small connection table in which each share is one connection.
@@ -83,11 +132,33 @@ private final class EmbeddedServer {
   private let loop = EmbeddedEventLoop()
   private let limits = HTTPLimits(openFiles: 64, watchers: 8, share: 1)
   private var channels: [EmbeddedChannel] = []
+  private let clock = NIOLockedValueBox(Instant(microseconds: 0))
 
   init() {
     let routes = UnumRoutes(node: UnumNode(logger: Log().logger))
     let jobs = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self).continuation
-    table = ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: jobs)
+    table = ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: jobs) { [clock] in
+      clock.withLockedValue { $0 }
+    }
+  }
+
+  /// Lets time pass without a sweep.
+  func stall(for time: Duration) { clock.withLockedValue { $0 = $0 + time } }
+
+  func idle(seconds: Int) {
+    for _ in 0..<seconds {
+      stall(for: .seconds(1))
+      table.sweep()
+    }
+  }
+
+  /// Sends the text, lets any hold end, and returns the status of each response.
+  func statuses(after text: String, on channel: EmbeddedChannel) throws -> [Int] {
+    try channel.writeInbound(ByteBuffer(string: text))
+    loop.advanceTime(by: .seconds(1))
+    var output = ""
+    while let bytes = try channel.readOutbound(as: ByteBuffer.self) { output += String(buffer: bytes) }
+    return output.split(separator: "HTTP/1.1 ").compactMap { Int($0.prefix(3)) }
   }
 
   func close() {

@@ -68,6 +68,9 @@ public struct NodeConfiguration: Sendable {
   package var diskCloseTimeout: Duration = .seconds(1)
   /// How often the node checks its store, and saves its members and history. A crash loses what is not saved yet.
   package var diskCheckInterval: Duration = .seconds(5)
+  /// After a stall longer than this, the node's server refuses the next write on each older connection. Our own client
+  /// gives up after this time. With less, a busy machine would often refuse writes whose clients still wait.
+  package var longStallThreshold: Duration = .seconds(5)
 
   var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue, timer: initialTimer) }
 

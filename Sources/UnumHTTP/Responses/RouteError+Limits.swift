@@ -19,7 +19,7 @@ extension RouteError {
     "overloaded", "This node has too many connections, and closed this one. Try again.")
   static let stopped = retryable("not_ready", "This node is stopping; ask another node.")
   static let stalled = retryable(
-    "stalled", "Not written: this node stalled while the write waited. Send it again.")
+    "stalled", "Not written: this node has stalled since the connection was opened. Send the write again.")
   static let otherProtocol = RouteError(
     .httpVersionNotSupported, "bad_request",
     "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")

@@ -80,6 +80,8 @@ struct ConnectionStateMachine {
     /// The arriving request is malformed, or cannot be taken.
     indirect case requestFailed(RouteError)
     case holdEnded
+    /// A long stall has ended, and the connection was open or in the accept queue by then.
+    case longStallEnded
     case responseReady(Body)
     case pollBegan
     /// The broadcaster visits this watcher. `isOver` means that the wait must end: the watcher's slot is cancelled, or
@@ -163,6 +165,9 @@ struct ConnectionStateMachine {
   private var backlog = ByteBuffer()
   private(set) var isWritable = true
   private var serverPhase = ServerPhase.serving
+  /// Whether the connection is older than the end of a long stall. Its next write is then refused, however late that
+  /// comes: a proxy may hide that the client has given up, and TCP may deliver a lost request minutes later.
+  private var predatesLongStall = false
   /// Selects the advice for a write that is interrupted.
   private let hasVoters: Bool
 
@@ -199,6 +204,7 @@ struct ConnectionStateMachine {
     case .requestFailed(let problem):
       if case .receiving(let framer) = state { return refuse(problem, isHead: framer.isHead, at: sweep) }
     case .holdEnded: return holdEnded(at: sweep)
+    case .longStallEnded: predatesLongStall = true
     case .responseReady(let body): return respond(with: body, at: sweep)
     case .pollBegan: return beginPoll(at: sweep)
     case .visited(let isOver): return visit(isOver: isOver, at: sweep)
@@ -247,15 +253,17 @@ struct ConnectionStateMachine {
 
   private mutating func turnEnded(mayBeStale: Bool, at sweep: Int) -> Action? {
     guard case .held(let request) = state else { return nil }
-    // After a stall, the client may have given up and written something else on another node. Then the old write would
-    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
-    if mayBeStale { return .hold }
+    // After a stall, the client may have given up. Its close is queued behind its request, so give the loop time to see
+    // that. `holdEnded` decides.
+    if mayBeStale || predatesLongStall { return .hold }
     return start(request, at: sweep)
   }
 
   private mutating func holdEnded(at sweep: Int) -> Action? {
     guard case .held(let request) = state else { return nil }
-    if input == .closed { return refuse(.stalled, isHead: request.isHead, at: sweep) }
+    let mayBeAbandoned = input == .closed || predatesLongStall
+    // The refusal ends the connection, and so also drops the writes that are pipelined behind this one.
+    if mayBeAbandoned { return refuse(.stalled, isHead: request.isHead, at: sweep) }
     return start(request, at: sweep)
   }
 

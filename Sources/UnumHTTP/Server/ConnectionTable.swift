@@ -37,6 +37,12 @@ final class ConnectionTable {
     var usedShare: Int { connection.isMember ? usage.memberConnections : usage.clientConnections }
   }
 
+  /// The front of a listener's accept queue, which was already waiting when a long stall ended.
+  private struct StaleQueue {
+    let listener: any Channel
+    var count: Int
+  }
+
   /// The order in which connections are evicted, lowest first.
   private struct EvictionRank: Comparable {
     let isOverShare: Bool
@@ -80,15 +86,9 @@ final class ConnectionTable {
   private var lastNumber = 0
   /// The clock that detects stalls. Unlike the loop's, it also runs while the machine sleeps.
   private let clock: () -> Instant
-  private var lastSweep: Instant
-  /// When the loop will have caught up after a stall.
-  private var caughtUpAt = Instant(microseconds: 0)
+  private var stalls: StallDetector
+  private var staleQueues: [StaleQueue] = []
 
-  /// The gap between sweeps that counts as a stall. Sweeps are a second apart, so the loop has then stood still for at
-  /// least a second. Shorter stalls do not matter, because few clients give up so soon.
-  private static let stallThreshold: Duration = .seconds(2)
-  /// The time that we allow after a stall for reading the input that has piled up.
-  private static let catchUpTime: Duration = .seconds(2)
   /// How often a stop checks whether an accept queue is empty. The stop takes at most this much longer for it.
   private static let queueCheckInterval: TimeAmount = .milliseconds(10)
 
@@ -101,15 +101,9 @@ final class ConnectionTable {
     self.jobs = jobs
     self.limits = limits
     self.clock = clock
-    lastSweep = clock()
+    stalls = StallDetector(longStallThreshold: routes.node.configuration.longStallThreshold, at: clock())
     broadcaster = Broadcaster(node: routes.node, loop: loop) { loop.now }
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
-  }
-
-  /// Whether the process or its machine has just stalled. Input that we read now may have been sent before the stall.
-  private var hasStalled: Bool {
-    let now = clock()
-    return now < caughtUpAt || now - lastSweep > ConnectionTable.stallThreshold
   }
 
   /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Sending
@@ -146,7 +140,8 @@ final class ConnectionTable {
     func startBatch() {
       for _ in 0..<writers.count {
         let connection = writers.removeFirst()
-        connection.handle(.turnEnded(mayBeStale: hasStalled))
+        checkForStall()
+        connection.handle(.turnEnded(mayBeStale: stalls.isCatchingUp))
       }
     }
     if writers.count > 1 {
@@ -159,10 +154,8 @@ final class ConnectionTable {
   /// Closes connections that have timed out, and sends the heartbeats that are due. Called once a second.
   func sweep() {
     sweepCount += 1
-    let now = clock()
-    let isSweepOverdue = now - lastSweep > ConnectionTable.stallThreshold
-    if isSweepOverdue { caughtUpAt = now + ConnectionTable.catchUpTime }
-    lastSweep = now
+    checkForStall()
+    trimStaleQueues()
     for entry in unsubscribed.values { entry.connection.handle(.swept) }
     broadcaster.visitAll()
   }
@@ -277,6 +270,37 @@ final class ConnectionTable {
       highest = (rank, entry.connection)
     }
     return highest?.connection
+  }
+}
+
+// MARK: Stalls
+
+extension ConnectionTable {
+  /// After a long stall, tells each connection that is open or queued. Call it before a write starts, because the write
+  /// may be read before the overdue sweep. After a machine's sleep, the sweep is not even overdue on the loop's clock.
+  func checkForStall() {
+    let hasLongStallEnded = stalls.check(at: clock())
+    guard hasLongStallEnded else { return }
+    staleQueues = listeners.map { StaleQueue(listener: $0, count: .max) }
+    trimStaleQueues()
+    for entry in Array(connections.values) { entry.connection.handle(.longStallEnded) }
+  }
+
+  /// Tells a new connection of a long stall if it was in its listener's queue by then. A queue keeps its order.
+  func connectionAccepted(_ connection: HTTPConnection, on channel: any Channel) {
+    let index = staleQueues.firstIndex { $0.listener === channel.parent && $0.count > 0 }
+    guard let index else { return }
+    staleQueues[index].count -= 1
+    connection.handle(.longStallEnded)
+  }
+
+  /// Limits each count to its queue's length. A connection that is shed leaves the queue without being counted.
+  private func trimStaleQueues() {
+    staleQueues = staleQueues.compactMap { queue in
+      let length = queue.listener.withSocket(SocketCalls.queuedConnectionCount) ?? 0
+      let count = min(queue.count, length)
+      return count > 0 ? StaleQueue(listener: queue.listener, count: count) : nil
+    }
   }
 }
 

@@ -167,7 +167,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .decode(let bytes): decoderContext?.fireChannelRead(NIOAny(bytes))
     case .sendContinue: send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
     case .enqueue: table.startLater(self)
-    case .hold: table.loop.assumeIsolated().scheduleTask(in: HTTPConnection.holdTime) { self.handle(.holdEnded) }
+    case .hold: table.loop.assumeIsolated().scheduleTask(in: HTTPConnection.holdTime) { self.endHold() }
     case .start:
       if let request { start(request) }
     case .respond(let framing):
@@ -196,6 +196,11 @@ final class HTTPConnection: ChannelInboundHandler {
       flush()
       context?.close(promise: nil)
     }
+  }
+
+  private func endHold() {
+    table.checkForStall()
+    handle(.holdEnded)
   }
 
   private func refuse(with problem: RouteError, _ framing: ResponseFraming) {

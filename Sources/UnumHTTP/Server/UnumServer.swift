@@ -246,7 +246,9 @@ public final class UnumServer: Service {
     let localAddress = channel.localAddress.flatMap { Address($0) }
     let client = Client(address: remoteAddress, of: localAddress, isSecure: isSecure, isOfferedTLS: tls != nil)
     if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
-    try channel.pipeline.syncOperations.addHandlers(HTTPConnection(client: client, table: table).handlers)
+    let connection = HTTPConnection(client: client, table: table)
+    try channel.pipeline.syncOperations.addHandlers(connection.handlers)
+    table.connectionAccepted(connection, on: channel)
   }
 
   /// Closes all sockets: step by step after a graceful shutdown, and at once when the task is cancelled.

@@ -549,7 +549,7 @@ def test_a_shutdown_closes_idle_connections_and_serves_requests_that_have_begun(
     assert node.process.wait(timeout=8) == 0
 
 
-def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still_waits(start):
+def test_a_write_that_arrives_during_a_short_stall_is_applied_only_if_its_client_still_waits(start):
     node = start().await_writable()
     leaving = open_accepted_connection(node)
     waiting = open_accepted_connection(node)
@@ -559,8 +559,8 @@ def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still
     node.connect().send("POST /set/6").close()
     half_closed = node.connect().send("POST /set/7").half_close()
     waiting.send("POST /set/8")
-    # A pause of two seconds or more counts as a stall.
-    time.sleep(3.5)
+    # A pause of two seconds or more counts as a stall, and one of four may count as a long stall.
+    time.sleep(2.2)
     node.process.resume()
 
     # After a stall, a client that has half-closed counts as gone.
@@ -569,6 +569,26 @@ def test_a_write_that_arrives_during_a_stall_is_applied_only_if_its_client_still
     node.disconnect()
     await_connections_closed(node)
     assert node.stamp() == Stamp(generation=2, value=8)
+
+
+def test_after_a_long_stall_the_next_write_on_each_open_or_queued_connection_is_refused(start):
+    node = start().await_writable()
+    waiting = open_accepted_connection(node)
+    idle = open_accepted_connection(node)
+
+    node.process.pause()
+    waiting.send("POST /set/5", ACCEPT_JSON).send("POST /set/6")
+    # The node accepts only 16 connections at a time, so most of these are still queued when it notices the stall.
+    queued = [node.connect() for _ in range(100)]
+    time.sleep(5.1)
+    node.process.resume()
+
+    assert waiting.response().problem == Problem(503, "stalled")
+    assert waiting.read_to_end() == b""
+    for connection in [idle, *queued]:
+        assert connection.ask("GET /get").status == 200
+        assert connection.ask("POST /set/7", ACCEPT_JSON).problem == Problem(503, "stalled")
+    assert node.ask("POST /set/8").stamp == Stamp(generation=2, value=8)
 
 
 def delay_timers(node):

@@ -28,6 +28,19 @@ package enum SocketCalls {
     return unsafe poll(&request, 1, 0) > 0
   }
 
+  /// How many connections wait in a listening socket's accept queue. Only Linux counts them; elsewhere the result is
+  /// `Int.max` unless the queue is empty.
+  package static func queuedConnectionCount(on socket: CInt) -> Int {
+    #if os(Linux)
+      var info = tcp_info()
+      var size = socklen_t(MemoryLayout<tcp_info>.size)
+      let status = unsafe getsockopt(socket, CInt(IPPROTO_TCP), TCP_INFO, &info, &size)
+      // For a listener, this field is the length of the accept queue.
+      if status == 0 { return Int(info.tcpi_unacked) }
+    #endif
+    return hasQueuedConnections(on: socket) ? .max : 0
+  }
+
   /// Makes a listening socket drop new SYNs. Connections whose handshake has begun can still be accepted.
   ///
   /// Call it before closing a listener. Closing resets the connections in the accept queue, whose clients may have sent
