@@ -29,6 +29,8 @@ from unum_harness.waiting import until
 ALARM_TIME = 5 + 2
 # Members notice a silent machine after a second or two, and a node that starts waits three for its seeds.
 DETECTION_TIME = 2 + 3 + ALARM_TIME
+# A node moves once the routes to its seeds have used another interface for 10 s. It looks every two.
+REROUTE_TIME = 10 + 2 + DETECTION_TIME
 # A node probes its disk every 30 s, and a probe counts as hung after 10 s.
 DISK_PROBE_TIME = 30 + 10 + ALARM_TIME
 # A watch looks at its output every 15 s, and stops its heartbeats if that has lain unread for 15 s. The last heartbeat
@@ -80,10 +82,14 @@ def faulty_first_and_last(cluster):
     return [cluster.machines, cluster.machines[::-1]]
 
 
+def as_member(machine):
+    return (machine.name, f"{machine.address}:7946")
+
+
 def lists_all_machines(cluster, observer):
     """Whether a member list is that of a new cluster. A node that stays outside its tunnel fails no other check."""
     listed = cluster.member_list(observer)
-    addresses = [(machine.name, f"{machine.address}:7946") for machine in cluster.machines]
+    addresses = [as_member(machine) for machine in cluster.machines]
     return listed.addresses == addresses and len(listed.keys) == 1
 
 
@@ -146,12 +152,15 @@ def names_the_faulty_host(cluster, observation):
         require(faulty_machine(cluster).name in report, "The status does not name the faulty host:", status)
 
 
-def is_steady(observation):
-    """3. The verdict and the member list stop changing."""
+def is_steady(cluster, observation):
+    """3. The verdict and the member list stop changing, and the sound hosts stay members at their addresses."""
     for earlier, later in itertools.pairwise(observation.statuses):
         require(earlier.has_succeeded == later.has_succeeded, "The verdict has changed:", earlier, later)
     for earlier, later in itertools.pairwise(observation.member_lists):
         require(earlier == later, "A member list has changed:", earlier, later)
+    for listed in observation.member_lists[-1].values():
+        for machine in sound_machines(cluster):
+            require(as_member(machine) in listed.addresses, f"A sound node does not list {machine.name}:", listed)
 
 
 def the_switch_works(cluster):
@@ -160,8 +169,8 @@ def the_switch_works(cluster):
         require_write(cluster, "--force", through=machines, reaching=sound_machines(cluster))
 
 
-def ends_by_itself(cluster, sound_processes):
-    """5. After the repair the status becomes healthy and stays so, without a restart of a sound node."""
+def ends_by_itself(cluster, sound_processes, last_value):
+    """5. After the repair the status becomes healthy and stays so, with the last value and no sound node's restart."""
     for machine in cluster.machines:
         description = f"{machine.name} lists each machine at its address, and all with one key"
         until(lambda: lists_all_machines(cluster, machine), RECOVERY_TIME, description, interval=1)
@@ -171,6 +180,9 @@ def ends_by_itself(cluster, sound_processes):
     observation = observe(cluster)
     for status in observation.statuses:
         require(status.has_succeeded, "The status has become unhealthy again:", status)
+    for machine in sound_machines(cluster):
+        value = machine.watched_value()
+        require(value == last_value, f"The repair has changed {machine.name}'s value from {last_value} to {value}.")
     never_falsely_green(cluster, observation)
     for process in sound_processes:
         require(not process.has_exited(), "A sound node has ended.")
@@ -340,6 +352,27 @@ def tunnel_comes_late(cluster, machine):
     machine.connect()
 
 
+@row(stands_for=REROUTE_TIME, by_default=Variant.FRESH_GOSSIP)
+def seed_off_and_its_route_withdrawn(cluster, machine):
+    add_outer_network(cluster)
+    for sound in sound_machines(cluster):
+        sound.host.drop("iif outer")
+        # As in the README there are two seeds, so the faulty machine is node2's only seed on another machine.
+        sound.restart_node(CLUSTER_ADDR="node1,node2")
+    await_working(cluster)
+
+    machine.lose_power()
+    # On a routed network, the default route takes over for a host that is gone.
+    default_route = f"{machine.address} via 192.168.0.254"
+    for sound in sound_machines(cluster):
+        sound.host.run(f"ip route add {default_route}")
+    yield lambda: is_unreachable(cluster, machine)
+    for sound in sound_machines(cluster):
+        sound.host.run(f"ip route delete {default_route}")
+    machine.connect()
+    machine.boot()
+
+
 # Rows: the settings
 
 
@@ -416,6 +449,23 @@ def paused_node(cluster, machine):
     machine.node.process.pause()
     yield lambda: "timed out" in cluster.curl(machine)
     machine.node.process.resume()
+
+
+@row()
+def paused_machine_with_an_abandoned_write(cluster, machine):
+    connection = machine.node.connect()
+    assert connection.ask("GET /get", cluster.authorization).status == 200
+    abandoned_write = f"POST /set/{cluster.new_value()}?force"
+    machine.node.process.pause()
+    machine.watch.pause()
+    machine.host.drop("iif eth0")
+    yield lambda: "timed out" in cluster.curl(machine)
+    machine.host.clear_firewall()
+    machine.node.process.resume()
+    machine.watch.resume()
+    # TCP repeats a lost request at growing intervals, so it arrives at some time after the machine has woken.
+    cluster.await_success("status", cluster.machines, RECOVERY_TIME)
+    connection.ask(abandoned_write, cluster.authorization)
 
 
 @row(stands_for=DISK_PROBE_TIME)
@@ -527,9 +577,10 @@ def test_the_rules_hold(cluster, row, variant):
 
         judge.check(never_falsely_green, cluster, observation)
         judge.check(names_the_faulty_host, cluster, observation)
-        judge.check(is_steady, observation)
+        judge.check(is_steady, cluster, observation)
         judge.check(the_switch_works, cluster)
-    judge.check(ends_by_itself, cluster, sound_processes)
+        last_value = sound_machines(cluster)[0].watched_value()
+    judge.check(ends_by_itself, cluster, sound_processes, last_value)
 
     if judge.failures:
         pytest.fail("\n\n".join(judge.failures), pytrace=False)
