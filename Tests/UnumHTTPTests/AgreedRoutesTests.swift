@@ -98,6 +98,24 @@ private struct TestServer {
     try await one.stop()
   }
 
+  @Test(arguments: [
+    (target: "notify/42/0", status: 200, statesAddress: true),
+    (target: "notify/9/9", status: 409, statesAddress: true),
+    (target: "notify/42/0?cluster=other", status: 409, statesAddress: false),
+  ])
+  func `a voter states its address to a notify of its cluster that asks, even if that notify is ahead`(
+    target: String, status: Int, statesAddress: Bool
+  ) async throws {
+    let one = try await start()
+    let address = try #require(one.server.node.address)
+
+    let response = try await one.send("POST /\(target)", "Unum-Want-Address: true")
+
+    #expect(response.status == status)
+    #expect(response.head.contains("\r\nUnum-Address: \(address)") == statesAddress)
+    try await one.stop()
+  }
+
   @Test(arguments: [[], ["a"]])
   func `a running timer shows in all responses, and blocks changes of single bits`(voters: [String]) async throws {
     let one = try await start(voters: voters)

@@ -20,6 +20,8 @@ extension HTTPField.Name {
   fileprivate static let unumState = Self("Unum-State")!
   fileprivate static let unumCluster = Self("Unum-Cluster")!
   fileprivate static let unumSignature = Self("Unum-Signature")!
+  fileprivate static let unumAddress = Self("Unum-Address")!
+  fileprivate static let unumWantAddress = Self("Unum-Want-Address")!
 }
 
 extension TestClientProtocol {
@@ -151,7 +153,26 @@ extension TestResponse {
       )
       #expect(response.status == .ok)
       #expect(response.headers[.unumState] == nil)
+      #expect(response.headers[.unumAddress] == nil)
       #expect(node.current == stamp)
+    }
+  }
+
+  @Test(arguments: [true, false])
+  func `an encrypted notify that asks gets the node's address, but only with the node's key`(hasKey: Bool) async throws
+  {
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
+    let senderKeys = hasKey ? keys : try ClusterKeys(text: ClusterKeys.generate())
+    let notifyKeys = NotifyKeys(senderKeys.ring, cluster: "unum")
+    let body = try #require(notifyKeys.encrypt((stamp: .initial, lineage: .unknown, notifier: "n2")))
+    let headers: HTTPFields = [.contentType: NotifyBody.mediaType, .unumWantAddress: "true"]
+
+    try await withApplication(keys: keys) { client, node in
+      let response = try await client.execute(
+        uri: "/unum/notify", method: .post, headers: headers, body: ByteBuffer(bytes: body))
+
+      let expected = hasKey ? node.address?.description : nil
+      #expect(response.headers[.unumAddress] == expected)
     }
   }
 

@@ -62,6 +62,22 @@ import UnumSystem
     #expect(events.all.isEmpty)
   }
 
+  @Test(arguments: ["200 OK", "409 Conflict\r\nETag: \"1.5\""])
+  func `a notify can ask for its receiver's address, which is then reported`(statusAndFields: String) async throws {
+    let receiver = Address(high: 0xFD00 << 48, low: 5, port: 7946)
+    let server = try await RawHTTPServer(
+      response: "HTTP/1.1 \(statusAndFields)\r\nUnum-Address: \(receiver)\r\nContent-Length: 0\r\n\r\n")
+    let notifier = makeNotifier()
+
+    notifier.post(.initial, to: .member(member, http: server.address, asksForAddress: true))
+
+    try await eventually("the response is reported") { !events.all.isEmpty }
+    #expect(events.all == [.notifyDelivered(member, receiver: receiver)])
+    #expect(server.requests.all[0].text.contains("\r\nUnum-Want-Address: true\r\n"))
+    await notifier.close()
+    try await server.close()
+  }
+
   private func notifyTwiceOnOneConnection(response: String, expecting outcome: Notifier.PostResult) async throws {
     let server = try await RawHTTPServer(response: response)
     let notifier = makeNotifier()

@@ -4,7 +4,8 @@
 /// The receiver of a `/notify/<value>/<generation>`.
 package enum NotifyTarget: Equatable, Sendable {
   /// A member: its UDP address, which identifies it in `Event.notifyDelivered`, and the address to post to.
-  case member(Address, http: Address)
+  /// With `asksForAddress`, the post asks whoever receives it for its own UDP address.
+  case member(Address, http: Address, asksForAddress: Bool = false)
   /// The peer with this index in the list of extra peers (`--notify`).
   case peer(Int)
 }

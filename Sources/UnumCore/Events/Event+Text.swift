@@ -14,6 +14,8 @@ extension Event {
       "request \(request.number): notify of \(stamp.description) by \(notifier)"
     case .resolved(let seed, _, let failure?): "seed \(seed): \(failure)"
     case .resolved(let seed, let addresses, failure: nil): "seed \(seed) is at \(spaceSeparated(addresses))"
+    case .notifyDelivered(let member, let receiver?) where receiver != member:
+      "\(receiver) answered the notify to \(member)"
     case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .dialCompleted(let member, isOpen: true): "\(member) accepts a connection"
@@ -37,7 +39,7 @@ extension Effect {
   package var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
-    case .notify(.member(_, let http), let stamp, _): "notify of \(stamp.description) to \(http)"
+    case .notify(.member(_, let http, _), let stamp, _): "notify of \(stamp.description) to \(http)"
     case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.description) to extra peer \(peer)"
     case .keepConnections(let members) where members.isEmpty: "monitors nobody"
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"

@@ -19,9 +19,9 @@ package enum Event: Equatable, Sendable {
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
   /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
   case resolved(seed: Int, [Address], failure: String?)
-  /// A member responded to our notify over HTTP. `isTaken` is false if it rejected the notify for a missing token or a
-  /// wrong signature.
-  case notifyDelivered(Address, isTaken: Bool = true)
+  /// Our notify to a member got a response over HTTP, perhaps only a demand for a token. `receiver` is the UDP address
+  /// that the response states, if it states one.
+  case notifyDelivered(Address, receiver: Address? = nil)
   /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)
   /// The member's HTTP port accepted or refused the connection of `Effect.dial`. There is no event for a timeout.

@@ -147,8 +147,8 @@ package struct Node: Equatable, Sendable {
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
       lifecycle.seedResolved(seed, to: addresses, failure: failure, context, using: &generator, into: &outbox)
-    case .notifyDelivered(let member, let wasAccepted):
-      let didMemberRespond = gossip.notifyDelivered(to: member, wasAccepted: wasAccepted, context)
+    case .notifyDelivered(let member, let receiver):
+      let didMemberRespond = gossip.notifyDelivered(to: member, receiver: receiver, context)
       if didMemberRespond { detector.notifyDelivered(to: member, &context) }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .dialCompleted(let member, let isOpen): detector.dialCompleted(to: member, isOpen: isOpen, context)

@@ -137,12 +137,17 @@ extension UnumRoutes {
       node.merge(notify.stamp, notify.lineage, from: notify.notifier, via: writer(of: request), completion: completion)
     }
     return perform(startMerge) { [self, generation = notify.stamp.generation] result throws(RouteError) in
-      // Throw only errors that the sender may see. The others fall through to 200.
-      if case .failure(let error) = result, mayReveal(error, to: request) {
-        throw mergeError(error, generation: generation)
-      }
       // Send no body: some Go notifiers never read it, and then cannot reuse their connection.
-      return .ready(RouteResponse(status: .ok))
+      var response = RouteResponse(status: .ok)
+      // Send only errors that the sender may see.
+      if case .failure(let error) = result, mayReveal(error, to: request) {
+        response = errorResponse(to: request, mergeError(error, generation: generation))
+      }
+      // A sender that lists us as dead asks who we are.
+      if request.fields["unum-want-address"] == "true", let address = node.address {
+        response.fields.add(AddressField.response, address.description)
+      }
+      return .ready(response)
     }
   }
 

@@ -176,9 +176,13 @@ extension UnumRoutes {
     }
   }
 
+  private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
+    .ready(errorResponse(to: request, problem))
+  }
+
   /// Makes an error's response. Its ETag is the stamp that caused the error, if any. If a write was applied despite the
   /// error, the ETag is that write's stamp.
-  private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
+  func errorResponse(to request: RouteRequest, _ problem: RouteError) -> RouteResponse {
     var problem = problem
     if let outcome = problem.explanation?.outcome, !allows(.read, in: request) {
       problem.detail = "\(outcome.rawValue). The details need a token for reading."
@@ -195,10 +199,10 @@ extension UnumRoutes {
     if revealsValue, !allows(.read, in: request) {
       var redacted = RouteError(problem.status, problem.reason, Self.redactedDetail(problem.shortfalls))
       redacted.shortfalls = problem.shortfalls
-      return .ready(RouteResponse(redacted, request.format))
+      return RouteResponse(redacted, request.format)
     }
-    guard let stamp else { return .ready(RouteResponse(problem, request.format)) }
-    return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
+    guard let stamp else { return RouteResponse(problem, request.format) }
+    return response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) }
   }
 
   /// The detail for a client without the right to read. It replaces a detail that names the value.
@@ -240,10 +244,10 @@ extension UnumRoutes {
 
   /// Adds the fields that do not come from the route, and counts the response.
   func finalize(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    // A notifier reads none of the common fields of a success. They would be a tenth of an idle node's traffic.
+    if request.isPostedNotify, response.status == .ok { return finalizeBare(response, to: request) }
     // The response to an encrypted notify is not encrypted itself, and an error's text may name stamps or members.
-    if request.isEncryptedNotify { return statusOnlyResponse(response.status, to: request) }
-    // A notifier reads only the status of a success. The other fields would be a tenth of an idle node's traffic.
-    if request.isPostedNotify, response.status == .ok { return statusOnlyResponse(.ok, to: request) }
+    if request.isEncryptedNotify { return finalizeBare(RouteResponse(status: response.status), to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.corsFields(for: request))
     let isLongRunning = response.stream != nil || request["wait"] != nil
@@ -251,10 +255,10 @@ extension UnumRoutes {
     return finalize(response, of: request.route, latency: latency)
   }
 
-  /// Makes and counts a response that has no body, and says nothing about the node. It even lacks the date that RFC
-  /// 9110 asks for, because no cache may store it.
-  private func statusOnlyResponse(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
-    var response = finalize(RouteResponse(status: status), of: request.route, latency: request.age)
+  /// Counts a response, and adds no field that says anything about the node. It even lacks the date that RFC 9110 asks
+  /// for, because no cache may store it.
+  private func finalizeBare(_ bareResponse: RouteResponse, to request: RouteRequest) -> RouteResponse {
+    var response = finalize(bareResponse, of: request.route, latency: request.age)
     response.commonFields = ["Cache-Control": "no-store"]
     return response
   }

@@ -7,8 +7,8 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let bytes, let destination): send(bytes, from: host, to: destination)
-    case .notify(.member(let member, let http), let stamp, let lineage):
-      post(stamp, lineage, from: host, to: http, of: member)
+    case .notify(.member(let member, let http, let asksForAddress), let stamp, let lineage):
+      post(stamp, lineage, from: host, to: http, of: member, asksForAddress: asksForAddress)
     // HTTP peers outside the cluster are not simulated.
     case .notify(.peer, _, _): break
     case .keepConnections(let members): connections.monitor(members, by: host)
@@ -128,8 +128,10 @@ extension Cluster {
   // MARK: HTTP
 
   /// Sends a notify over TCP, which retransmits lost packets. So only a cut path stops the notify; other network faults
-  /// just delay it.
-  private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
+  /// just delay it. Whichever process listens at the address responds, even if it advertises another one.
+  private mutating func post(
+    _ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address, asksForAddress: Bool
+  ) {
     let process = hosts[host].process
     let roundTrip = network.drawDelay() + network.drawDelay()
     let retransmissionDelay = drawRetransmissionDelay()
@@ -143,7 +145,8 @@ extension Cluster {
     let arrivalTime = time + roundTrip + retransmissionDelay
     lastArrival = max(lastArrival, arrivalTime)
     queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
-    queue.add(.event(.notifyDelivered(member), host: host, process: process), at: arrivalTime + roundTrip)
+    let response = Event.notifyDelivered(member, receiver: asksForAddress ? nodes[peer].identity.address : nil)
+    queue.add(.event(response, host: host, process: process), at: arrivalTime + roundTrip)
   }
 
   /// Draws whether a TCP packet is lost, and returns the delay that this causes.

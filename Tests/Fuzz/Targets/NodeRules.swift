@@ -104,7 +104,7 @@ struct NodeRules {
     case .left:
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
-    case .notify(.member(let address, let http), _, _):
+    case .notify(.member(let address, let http, _), _, _):
       try expect(address.isValidDestination, "a notify to \(address)")
       try expect(http.hasSameIP(as: address), "a notify for \(address) goes to \(http)")
     case .dial(let address, let http):

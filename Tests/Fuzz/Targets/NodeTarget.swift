@@ -130,11 +130,17 @@ struct NodeHistory {
     case 0, 1: .connectionEnded(input.address())
     case 2: .statusRequested
     case 3: .alarmsChanged(AlarmSet(rawValue: UInt32(input.byte()) << 8))  // Any of alarms 8 to 15.
-    case 4: .notifyDelivered(input.address())
+    case 4: notifyResponse()
     case 5: .dialCompleted(input.address(), isOpen: input.flag())
     case 6: .leaveRequested
     default: .moved(to: Identity(address: input.address(), name: "n", httpPort: 8080))
     }
+  }
+
+  /// A member's own response to a notify, which counts whether the member is active or dead.
+  private mutating func notifyResponse() -> Event {
+    let member = input.address()
+    return .notifyDelivered(member, receiver: member)
   }
 
   /// A datagram from some member, mostly from its own address.

@@ -65,15 +65,15 @@ class Transcript:
         entry = self._run(node, command)
         self._entries.append(entry)
 
-    def record_status(self, node, alive, unheard=(), **members_by_alarm):
+    def record_status(self, node, alive, **members_by_alarm):
         """Records `unum status` once the node sees these members with these alarms, and all other members as dead.
 
         Each extra keyword is an alarm: `cut_off=[node2]` expects the alarm "cut_off" on node2.
         """
         expected_views = {}
-        for member in (*alive, *unheard):
+        for member in alive:
             raised = {alarm for alarm, members in members_by_alarm.items() if member in members}
-            expected_views[member.name] = MemberView("alive", is_unheard=member in unheard, alarms=raised)
+            expected_views[member.name] = MemberView("alive", is_unheard=False, alarms=raised)
 
         def try_status():
             if member_views(node) != expected_views:
@@ -280,10 +280,10 @@ def test_wrong_address(network, transcript):
     transcript.comment("Three nodes hold 0. node3 is at 10.0.0.3, but starts again with ADVERTISE_ADDR=10.0.0.33.")
     power_off(node3, noticed_by=[node1, node2])
     power_on(node3, ADVERTISE_ADDR="10.0.0.33")
-    transcript.record_status(node3, alive=[node3], unheard=[node1, node2], address_unreachable=[node3])
+    transcript.record_status(node3, alive=cluster, address_unreachable=[node3])
     transcript.record(node3, "unum get")
     transcript.record(node3, "unum set 1")
-    transcript.record_status(node1, alive=[node1, node2], gossip_blocked=[node1, node2])
+    transcript.record_status(node1, alive=[node1, node2])
 
     transcript.comment("Remedy: restart node3 with ADVERTISE_ADDR=10.0.0.3.")
     node3.start(ADVERTISE_ADDR="10.0.0.3")

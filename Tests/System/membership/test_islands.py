@@ -9,6 +9,9 @@ from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
 
 DNS_PORT = 53
+ACCEPTED_NOTIFIES = 'unum_http_requests_total{route="notify",status="200"}'
+# Each of two members posts every two seconds. The alarm takes two responses to one member, and then five seconds.
+ENOUGH_NOTIFIES_FOR_AN_ALARM = 14
 
 
 def start_seed(network, value):
@@ -64,6 +67,18 @@ def test_if_udp_is_blocked_writes_spread_over_tcp_and_an_alarm_is_raised(network
 
     network.heal()
     alarms.await_ended(one, "gossip_blocked", seen_by=two)
+
+
+def test_a_node_that_has_taken_a_dead_members_http_address_does_not_pass_for_that_member(network):
+    one, _, crashed = network.cluster(3)
+    crashed.kill()
+    until(lambda: one.statuses()[crashed.name] == "dead")
+
+    # The stranger has the same HTTP port, and another UDP port.
+    stranger = crashed.host.start("--size", 1, "--bind", f"{crashed.address}:7947", name="stranger")
+
+    until(lambda: stranger.metrics().get(ACCEPTED_NOTIFIES, 0) >= ENOUGH_NOTIFIES_FOR_AN_ALARM, timeout=60)
+    assert "gossip_blocked" not in one.log()
 
 
 def test_nodes_that_all_move_while_dns_is_stale_accept_no_write_until_they_have_met(network):

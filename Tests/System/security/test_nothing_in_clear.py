@@ -99,9 +99,10 @@ def stop_all(nodes):
 
 
 def assert_reveals_nothing(traffic):
-    header_prefix = "Unum-"
-    for text in [*NODE_NAMES, CLUSTER_NAME, ADMIN_TOKEN, header_prefix]:
+    for text in [*NODE_NAMES, CLUSTER_NAME, ADMIN_TOKEN]:
         assert text.encode() not in traffic
+    # A post to a dead member asks for its address, which every packet shows anyway.
+    assert set(re.findall(rb"Unum-[\w-]*", traffic)) <= {b"Unum-Want-Address", b"Unum-Address"}
     for value in VALUES:
         assert str(value).encode() not in traffic
         assert value.to_bytes(8, "big") not in traffic

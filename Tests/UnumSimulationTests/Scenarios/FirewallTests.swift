@@ -6,7 +6,8 @@
 
 import Testing
 import UnumCore
-import UnumSimulation
+
+@testable import UnumSimulation
 
 /// A cluster, its network, and how often its nodes notify.
 private struct Scenario: CustomStringConvertible {
@@ -82,6 +83,52 @@ private struct Scenario: CustomStringConvertible {
     // Each node contacts an entry of its address book once a second. A slow network adds three round trips.
     cluster.heal()
     try cluster.requireConvergence(within: .seconds(30))
+  }
+
+  @Test(arguments: [1, 2, 3] as [UInt64])
+  func `a blocked member still gets writes after its namesake has restarted`(seed: UInt64) throws {
+    let (observer, namesake, blocked) = (0, 1, 2)
+    var cluster = Cluster(seed: seed)
+    cluster.addHosts(3)
+    cluster.perform(.rename(blocked, as: namesake))
+    cluster.startProcesses(on: 0..<3)
+    try cluster.requireConvergence(within: .seconds(60))
+    cluster.impair(Impairment.partition([[blocked], [observer, namesake]], sparesHTTP: true))
+    cluster.run(for: .seconds(20))
+
+    cluster.perform(.crash(namesake))
+    cluster.run(for: .seconds(5))
+    cluster.perform(.start(namesake))
+    cluster.run(for: .seconds(40))
+    cluster.write(1, on: observer)
+    cluster.run(for: .seconds(10))
+
+    #expect(cluster.values == [1, 1, 1])
+    let isStillDead = isDead(blocked, on: [observer], in: cluster)
+    #expect(isStillDead)
+    let blockedMember = cluster.nodes[observer].health.blockedMember
+    #expect(blockedMember?.address == cluster.hosts[blocked].address)
+    try cluster.check()
+  }
+
+  @Test(arguments: [1, 2, 3] as [UInt64])
+  func `members that have swapped their addresses do not count as blocked`(seed: UInt64) throws {
+    var cluster = Cluster(seed: seed)
+    cluster.startHosts(4)
+    try cluster.requireConvergence(within: .seconds(60))
+    for host in [2, 3] { cluster.perform(.crash(host)) }
+    cluster.run(for: .seconds(10))
+
+    cluster.perform(.advertise(2, as: 3))
+    cluster.perform(.advertise(3, as: 2))
+    cluster.startProcesses(on: [2, 3])
+    cluster.run(for: .seconds(40))
+
+    let areBothDead = isDead(2, on: [0], in: cluster) && isDead(3, on: [0], in: cluster)
+    try #require(areBothDead)
+    let blockedMember = cluster.nodes[0].health.blockedMember
+    #expect(blockedMember == nil)
+    try cluster.check()
   }
 
   @Test(arguments: [1, 2, 3] as [UInt64])

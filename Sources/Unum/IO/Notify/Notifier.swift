@@ -2,6 +2,8 @@
 // `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. A node that encrypts sends
 // members `POST /notify` with a `NotifyBody` instead. All work is on one loop.
 //
+// A post to a dead member also asks its receiver for its UDP address (see `AddressField`).
+//
 // This is the slow fallback for the datagrams. It also reaches nodes of Kuba Martin's Go tutorial (see the README),
 // which understand none of our datagrams. Each peer has at most one request in flight. Behind that request we queue
 // only the newest stamp, which supersedes all older ones. A connection is kept for the next post, because opening and
@@ -60,6 +62,7 @@ package final class Notifier: Sendable {
   private struct Notify {
     var stamp: Stamp
     var lineage: Lineage
+    var asksForAddress = false
   }
 
   private struct Peer {
@@ -124,10 +127,12 @@ package final class Notifier: Sendable {
 
   /// Posts the stamp, now or after the peer's current request. Any thread may call it.
   package func post(_ stamp: Stamp, _ lineage: Lineage = .unknown, to target: NotifyTarget) {
-    let notify = Notify(stamp: stamp, lineage: lineage)
     loop.execute { [self] in
+      var notify = Notify(stamp: stamp, lineage: lineage)
       switch target {
-      case .member(let member, let http): post(notify, .member(member), .address(http))
+      case .member(let member, let http, let asksForAddress):
+        notify.asksForAddress = asksForAddress
+        post(notify, .member(member), .address(http))
       case .peer(let index):
         guard extraPeers.indices.contains(index), let host = extraPeers[index] else { return record(.failed) }
         post(notify, .extraPeer(index), .host(host))
@@ -246,18 +251,22 @@ extension Notifier {
     HTTPResponseHead
   > {
     let timeout = state.value.times.response
+    var fields = HTTPHeaders()
+    if notify.asksForAddress { fields.add(name: AddressField.request, value: "true") }
     if case .member = id, let keys = state.value.notifyKeys, keys.encrypts {
       guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
         return loop.makeFailedFuture(NotifyError.cipherFailed)
       }
-      return connection.post("/notify", fields: ["Content-Type": NotifyBody.mediaType], body: body, within: timeout)
+      fields.add(name: "Content-Type", value: NotifyBody.mediaType)
+      return connection.post("/notify", fields: fields, body: body, within: timeout)
     }
     var uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)"
     if notify.lineage != .unknown { uri += "&lineage=\(notify.lineage.text)" }
     if let timer = notify.stamp.timer { uri += "&for=\(timer.milliseconds)ms&then=\(timer.then)" }
-    guard let keys = state.value.notifyKeys else { return connection.post(uri, within: timeout) }
+    guard let keys = state.value.notifyKeys else { return connection.post(uri, fields: fields, within: timeout) }
     let signature = keys.signature(of: notify.stamp, notify.lineage, by: name)
-    return connection.post(uri, fields: [NotifyKeys.signatureField: signature], within: timeout)
+    fields.add(name: NotifyKeys.signatureField, value: signature)
+    return connection.post(uri, fields: fields, within: timeout)
   }
 
   private func deliver(_ notify: Notify, to id: PeerID, on connection: NotifyConnection, isNewConnection: Bool) {
@@ -266,10 +275,8 @@ extension Notifier {
       case .success(let response):
         let outcome: PostResult = Notifier.isDelivered(response, to: id) ? .delivered : .rejected
         finishPost(id, outcome, reusing: connection)
-        // A 401 refuses the stamp, but still shows that the member is alive.
-        if response.status.code == 401, case .member(let member) = id {
-          report(.notifyDelivered(member, isTaken: false))
-        }
+        // A 401 refuses the stamp, but still shows that the connection is open.
+        if outcome == .delivered || response.status.code == 401 { reportResponse(response, of: id) }
       case .failure(let error):
         connection.close()
         if isNewConnection { return finishPost(id, .failed, reusing: nil) }
@@ -309,7 +316,13 @@ extension Notifier {
     peer.hasMoved = false
     state.value.peers[id] = peer
     if let next { post(next, id, peer.destination) } else { keepIdleOrForget(id) }
-    if outcome == .delivered, case .member(let member) = id { report(.notifyDelivered(member)) }
+  }
+
+  /// Reports the response to a post to a member, with the UDP address that the response states.
+  private func reportResponse(_ response: HTTPResponseHead, of id: PeerID) {
+    guard case .member(let member) = id, !state.value.isClosed else { return }
+    let receiver = response.headers.first(name: AddressField.response).flatMap { Address(text: $0) }
+    report(.notifyDelivered(member, receiver: receiver))
   }
 
   /// Starts the idle timeout of the peer's connection. Forgets the peer instead if it has no connection, or if too many

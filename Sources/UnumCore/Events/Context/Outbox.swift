@@ -183,11 +183,13 @@ extension Effect {
 }
 
 extension Outbox {
-  /// Posts a stamp to `/notify` on each of these members.
+  /// Posts a stamp to `/notify` on each of these members. A dead member's address may be anybody's by now, so a post
+  /// to it asks who receives it. Other posts do not ask, which would add to an idle node's traffic.
   mutating func notify(_ members: [Address], of current: StampWithLineage, _ context: Context) {
     for address in members {
       guard let member = context.members[address] else { continue }
-      emit(.notify(.member(address, http: member.http), current.stamp, current.lineage))
+      let target = NotifyTarget.member(address, http: member.http, asksForAddress: !member.isActive)
+      emit(.notify(target, current.stamp, current.lineage))
     }
   }
 }

@@ -8,6 +8,9 @@ struct Lifespan: Equatable, Sendable {
   let start: Instant
   /// When we sent the latest request that it has responded to. The member was running at or after that time. The
   /// response's arrival time would prove nothing, because the network may deliver it after its sender has moved.
+  ///
+  /// A dead member's response to a notify does count from its arrival. No write counts a dead member's copy, so a late
+  /// response can only keep the member listed as dead rather than replaced.
   private(set) var end: Instant
 
   init(from start: Instant) {

@@ -130,9 +130,12 @@ struct MemberEntry: Equatable, Sendable {
     storedTag = write.tag
   }
 
-  /// Restarts the lifetime of a dead member's tombstone when it responds to a notify, so that the notifies go on.
-  mutating func keepTombstone(at now: Instant) {
-    if state == .dead { since = now }
+  /// Records that a dead member has responded to a notify. Its tombstone's lifetime starts again, so that the notifies
+  /// go on, and no namesake that is listed by now counts as its replacement (see `Namesakes`).
+  mutating func recordNotifyResponse(at now: Instant) {
+    guard state == .dead else { return }
+    since = now
+    lifespan.extend(to: now)
   }
 
   mutating func forgetStamp() { storedStamp = MemberEntry.noStamp }

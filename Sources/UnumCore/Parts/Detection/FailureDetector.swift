@@ -253,13 +253,13 @@ struct FailureDetector: Equatable, Sendable {
     }
   }
 
-  /// Handles a response to our notify, which shows that the connection is open. If we list the member as dead, we renew
-  /// its tombstone, so that the member keeps getting notifies.
+  /// Handles a response to our notify, which shows that the connection is open. If we list the member as dead, the
+  /// response also shows that the member still runs.
   mutating func notifyDelivered(to address: Address, _ context: inout Context) {
     monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
     let now = context.time
-    context.members.updateObservations(at: index) { $0.keepTombstone(at: now) }
+    context.members.updateObservations(at: index) { $0.recordNotifyResponse(at: now) }
   }
 
   mutating func connectionEnded(to address: Address, _ context: Context) {

@@ -4,7 +4,8 @@
 // HTTP is then the only way for a write to reach them. So some ticks also post to one dead member. A dead member that
 // accepts these notifies is *blocked*, which raises the alarm `gossip_blocked`.
 //
-// A member that has been replaced gets no posts, because its old address may lead to any node by now.
+// A dead member's HTTP address may lead to another node by now, or to any web server. So each post asks its receiver
+// for its UDP address, and only the member's own address makes the response the member's.
 
 struct DeadMemberNotifier: Equatable, Sendable {
   private var ticks = 0
@@ -37,20 +38,13 @@ struct DeadMemberNotifier: Equatable, Sendable {
     let lacksLivePeers = livePeerCount < context.settings.notifyFanout
     guard lacksLivePeers || ticks.isMultiple(of: Self.ticksPerPost) else { return }
     guard let member = chooseDeadMember(context, using: &generator) else { return }
-
-    // A member that has restarted with another UDP port is listed twice, as dead and as active, with one HTTP address.
-    // Skip it: its new process would accept the notify, and cause a false alarm.
-    let members = context.members
-    let hasRestarted = (0..<members.count).contains { members[$0].isActive && members[$0].http == member.http }
-    if !hasRestarted { outbox.notify([member.address], of: current, context) }
+    outbox.notify([member.address], of: current, context)
   }
 
   private func chooseDeadMember(_ context: Context, using generator: inout Generator) -> MemberEntry? {
     let members = context.members
     guard members.tombstoneCount > 0 else { return nil }
     var candidates = (0..<members.count).filter { members[$0].state == .dead && members[$0].mayBeDialled }
-    let namesakes = Namesakes(in: members)
-    candidates.removeAll { namesakes.haveReplaced(members[$0]) }
 
     // Post to the responder again before its alarm expires. Among many dead members, a random choice might miss it.
     let expiresSoon = responderExpiry - context.time < Self.retention / 2
@@ -101,11 +95,11 @@ struct DeadMemberNotifier: Equatable, Sendable {
     if currentKeyMismatch(context) == nil { keyMismatch = nil }
   }
 
-  /// The responder, unless it has expired, is no longer dead, or has been replaced.
+  /// The responder, unless it has expired or is no longer dead.
   private func currentResponder(_ context: Context) -> MemberEntry? {
     guard let responder, context.time < responderExpiry else { return nil }
     guard let member = context.members[responder], member.state == .dead else { return nil }
-    return Namesakes(in: context.members).haveReplaced(member) ? nil : member
+    return member
   }
 
   /// The key mismatch, unless it has expired or its member is not dead.

@@ -204,10 +204,10 @@ struct Gossip: Equatable, Sendable {
   // MARK: Notifies
 
   /// Records a response to our notify, and returns whether it came from the member. A dead member's address may belong
-  /// to anybody by now, so a response from there counts only if it accepts the notify. A demand for a token, for
-  /// example, does not count.
-  mutating func notifyDelivered(to address: Address, wasAccepted: Bool, _ context: Context) -> Bool {
-    guard wasAccepted || context.isActive(address) else { return false }
+  /// to anybody by now, so a response from there counts only if its `receiver` is the member.
+  mutating func notifyDelivered(to address: Address, receiver: Address?, _ context: Context) -> Bool {
+    guard let receiver else { return context.isActive(address) }
+    guard receiver == address else { return false }
     deadMembers.notifyDelivered(to: address, context)
     return true
   }

@@ -90,7 +90,7 @@ package struct Trace: Sendable {
       add(bytes)
       mix(to.low ^ (UInt64(to.port) << 32))
     case .publish(let stamp), .retract(let stamp): add(stamp)
-    case .notify(.member(let member, let http), let stamp, _):
+    case .notify(.member(let member, let http, _), let stamp, _):
       add(stamp)
       let ports = (UInt64(member.port) << 32) ^ (UInt64(http.port) << 48)
       mix(member.low ^ ports)

@@ -34,7 +34,7 @@ struct ReflectionRule {
     }
     for effect in step.effects {
       switch effect {
-      case .notify(.member(let member, _), _, _) where !responders.contains(member):
+      case .notify(.member(let member, _, _), _, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "posts to \(member), which never answered")
       case .dial(let member, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "tries the port of \(member), which never answered")

@@ -8,6 +8,13 @@ import Testing
 
 @testable import UnumCore
 
+extension NodeFixture {
+  /// Lets a peer respond to a notify with its own address.
+  fileprivate mutating func acceptNotify(as peer: Peer) {
+    _ = handle(.notifyDelivered(peer.address, receiver: peer.address))
+  }
+}
+
 struct DeadMemberNotifierTests {
   /// A node whose first peer has died.
   private static func withDeadPeer(peers: Int) -> NodeFixture {
@@ -28,32 +35,49 @@ struct DeadMemberNotifierTests {
     #expect(Self.posts(to: Peer(1), in: effects) == posts)
   }
 
-  @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
-    var fixture = Self.withDeadPeer(peers: 2)
-    // Peer 1 restarts with another UDP port, and the same HTTP port.
-    var restarted = Peer(7)
-    restarted.address = Peer(1).address.with(port: 7947)
-    fixture.join([restarted])
+  @Test func `a member that left is not posted to`() {
+    var fixture = NodeFixture.settled(peers: 2)
 
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     let effects = fixture.advance(by: .seconds(16))  // Eight rounds.
 
-    #expect(Self.posts(to: Peer(1), in: effects) == 0)
     #expect(Self.posts(to: Peer(2), in: effects) == 0)
-    #expect(Self.posts(to: restarted, in: effects) == 8)
+  }
+
+  @Test func `a post to a dead member asks for the receiver's address`() {
+    var fixture = Self.withDeadPeer(peers: 2)
+    let dead = Peer(1).address
+
+    let effects = fixture.advance(by: .seconds(2))
+
+    let target = NotifyTarget.member(dead, http: dead.with(port: 8080), asksForAddress: true)
+    #expect(effects.contains(.notify(target, fixture.node.stamp, fixture.node.replica.register.lineage)))
+  }
+
+  /// A web server states no address. Another node states its own, as does the member after a restart at another port.
+  @Test(arguments: [nil, Peer(2).address, Peer(1).address.with(port: 7947)])
+  func `somebody else's responses raise no alarm, and keep no tombstone`(receiver: Address?) {
+    var fixture = Self.withDeadPeer(peers: 2)
+
+    for _ in 0..<8 {
+      _ = fixture.handle(.notifyDelivered(Peer(1).address, receiver: receiver))
+      #expect(fixture.node.health.blockedMember == nil)
+      fixture.advance(by: .seconds(10))
+    }
+
+    #expect(fixture.member(Peer(1)) == nil)
   }
 
   @Test func `a dead member is blocked, and stays listed, while it goes on responding to notifies`() {
     var fixture = Self.withDeadPeer(peers: 2)
     let dead = Peer(1).address
     func deliverNotifiesAndWait() {
-      _ = fixture.handle(.notifyDelivered(Peer(2).address))
-      _ = fixture.handle(.notifyDelivered(dead))
+      fixture.acceptNotify(as: Peer(2))
+      fixture.acceptNotify(as: Peer(1))
       fixture.advance(by: .seconds(20))
     }
 
-    // A server that rejects the notify may be anybody's, and a single delivery is not enough.
-    for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
+    // A single delivery is not enough.
     deliverNotifiesAndWait()
     #expect(fixture.node.health.blockedMember == nil)
 
@@ -79,21 +103,21 @@ struct DeadMemberNotifierTests {
     let dead = Peer(1).address
     _ = fixture.handle(.datagramDropped(.encrypted, from: dead))
 
-    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    for _ in 0..<2 { fixture.acceptNotify(as: Peer(1)) }
     #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
 
     fixture.advance(by: .seconds(31))
 
     // An unverified peer's datagram says nothing about the members.
     _ = fixture.handle(.datagramDropped(.encrypted, from: Peer(9).address))
-    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    for _ in 0..<2 { fixture.acceptNotify(as: Peer(1)) }
     let blocked = try #require(fixture.node.health.blockedMember)
     #expect(blocked.unreadable == nil)
   }
 
   @Test func `a blocked member that has returned raises no alarm at its next death`() {
     var fixture = Self.withDeadPeer(peers: 2)
-    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    for _ in 0..<2 { fixture.acceptNotify(as: Peer(1)) }
     let returned = Peer(1).inNextIncarnation
 
     fixture.receive(from: returned, rumours: [returned.record()])
@@ -103,18 +127,21 @@ struct DeadMemberNotifierTests {
     #expect(fixture.node.health.blockedMember == nil)
   }
 
-  @Test func `a member that has been replaced raises no alarm, and gets no posts`() {
+  @Test func `a replaced member gets posts, and is a member of its own again once it responds`() {
     var fixture = Self.withDeadPeer(peers: 2)
-    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
-    var successor = Peer(7).inNextIncarnation
-    successor.name = Peer(1).name
+    var namesake = Peer(7).inNextIncarnation
+    namesake.name = Peer(1).name
+    fixture.join([namesake])
 
-    fixture.join([successor])
     let effects = fixture.advance(by: .seconds(16))  // Eight rounds.
-
-    #expect(fixture.node.health.blockedMember == nil)
+    #expect(Self.posts(to: Peer(1), in: effects) == 2)
+    #expect(fixture.member(Peer(1))?.status == .replaced)
     #expect(!fixture.node.needsToReach(Peer(1).address))
-    #expect(Self.posts(to: Peer(1), in: effects) == 0)
+
+    for _ in 0..<2 { fixture.acceptNotify(as: Peer(1)) }
+    #expect(fixture.member(Peer(1))?.status == .dead)
+    #expect(fixture.status.missing.names == [Peer(1).name])
+    #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
   }
 
   @Test func `a blocked member stays so among many that are really dead`() {
@@ -124,12 +151,12 @@ struct DeadMemberNotifierTests {
     let areSevenDead = fixture.advance(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 }
     #expect(areSevenDead)
 
-    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    for _ in 0..<2 { fixture.acceptNotify(as: Peer(1)) }
     // Peer 1 accepts each notify. The node must choose it often enough to keep the alarm raised.
     for _ in 0..<100 {
       let effects = fixture.advance(by: .seconds(2))
       if Self.posts(to: Peer(1), in: effects) > 0 {
-        _ = fixture.handle(.notifyDelivered(Peer(1).address))
+        fixture.acceptNotify(as: Peer(1))
       }
       #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
     }
@@ -137,7 +164,7 @@ struct DeadMemberNotifierTests {
     // Peer 1 stops accepting notifies, and peer 2 begins to.
     for _ in 0..<5 {
       fixture.advance(by: .seconds(10))
-      _ = fixture.handle(.notifyDelivered(Peer(2).address))
+      fixture.acceptNotify(as: Peer(2))
     }
     #expect(fixture.node.health.blockedMember?.address == Peer(2).address)
   }

@@ -23,7 +23,10 @@ struct NotifyTickerTests {
     #expect(notifies.allSatisfy { $0.stamp == Stamp(generation: 1, value: 7) })
     #expect(notifies.count { $0.target == .peer(0) } == 3)
     #expect(notifies.count { $0.target == .peer(1) } == 3)
-    for case .member(let address, let http) in notifies.map(\.target) { #expect(http == address.with(port: 8080)) }
+    for case .member(let address, let http, let asksForAddress) in notifies.map(\.target) {
+      #expect(http == address.with(port: 8080))
+      #expect(!asksForAddress)
+    }
   }
 
   /// The ceiling is the highest generation that a node accepts. A member's gossip has a higher one than a notify.
