@@ -47,7 +47,8 @@ public struct NodeConfiguration: Sendable {
   public var keys: ClusterKeys?
   /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
   public var notifyPeers: [String] = []
-  /// Whether to become ready without meeting a majority, and despite a seed with another protocol version or key.
+  /// Whether to become ready without meeting a majority, and despite a seed with another protocol version or key, or
+  /// a refusal of the node's address that is no longer repeated.
   public var startsAlone = false
   /// The interval at which to log the members and the value, a day at most; zero means never. Changes are still logged.
   public var reportInterval = Duration.zero

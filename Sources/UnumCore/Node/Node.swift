@@ -335,7 +335,7 @@ package struct Node: Equatable, Sendable {
       passOnNewsAndUpdateState()
     }
     if lifecycle.deadline(context) <= now {
-      lifecycle.advance(context, using: &generator, into: &outbox)
+      lifecycle.advance(holding: replica.register.stamp, context, using: &generator, into: &outbox)
       passOnNewsAndUpdateState()
     }
     if admission.deadline <= now {

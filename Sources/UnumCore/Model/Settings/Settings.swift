@@ -297,6 +297,12 @@ package struct Settings: Equatable, Sendable {
 }
 
 extension Settings {
+  /// Whether a stamp comes from a write, and is not the cluster's initial one.
+  func isWritten(_ stamp: Stamp) -> Bool {
+    let initialGeneration = voters?.initial.generation ?? 0
+    return stamp.generation > initialGeneration
+  }
+
   /// The text whose hash tells clusters apart, on the wire and on the disk. Names contain no line breaks, so the joined
   /// text is unambiguous.
   package var clusterIdentity: String {

@@ -109,12 +109,21 @@ struct Lifecycle: Equatable, Sendable {
     min(min(gate.deadline(context), gracefulLeave.deadline(context)), book.deadline, reachability.deadline)
   }
 
-  mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+  mutating func advance(
+    holding stamp: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
     if gate.deadline(context) <= context.time { gate.advance(context) }
     gracefulLeave.advance(context, using: &generator, into: &outbox)
     book.advance(isWaitingForValue: !gate.isAuthoritative, context, using: &generator, into: &outbox)
-    reachability.reviewComplaint(at: context.time)
+    reachability.reviewComplaint(mayExpire: mayForgetRefusal(holding: stamp, context.settings), at: context.time)
     reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
+  }
+
+  /// Whether a refusal of our address may expire. The refusal shows that a cluster exists, so a node without a value
+  /// must not go on with its initial one just because that cluster has fallen silent.
+  private func mayForgetRefusal(holding stamp: Stamp, _ settings: Settings) -> Bool {
+    let hasValue = settings.isWritten(stamp) || state.trustsInitialValue
+    return hasValue || settings.startsAlone
   }
 
   // MARK: Members

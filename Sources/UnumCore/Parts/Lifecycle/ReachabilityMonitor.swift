@@ -99,11 +99,13 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
-  mutating func reviewComplaint(at now: Instant) {
+  /// - Parameter mayExpire: whether the second of these is enough.
+  mutating func reviewComplaint(mayExpire: Bool, at now: Instant) {
     guard deadline <= now else { return }
     let confirmingMember = countConfirmation()
     if confirmingMember != nil { return recordReachable(at: now) }
-    if let lastNoticeAt, now - lastNoticeAt > ReachabilityMonitor.noticeLifetime { withdrawComplaint() }
+    guard mayExpire, let lastNoticeAt else { return }
+    if now - lastNoticeAt > ReachabilityMonitor.noticeLifetime { withdrawComplaint() }
   }
 
   /// Contacts a member to learn whether it reaches us, if no member has shown that for a while.

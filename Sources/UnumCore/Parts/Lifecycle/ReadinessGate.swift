@@ -52,12 +52,10 @@ struct ReadinessGate: Equatable, Sendable {
   private var withholdingMembers: [Address] = []
 
   init(restored: Stamp, knowsOthers: Bool, at now: Instant, _ settings: Settings) {
-    let initialGeneration = settings.voters?.initial.generation ?? 0
-    let hasValue = restored.generation > initialGeneration
     condition =
       if settings.startsAlone {
         .timeoutOnly
-      } else if !hasValue {
+      } else if !settings.isWritten(restored) {
         .valueMayBeElsewhere
       } else if settings.size != nil {
         .majority(giveUpAt: now + ReadinessGate.maximumWaitForMajority)

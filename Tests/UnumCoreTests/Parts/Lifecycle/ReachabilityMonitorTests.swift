@@ -324,6 +324,39 @@ struct ReachabilityMonitorTests {
     #expect(!fixture.node.state.trustsInitialValue)
   }
 
+  /// A node whose seed has refused its address once, and has then been silent for ten minutes.
+  private static func refusedLongAgo(restored: Stamp = .initial, startsAlone: Bool = false) -> NodeFixture {
+    var fixture = NodeFixture(restored: restored) {
+      $0.seeds = ["seed"]
+      $0.startsAlone = startsAlone
+    }
+    let nonce = sendJoin(to: Peer(1), from: &fixture)
+    fixture.receive(.notice(.taken), from: Peer(0), source: Peer(1).address, nonce: nonce)
+    #expect(fixture.node.state.addressComplaint != nil)
+    fixture.advance(by: .seconds(600))
+    return fixture
+  }
+
+  @Test func `a refusal does not expire while the node has no value, but ends once a member reaches the node`() {
+    var fixture = Self.refusedLongAgo()
+    #expect(fixture.node.state.addressComplaint?.problem == .taken)
+    #expect(!fixture.node.state.trustsInitialValue)
+
+    fixture.join([Peer(1)])
+    fixture.receivePing(from: Peer(1))
+    #expect(fixture.node.state == .ready(.synchronised))
+  }
+
+  @Test(arguments: [
+    (restored: Stamp(generation: 1, value: 5), startsAlone: false),
+    (restored: Stamp.initial, startsAlone: true),
+  ])
+  func `a refusal expires if the node has a value, or may start alone`(restored: Stamp, startsAlone: Bool) {
+    let fixture = Self.refusedLongAgo(restored: restored, startsAlone: startsAlone)
+
+    #expect(fixture.node.state.unreadyReason == nil)
+  }
+
   @Test func `a node that went on alone stops trusting its initial value when its seed refuses its address`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.resolveSeed(to: [Peer(1).address])
