@@ -261,6 +261,37 @@ extension Disk {
     #expect(reopened.expectedMembers == (forgetsMembers ? [] : named))
   }
 
+  @Test(arguments: [(cluster: "unum", areKept: true), (cluster: "other", areKept: false)])
+  func `members and names outlast the store, but not a change of the cluster`(cluster: String, areKept: Bool)
+    async throws
+  {
+    let named = [NamedMember(name: "n2", address: members[0].address)]
+    let disk = try open()
+    disk.storeMembers(members)
+    disk.storeNames(named)
+    await disk.close()
+    try files.removeItem(atPath: storePath)
+
+    let first = try await openAndClose(cluster: cluster)
+    let second = try await openAndClose(cluster: cluster)
+
+    for start in [first, second] {
+      #expect(start.lastSeen == (areKept ? members : []))
+      #expect(start.expectedMembers == (areKept ? named : []))
+    }
+  }
+
+  @Test func `a start that is refused for its cluster forgets no members`() async throws {
+    let disk = try open()
+    disk.storeMembers(members)
+    await disk.close()
+
+    await #expect(throws: StartError.self) { try await self.openAndClose(cluster: "other") }
+
+    let reopened = try await openAndClose()
+    #expect(reopened.lastSeen == members)
+  }
+
   @Test func `unchanged names are stored again after a failure, which ends the fault`() async throws {
     let named = [NamedMember(name: "n2", address: members[0].address)]
     let disk = try open()

@@ -142,17 +142,16 @@ extension StartError {
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
     let owner =
       if let stored { "the cluster with \(describe(identity: stored))" } else { "a cluster with other settings" }
-    let files = ["value", "members"].map { shellQuoted("\(directory)/\($0)") }
     // An identity has several lines only if its cluster has voters. An unknown cluster may have had some.
     let mayHaveVoters = given.contains("\n") || stored?.contains("\n") != false
-    // Do not suggest discarding the files of voters. Their generations would start over, and locks use generations as
+    // Do not suggest discarding the store of a voter. Its generations would start over, and locks use generations as
     // fencing tokens, which must never repeat.
     let remedy =
       if mayHaveVoters {
         "start the node with its old cluster name, voters and initial stamp; to change those, follow \(Alarm.runbooks)"
       } else {
         "to keep the value, start the node with its old cluster name; to discard it, run rm -f "
-          + files.joined(separator: " ")
+          + shellQuoted("\(directory)/value")
       }
     return StartError(
       .data,

@@ -119,8 +119,14 @@ final class DataDirectory: Sendable {
   /// The stored `Settings.clusterIdentity`; nil if the file is missing or unreadable.
   func readClusterIdentity() -> String? { try? Self.readFile(at: clusterPath) }
 
-  /// Stores the cluster's identity. The file `value` has only a hash, and a later start with other settings needs the
-  /// text for its error message.
+  /// Whether the stored identity is another cluster's. The file is not synced, so a power cut may leave it empty.
+  func namesOtherCluster(than identity: String) -> Bool {
+    guard let stored = readClusterIdentity(), !stored.isEmpty else { return false }
+    return stored != identity
+  }
+
+  /// Stores the cluster's identity. The file `value` has only a hash, and may be gone. A later start with other
+  /// settings needs the text for its error message, and to know that the members are another cluster's.
   func storeClusterIdentity(_ identity: String) {
     errors.track(clusterPath) {
       if readClusterIdentity() != identity { try Self.writeFile(identity, at: clusterPath) }
@@ -165,7 +171,7 @@ final class DataDirectory: Sendable {
     errors.track(membersPath) { try Self.writeFile(newList.map(\.line).joined(), at: membersPath) }
   }
 
-  /// Deletes the list of members, as is needed when the directory is a copy from another cluster. Ignoring the list
+  /// Deletes the members and their names, because the directory is a copy or was another cluster's. Ignoring the list
   /// would not be enough: a later start without `--join none` would rejoin the original cluster, and bring along
   /// everything that was written to the copy.
   /// - Returns: how many members the list had; 0 if it was unreadable.

@@ -23,7 +23,9 @@ final class Disk: Sendable {
   let lastSeen: [RememberedMember]
   /// The members that the previous process expected in the cluster.
   let expectedMembers: [NamedMember]
-  /// How many stored members were discarded because of `forgetsMembers`.
+  /// Whether the directory belonged to another cluster until this start.
+  let hasChangedCluster: Bool
+  /// How many stored members were discarded for that reason, or because of `forgetsMembers`.
   let forgottenMemberCount: Int
   let probe: DiskProbe
   private let directory: DataDirectory
@@ -47,6 +49,9 @@ final class Disk: Sendable {
       directory.unlock()
       throw error
     }
+    // A new store does not show a new cluster: an operator may have moved a damaged one away.
+    hasChangedCluster = directory.namesOtherCluster(than: cluster)
+    let forgetsMembers = forgetsMembers || hasChangedCluster
     do {
       forgottenMemberCount = forgetsMembers ? try directory.forgetMembers() : 0
     } catch {

@@ -90,7 +90,7 @@ extension LogFormatter {
     let forgot = LogLine(
       .notice,
       "Data: this node ignores the members of its last run (\(disk.forgottenMemberCount)), and has removed their list",
-      about: [.forgetsMembers])
+      about: disk.hasChangedCluster ? [.cluster] : [.forgetsMembers])
     var lines: [LogLine] = []
     if disk.restored.wasTorn { lines.append(torn) }
     lines.append(LogLine(.info, "Data: \(disk.path) has \(content)"))
