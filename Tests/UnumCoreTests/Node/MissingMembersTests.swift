@@ -85,6 +85,47 @@ struct MissingMembersTests {
     #expect(missing.description { $0.joined(separator: ", ") } == text)
   }
 
+  /// A later process at the address of p1.
+  private func atAddressOfPeer1(named name: String) -> Peer {
+    Peer(1, named: name).inNextIncarnation.withUnknownCookie
+  }
+
+  @Test(arguments: [
+    (name: "p2", missingNames: ["p1"]),
+    (name: "p1", missingNames: ["p2"]),
+    (name: "p9", missingNames: ["p2"]),
+  ])
+  mutating func `a newcomer at an absent member's address takes its place, but another expected member does not`(
+    name: String, missingNames: [String]
+  ) {
+    let peer = atAddressOfPeer1(named: name)
+
+    restart(meeting: [peer])
+    #expect(missing.names == missingNames)
+
+    restart(meeting: [peer])
+    #expect(missing.names == missingNames)
+  }
+
+  @Test mutating func `a member is still named after the one that took its address has died too`() {
+    let peer = atAddressOfPeer1(named: "p2")
+    restart(meeting: [peer])
+
+    crash(peer)
+
+    #expect(missing.names.sorted() == ["p1", "p2"])
+  }
+
+  @Test mutating func `a member that is still listed does not stand in for the one whose address it takes`() {
+    stop(Peer(1))
+    fixture.silence(Peer(2))
+
+    fixture.join([atAddressOfPeer1(named: "p2")])
+    fixture.advance(by: .seconds(30))
+
+    #expect(missing.names == ["p1"])
+  }
+
   @Test mutating func `a name that two dead machines have had is given once`() {
     let successor = successor(named: "p2")
     crash(Peer(2))

@@ -21,9 +21,21 @@ struct AbsentMembers: Equatable, Sendable {
   // MARK: Changes of the member list
 
   mutating func memberArrived(_ address: Address, in members: Membership, size: Int?) {
-    guard let size else { return }
-    lost.removeAll { $0.address == address }
+    guard let size, let member = members[address] else { return }
+    lost.removeAll { [lost] absent in Self.takesPlace(member, of: absent, among: lost, in: members) }
     isComplete = members.activeCount >= size
+  }
+
+  /// Whether a member that arrives is the absent one, or a newcomer in its place. A member that we know from another
+  /// address is neither: containers get their addresses in the order in which they start.
+  private static func takesPlace(
+    _ member: MemberEntry, of absent: NamedMember, among lost: [NamedMember], in members: Membership
+  ) -> Bool {
+    guard member.address == absent.address else { return false }
+    if member.name == absent.name { return true }
+    let wasMissed = lost.contains { $0.name == member.name }
+    let isListedTwice = members.activeNames.count { $0 == member.name } > 1
+    return !wasMissed && !isListedTwice
   }
 
   mutating func memberGone(_ member: MemberEntry, from members: Membership, size: Int?) {
@@ -34,7 +46,7 @@ struct AbsentMembers: Equatable, Sendable {
       if members.activeCount <= size, Namesakes(in: members).haveReplaced(member) { return }
       lost = []
     }
-    lost.removeAll { $0.address == member.address }
+    lost.removeAll { $0 == NamedMember(member) }
     lost.insert(NamedMember(member), at: 0)
     if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
   }
@@ -71,7 +83,9 @@ struct AbsentMembers: Equatable, Sendable {
     let namesakes = Namesakes(in: members)
     let activeNames = members.activeNames
     return lost.filter { absent in
-      guard let listed = members[absent.address], !listed.isActive else { return !activeNames.contains(absent.name) }
+      guard let listed = members[absent.address], !listed.isActive, listed.name == absent.name else {
+        return !activeNames.contains(absent.name)
+      }
       return !namesakes.haveReplaced(listed)
     }
   }
