@@ -21,8 +21,8 @@ extension UnumNode.Configuration {
     configuration.tuning.quorumWindow = .longerThanAnyTest
     // A datagram can carry no longer timeout. Pauses do not count towards it, because the core subtracts them.
     configuration.tuning.consensusTimeout = Settings.maximumConsensusTimeout
-    // Without seeds, the first write always waits this long.
-    configuration.tuning.firstStampTimeout = .milliseconds(1)
+    // A node without seeds is then ready as soon as it has started, although it has no size and others may join it.
+    configuration.tuning.firstStampTimeout = .zero
     return configuration
   }
 }

@@ -158,7 +158,7 @@ def spawn(loopback: Loopback, tmp_path: Path) -> Callable[..., Process]:
 
 @pytest.fixture(scope="session")
 def start_shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., Node]]:
-    """Like `start`, for nodes that all tests share. Sharing saves time: a new node delays its first write by 1.5 s."""
+    """Like `start`, for nodes that all tests share."""
     sandbox = Sandbox(tmp_path_factory.mktemp("shared"))
     with closing_with_logs(sandbox):
         yield Loopback(sandbox).start
@@ -166,5 +166,5 @@ def start_shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[
 
 @pytest.fixture(scope="session")
 def node(start_shared: Callable[..., Node]) -> Node:
-    """A shared node that needs no token. It holds whatever the previous test wrote."""
-    return start_shared("--allowed-host", "unum.example", name="Node1").await_writable()
+    """A shared node that needs no token, and has no size. It holds whatever the previous test wrote."""
+    return start_shared("--allowed-host", "unum.example", name="Node1", without_size=True).await_writable()

@@ -25,7 +25,7 @@ private final class Fixture {
   let table: ConnectionTable
   let channel: EmbeddedChannel
 
-  init(routes: UnumRoutes = UnumRoutes(node: UnumNode(logger: Log().logger))) {
+  init(routes: UnumRoutes = UnumRoutes(node: UnumNode(configuration: .init(size: 1), logger: Log().logger))) {
     self.routes = routes
     let jobs = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self).continuation
     table = ConnectionTable(
@@ -159,7 +159,8 @@ struct WatcherTests {
     configuration.expectedWatches = ["site"]
     // The stream takes the only slot.
     configuration.watchers = 1
-    let routes = UnumRoutes(node: UnumNode(logger: Log().logger), configuration: configuration)
+    let node = UnumNode(configuration: .init(size: 1), logger: Log().logger)
+    let routes = UnumRoutes(node: node, configuration: configuration)
     let stream = Fixture(routes: routes)
 
     try stream.get("/watch?name=site&heartbeats")

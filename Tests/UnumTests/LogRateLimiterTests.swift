@@ -118,7 +118,7 @@ import UnumCore
   @Test(arguments: [Duration.zero, .milliseconds(300)])
   func `the node that accepts a write logs it, even if the write had to wait`(wait: Duration) async throws {
     let log = Log()
-    // A node without seeds delays its first write by this timeout.
+    // A node without seeds is unready for this long, and a write waits for it.
     let one = try await TestNode.start(log: log) { $0.tuning.firstStampTimeout = wait }
 
     try await one.node.set(5)

@@ -37,12 +37,12 @@ struct PublishedStateTests {
     #expect(state.node.valueState == .alone)
   }
 
-  @Test func `the initial value is current at once only without other members or a disk`() {
-    #expect(published().current == .initial)
+  @Test func `the initial value is current at once only in a cluster of one, without seeds or a disk`() {
+    #expect(published().current == nil)
     #expect(published { $0.size = 1 }.current == .initial)
     #expect(published { $0.size = 2 }.current == nil)
-    #expect(published { $0.seeds = ["seed"] }.current == nil)
-    #expect(published { $0.dataDirectory = "data" }.current == nil)
+    #expect(published { ($0.size, $0.seeds) = (1, ["seed"]) }.current == nil)
+    #expect(published { ($0.size, $0.dataDirectory) = (1, "data") }.current == nil)
   }
 
   @Test func `the initial value is current once the node trusts it, not when its wait ends`() {

@@ -138,8 +138,8 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while the node has only its initial value, and still waits to learn another from its disk, its seeds or
-  /// the other nodes of its size. It is also nil while its address is refused, if no member has ever told it the value.
+  /// It is nil while the node has only its initial value, and still waits to learn another from its disk or from other
+  /// nodes. It is also nil while its address is refused, if no member has ever told it the value.
   ///
   /// Unless ``readiness`` is `ready`, the value may be out of date, for example because it comes from the disk.
   public var current: Stamp? { published.current }
@@ -208,8 +208,9 @@ extension UnumNode {
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
-  /// Returns once the node is `ready` or `alone`. That takes milliseconds in a running cluster, or three seconds if no
-  /// seed responds. If a size is configured and the node has no value, it waits until it has met a majority.
+  /// Returns once the node is `ready` or `alone`. That takes milliseconds in a running cluster, three seconds if no
+  /// seed responds, and 1.5 seconds without seeds, unless the size is 1. If a size is configured and the node has no
+  /// value, it waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws {
     try await wait { hasBegun && [.ready, .alone].contains(readiness) }

@@ -30,9 +30,9 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
-    /// No process claims to be authoritative (to know the cluster's value), or accepts a write, until it has heard from
-    /// an authoritative process or has waited long enough for one. So a new process does not ignore the value of
-    /// reachable members.
+    /// No process claims to be authoritative (to know the cluster's value), is ready, or accepts a write, until it has
+    /// heard from an authoritative process or has waited long enough for one. So a new process does not ignore the
+    /// value of reachable members.
     case authorityIsEarned
     /// No node writes on top of an outdated stamp if a reachable member's newer stamp has had time to arrive. A node
     /// that has restarted without seeds is exempt, because the others have to find it first.

@@ -82,6 +82,8 @@ def unum_nodes(hosts: list[Host], **settings: Any) -> list[LanNode]:
     """A node for each host. They do not run yet, so that their start can be timed."""
     settings.setdefault("program", PROGRAM)
     settings.setdefault("CLUSTER_ADDR", ",".join(seeds(hosts)))
+    if len(hosts) == 1:
+        settings.setdefault("CLUSTER_SIZE", 1)
     return [LanNode(host, **settings) for host in hosts]
 
 

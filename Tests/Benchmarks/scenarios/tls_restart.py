@@ -57,7 +57,7 @@ def start_node(host: Host, stream_limit: int) -> Node:
     certificate = Certificate(*ADDRESSES, issuer=AUTHORITY, key=key)
     tls = tls_options(host.sandbox.directory, certificate.chain, certificate.key_text())
     limits = [f"--watchers={stream_limit}", f"--connections-per-client={stream_limit}"]
-    node = host.start("--initial", 0, "--https", f":{HTTPS_PORT}", *tls, *limits, program=PROGRAM)
+    node = host.start("--size", 1, "--initial", 0, "--https", f":{HTTPS_PORT}", *tls, *limits, program=PROGRAM)
     return node.await_writable()
 
 

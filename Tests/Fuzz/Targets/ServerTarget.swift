@@ -13,7 +13,8 @@ import UnumCore
 enum ServerTarget {
   /// The node does not run, so no request changes it. A request that needs the node is parsed, and then waits for ever.
   private static func makeRoutes() -> UnumRoutes {
-    UnumRoutes(node: UnumNode(configuration: .init(name: "n1", bind: "127.0.0.1:0"), logger: Logger(label: "fuzz")))
+    let configuration = UnumNode.Configuration(size: 1, name: "n1", bind: "127.0.0.1:0")
+    return UnumRoutes(node: UnumNode(configuration: configuration, logger: Logger(label: "fuzz")))
   }
 
   /// The first byte says how many of the others arrive in each read, which must not change any response. A third run

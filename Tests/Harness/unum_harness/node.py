@@ -77,7 +77,9 @@ class Node(Client):
         """Starts the node, and waits until it listens. If the node is still running, it is killed first.
 
         The `wrapper`, a command such as strace, and the extra environment `variables` apply to this start only.
+        A node without seeds or a size is unready for 1.5 s. Its first start waits for that too, but a restart does not.
         """
+        is_first_start = self._process is None
         if self._process:
             self.kill()
         log = self.directory / "log"
@@ -88,7 +90,16 @@ class Node(Client):
         self._process = self.host.spawn(command, self.variables | variables, log=log)
         if wait:
             self.await_start()
+        if wait and is_first_start and not self.has_seeds_or_size():
+            until(lambda: "starting" not in self.try_ask("GET /readyz").text, description=f"{self.name} has started")
         return self
+
+    def has_seeds_or_size(self) -> bool:
+        return self.has_setting("--join", "CLUSTER_ADDR") or self.has_setting("--size", "CLUSTER_SIZE")
+
+    def has_setting(self, option: str, variable: str) -> bool:
+        given_options = [str(word).partition("=")[0] for word in self.options]
+        return option in given_options or variable in self.variables
 
     def await_start(self, timeout: float = DEFAULT_TIMEOUT) -> Self:
         until(lambda: self.process.has_exited() or self._is_listening(), timeout, description=f"{self.name} listens")

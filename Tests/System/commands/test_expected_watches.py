@@ -21,7 +21,7 @@ def test_a_watch_is_missing_unless_it_runs_with_a_valid_token(start, spawn, tmp_
     old_token = f"read {'r' * 24}"
     new_token = f"read {'s' * 24}"
     token_file = write_secret(tmp_path / "token", old_token)
-    node = start("--expect-watch", "site", tokens=old_token)
+    node = start("--expect-watch", "site", tokens=old_token, without_size=True)
     peer = start("--join", node.address)
 
     def await_missing():

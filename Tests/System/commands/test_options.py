@@ -157,7 +157,7 @@ def test_a_local_clusters_port_in_use_is_reported_with_its_option(node):
 
 
 def test_repeated_list_options_accumulate(start):
-    seed = start()
+    seed = start(without_size=True)
     notified = [start(), start()]
     notify_options = [f"--notify=127.0.0.1:{target.port}" for target in notified]
     # If only the last of each option counted, the node would miss its real seed and one of its targets.

@@ -85,7 +85,7 @@ def test_a_drain_may_outlast_the_usual_time_limit_of_a_stop(start):
 
 @pytest.mark.parametrize("redirection", ["", "< /dev/null"])
 def test_a_node_leaves_when_its_terminal_closes(start, redirection):
-    peer = start()
+    peer = start(without_size=True)
     master, slave = pty.openpty()
     # The first terminal that a session leader opens becomes its controlling terminal.
     open_terminal = bash_wrapper(f'exec <> {os.ttyname(slave)}; exec "$@" {redirection}')
@@ -271,7 +271,7 @@ def test_a_node_does_not_warn_of_local_or_protected_ports(host, http_ip, tokens)
 @pytest.mark.parametrize("prefix", ["", "@"], ids=["socket file", "abstract socket"])
 def test_systemd_is_notified_of_the_start_each_change_and_the_stop(start, tmp_path, prefix):
     with contextlib.closing(NotifySocket(f"{prefix}{tmp_path}/s")) as systemd:
-        node = start("--drain", "1", NOTIFY_SOCKET=systemd.address, WATCHDOG_USEC=200_000)
+        node = start("--drain", "1", NOTIFY_SOCKET=systemd.address, WATCHDOG_USEC=200_000, without_size=True)
         systemd.await_message("READY=1\nSTATUS=Value 42, generation 0; 1 of 1 members active")
         assert node.is_ready()
 

@@ -141,7 +141,7 @@ def test_health_shows_alarms_only_with_a_token_and_they_do_not_change_its_exit_s
 
 
 def test_the_origin_of_a_value_is_the_member_that_brought_it(start):
-    n1 = start().await_writable()
+    n1 = start(without_size=True).await_writable()
     n2 = start("--join", n1.address)
     until(lambda: n2.stamp() == n1.stamp())
 
@@ -177,7 +177,7 @@ def test_a_dead_surplus_member_is_named_but_the_cluster_stays_healthy(oversized_
 
 
 def test_a_node_that_has_lost_all_peers_is_unhealthy_even_before_its_alarm(start):
-    node = start()
+    node = start(without_size=True)
     peer = start("--join", node.address)
     until(lambda: len(node.alive_addresses()) == 2)
 
@@ -237,6 +237,7 @@ def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
 def test_status_fails_for_a_stray_node_in_either_order_of_addresses(start, options, state):
     healthy = start().await_writable()
     stray = start("--size", "3", *options)
+    until(lambda: "starting" not in stray.ask("GET /readyz").text)
 
     stray_last = unum_status(healthy, stray)
     stray_first = unum_status(stray, healthy)
@@ -247,7 +248,7 @@ def test_status_fails_for_a_stray_node_in_either_order_of_addresses(start, optio
 
 
 def test_status_fails_for_a_stray_node_that_is_ready(start):
-    first = start().await_writable()
+    first = start(without_size=True).await_writable()
     stray = start().await_writable()
     second = start("--join", first.address)
     until(lambda: unum_status(first, second).returncode == 0)
@@ -334,7 +335,7 @@ def test_a_draining_node_is_still_healthy(start):
 
 @pytest.mark.skipif(not clock.library(), reason="it needs libfaketime")
 def test_a_clock_that_is_days_ahead_is_a_note(start, tmp_path):
-    node = start()
+    node = start(without_size=True)
     library = clock.copy_library(tmp_path / "faketime.so")
     three_days_ahead = clock.variables(LD_PRELOAD=library, FAKETIME="+3d")
 

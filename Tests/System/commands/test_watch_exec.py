@@ -231,7 +231,7 @@ def test_a_failing_command_keeps_one_alarm_raised_until_a_run_succeeds(node, sta
 
 
 def test_peers_see_a_failing_watch_across_a_reconnect_until_it_recovers(start, spawn, tmp_path):
-    node = start(tokens=f"read {'r' * 24}")
+    node = start(tokens=f"read {'r' * 24}", without_size=True)
     peer = start("--join", node.address)
     not_a_directory = tmp_path / "folder"
     not_a_directory.touch()

@@ -89,7 +89,7 @@ def assert_flags_match(client, value):
 
 
 def test_the_sdk_evaluates_every_flag_across_writes_and_a_killed_node(start, sdk):
-    first = start("--initial", "0")
+    first = start("--initial", "0", without_size=True)
     second = start("--initial", "0", "--join", first.address)
     third = start("--initial", "0", "--join", first.address)
     clients = {node: sdk(await_ready(node)) for node in (first, second, third)}
@@ -221,7 +221,7 @@ def test_a_context_may_have_up_to_64_kib(node, size, status):
 
 
 def test_providers_learn_that_their_node_is_cut_off(start, sdk):
-    other = start().await_writable()
+    other = start(without_size=True).await_writable()
     node = await_ready(start("--join", other.address))
     client = sdk(node)
     assert client.get_boolean_details("on", default_value=False).flag_metadata == {"state": "ready", "generation": 1}

@@ -26,7 +26,7 @@ def draining(streams):
 
 
 def test_a_node_responds_while_writes_from_another_node_keep_its_streams_busy(start):
-    node = start()
+    node = start(without_size=True)
     writer = start("--join", node.address).await_writable().connect()
     streams = []
     for _ in range(1000):

@@ -242,7 +242,7 @@ def test_httpx_sse_follows_a_stream_that_is_idle_for_longer_than_its_timeout(sta
 
 
 def test_a_generated_python_client_reads_writes_and_polls(start, tmp_path, monkeypatch):
-    node = start()
+    node = start(without_size=True)
     (tmp_path / "openapi.json").write_text(node.ask("GET /openapi.json").text)
     run("openapi-python-client generate --path openapi.json --meta none --output-path generated", cwd=tmp_path)
     monkeypatch.syspath_prepend(tmp_path)

@@ -331,7 +331,7 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
 def test_the_page_is_healthy_only_while_all_members_hold_the_value(
     start, browse, options, advice, crashes_until_cut_off
 ):
-    node = start(*options, name="node10")
+    node = start(*options, name="node10", without_size=True)
     others = {name: start(*options, "--join", node.address, name=name) for name in ("Node9", "web", "node2")}
     page = browse(node.await_writable().url)
 
@@ -366,7 +366,7 @@ def colours_of_log_lines(page, suffix):
 def test_a_phone_shows_another_members_alarm_at_the_top_until_it_ends(start, browse):
     new_key = run([PROGRAM, "keygen"])
     old_key = run([PROGRAM, "keygen"])
-    node = start(name="a", keys=new_key)
+    node = start(name="a", keys=new_key, without_size=True)
     # This member still has two keys, which raises the alarm. Its name is long, and contains markup.
     long_name = "web<i>.frankfurt.example.com"
     other = start("--join", node.address, name=long_name, keys=f"{new_key}\n{old_key}\n", wrapper=["setsid"])
@@ -398,7 +398,7 @@ def test_a_phone_shows_another_members_alarm_at_the_top_until_it_ends(start, bro
 
 
 def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_healthy(start, browse, tmp_path):
-    node = start(name="a")
+    node = start(name="a", without_size=True)
     other = start("--join", node.address, name="b")
     page = browse(node.await_writable().url)
     page.await_colours("green", "green")
@@ -461,7 +461,7 @@ def held_request_count(page):
 
 
 def test_the_page_asks_for_one_status_at_a_time_and_shows_only_confirmed_copies(start, browse):
-    node = start(name="a")
+    node = start(name="a", without_size=True)
     start("--join", node.address, name="b")
     page = browse(node.await_writable().url)
     page.await_colours("green", "green")

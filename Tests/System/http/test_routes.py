@@ -93,7 +93,7 @@ def test_a_duration_may_have_a_fraction(start):
 
 
 def test_a_stream_omits_the_events_that_are_switched_off(start):
-    node = start().await_writable()
+    node = start(without_size=True).await_writable()
     stream = node.watch("?members=false&log=no&state=0&flags=off")
 
     # A join would cause member and log events.
@@ -386,7 +386,7 @@ def test_a_stamp_comes_with_its_cluster_name_encoded_for_a_query(start):
 
 
 def test_the_state_header_changes_when_a_node_is_cut_off_but_not_when_it_drains(start):
-    node = start("--drain", "600").await_writable()
+    node = start("--drain", "600", without_size=True).await_writable()
     other = start("--join", node.address)
     until(lambda: other.etag() == "1.42" and len(node.alive_addresses()) == 2)
 

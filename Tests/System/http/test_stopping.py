@@ -82,7 +82,7 @@ def test_a_write_that_still_waits_in_the_accept_queue_gets_its_response(start):
 
 
 def test_a_write_gets_its_copies_during_the_shutdown(start):
-    node = start()
+    node = start(without_size=True)
     other = start("--join", node.address).await_writable()
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
     # While the other node is paused, the write waits for its second copy.

@@ -278,7 +278,7 @@ def await_member_event(stream, name, status):
 
 
 def test_member_and_log_events_go_only_to_streams_that_ask_for_them(start):
-    node = start()
+    node = start(without_size=True)
     member_stream = node.watch("?members")
     log_stream = node.watch("?log")
     plain_stream = node.watch()
@@ -300,7 +300,7 @@ def test_member_and_log_events_go_only_to_streams_that_ask_for_them(start):
 
 
 def test_a_stream_reports_when_its_node_is_cut_off_and_when_it_recovers(start):
-    other = start()
+    other = start(without_size=True)
     node = start("--join", other.address).await_writable()
     stream = node.watch("?state")
     first_event = next(stream)
@@ -458,7 +458,7 @@ WRITE_SLOTS = 15
 @pytest.fixture
 def small_node(start):
     """A node with room for one watcher. Its file limit leaves room for `WRITE_SLOTS` waiting writes."""
-    return start("--watchers", "1", file_limit=96).await_writable()
+    return start("--watchers", "1", file_limit=96, without_size=True).await_writable()
 
 
 def test_a_half_closed_writer_keeps_waiting_until_another_write_needs_its_slot(start, small_node):
@@ -526,7 +526,7 @@ def test_a_shutdown_ends_streams_and_responds_to_waiting_requests(start):
 
 
 def test_a_shutdown_closes_idle_connections_and_serves_requests_that_have_begun(start):
-    other = start()
+    other = start(without_size=True)
     node = start("--join", other.address).await_writable()
     idle = open_accepted_connection(node)
     probe = deliver(node, b"GET /readyz HTTP/1.1\r\n")

@@ -2,6 +2,8 @@
 
 import socket
 
+import pytest
+
 from unum_harness import alarms
 from unum_harness.cluster import is_formed
 from unum_harness.commands import run, write_secret
@@ -18,6 +20,19 @@ def start_seed(network, value):
     seed = network.host("10.0.0.1/24").start()
     assert seed.ask(f"POST /set/{value}").status == 200
     return seed
+
+
+@pytest.mark.slow
+def test_a_node_without_seeds_that_restarts_serves_the_clusters_value_and_not_its_initial_one(network):
+    seed = start_seed(network, value=1)
+    joiner = network.host("10.0.0.2/24").start("--join", seed.address)
+    until(lambda: is_formed([seed, joiner]))
+    seed.stop()
+    until(lambda: joiner.statuses()[seed.name] == "left")
+
+    seed.start()
+
+    assert next(seed.watch())["id"] == "1.1"
 
 
 def test_a_node_accepts_no_write_while_the_lookup_of_its_seed_hangs(network):

@@ -41,7 +41,7 @@ def await_failed_join(node, reason):
 
 
 def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
-    seed = start()
+    seed = start(without_size=True)
 
     unreachable = start("--join", seed.address, "--advertise", "127.0.3.9:9")
 
@@ -55,7 +55,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
 
 
 def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
-    seed = start("--advertise", "127.0.3.10:9")
+    seed = start("--advertise", "127.0.3.10:9", without_size=True)
     until(seed.is_ready)
 
     joiner = start("--join", seed.address)
@@ -75,7 +75,7 @@ def test_a_node_whose_only_seed_does_not_resolve_logs_the_resolvers_error(networ
 # The seed responds from 127.0.0.1, even to a datagram that was sent to 127.0.0.2.
 @pytest.mark.parametrize("seed_ip", ["127.0.0.1", "127.0.0.2"])
 def test_a_node_with_another_cluster_name_does_not_join(start, seed_ip):
-    seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").await_writable()
+    seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0", without_size=True).await_writable()
     _, _, seed_port = seed.address.rpartition(":")
     seed_address = f"{seed_ip}:{seed_port}"
 
@@ -172,7 +172,7 @@ class KeyRotation:
 
     def __init__(self, start, lines):
         text = "\n".join(lines) + "\n"
-        self.one = start(keys=text, wrapper=WITHOUT_TERMINAL)
+        self.one = start(keys=text, wrapper=WITHOUT_TERMINAL, without_size=True)
         self.two = start("--join", self.one.address, keys=text, wrapper=WITHOUT_TERMINAL)
         self.nodes = [self.one, self.two]
         self.step_count = 0
@@ -245,7 +245,7 @@ def test_a_running_cluster_turns_on_encryption_and_rotates_its_key_without_dropp
 
 
 def test_a_killed_process_is_detected_by_its_closed_port(start):
-    seed = start()
+    seed = start(without_size=True)
     survivors = [seed, start("--join", seed.address)]
 
     def kill_new_member():
@@ -268,7 +268,7 @@ def test_a_killed_process_is_detected_by_its_closed_port(start):
 
 
 def test_a_copied_directory_started_with_join_none_never_rejoins_the_original_cluster(start, tmp_path):
-    seed = start()
+    seed = start(without_size=True)
     original = start("--join", seed.address, "--data", tmp_path / "data")
     until((tmp_path / "data/members").exists)
     run("cp -R data copy; cp -R data control", cwd=tmp_path)
@@ -277,10 +277,10 @@ def test_a_copied_directory_started_with_join_none_never_rejoins_the_original_cl
     copy = start("--join", "none", "--data", tmp_path / "copy").await_writable()
     assert "this node ignores the members of its last run (1)" in copy.log()
     copy.kill()
-    restarted_copy = start("--data", tmp_path / "copy").await_writable()
+    restarted_copy = start("--data", tmp_path / "copy", without_size=True).await_writable()
 
     # A copy that never had the option does rejoin. It starts last, so the first copy has had more time to do so.
-    start("--data", tmp_path / "control", name="control")
+    start("--data", tmp_path / "control", name="control", without_size=True)
     until(lambda: "control" in seed.statuses())
     assert set(seed.statuses()) == {seed.name, original.name, "control"}
     assert set(restarted_copy.statuses()) == {restarted_copy.name}

@@ -205,7 +205,7 @@ def test_variables_have_their_published_names(help_texts):
 
 def test_each_members_version_is_in_the_table_the_json_the_page_and_a_metric(start):
     version = unum("--version").stdout.strip()
-    seed = start()
+    seed = start(without_size=True)
     node = start("--join", seed.address)
 
     until(lambda: node.metrics().get(f'unum_members_versions{{version="{version}"}}') == 2)

@@ -231,7 +231,7 @@ def test_a_revoked_token_stops_working_on_open_connections_and_in_unfinished_req
 
 
 def test_an_applied_write_keeps_waiting_for_copies_when_the_tokens_change(start):
-    node = start(tokens=tokens_for("write")).await_writable(WRITER)
+    node = start(tokens=tokens_for("write"), without_size=True).await_writable(WRITER)
     writer = node.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, ACCEPT_JSON)
     stream = node.watch()
     until(lambda: node.value() == "7")
@@ -274,7 +274,7 @@ def test_a_lagging_stream_gets_nothing_that_is_written_after_its_token_was_revok
 def test_a_waiting_write_whose_token_is_revoked_gets_its_outcome_but_not_the_value(
     start, query, peer_joins, status, shortfalls
 ):
-    node = start(tokens=tokens_for("read", "write")).await_writable(WRITER)
+    node = start(tokens=tokens_for("read", "write"), without_size=True).await_writable(WRITER)
     # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
     notify = node.ask(f"POST /notify/42/{10**13}", WRITER)
     assert notify.status == 200

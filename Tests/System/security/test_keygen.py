@@ -90,7 +90,7 @@ def test_a_node_does_not_start_if_one_of_its_files_is_missing(secrets_dir, missi
 
 
 def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets_dir):
-    node = start("--secrets-dir", secrets_dir)
+    node = start("--secrets-dir", secrets_dir, without_size=True)
     until(lambda: unum(["set", "5", node.url], UNUM_SECRETS_DIR=secrets_dir).stdout == "5\n")
     read_token, write_token, admin_token = re.findall(r"unum_\w+", (secrets_dir / "tokens").read_text())
 

@@ -174,7 +174,7 @@ def test_notifies_carry_the_value_while_encryption_is_turned_on_and_the_key_is_r
 
 
 def test_a_node_that_only_accepts_encryption_still_notifies_a_member_without_a_key(start):
-    keyless = start()
+    keyless = start(without_size=True)
 
     node = start("--join", keyless.address, keys=f"{KEY}\naccept\n")
 

@@ -112,7 +112,7 @@ def run_without_leak(arguments, **variables):
 def nodes(start):
     """Two nodes. One logs text, and the other logs JSON."""
     settings = {"tokens": TOKENS, "keys": f"{KEY}\n{SECOND_KEY}\n", "disk": True}
-    first = start("--log-level", "trace", **settings)
+    first = start("--log-level", "trace", without_size=True, **settings)
     second = start("--log-level", "trace", "--log-format", "json", "--join", first.address, **settings)
     return [node.await_writable(f"Authorization: Bearer {WRITE_TOKEN}") for node in (first, second)]
 

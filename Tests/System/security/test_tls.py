@@ -245,7 +245,7 @@ def test_sighup_loads_only_a_good_certificate_and_drops_no_connection(start_tls,
 def test_an_expiring_or_invalid_certificate_raises_an_alarm_until_it_is_renewed(
     start_tls, start, tmp_path, validity, message, renewed_validity
 ):
-    node = start_tls(certificate_valid(*validity)).await_writable()
+    node = start_tls(certificate_valid(*validity), without_size=True).await_writable()
     other = start("--join", node.address)
 
     detail = alarms.await_raised(node, "certificate_expiring", seen_by=other)
@@ -283,7 +283,7 @@ def test_a_node_with_a_valid_certificate_loads_an_early_one_once_it_is_valid(sta
 
 
 def test_refused_files_raise_one_alarm_until_all_are_fixed(start_tls, start, tmp_path):
-    node = start_tls(tokens=f"write {TOKEN}")
+    node = start_tls(tokens=f"write {TOKEN}", without_size=True)
     other = start("--join", node.address)
 
     replace_certificate(tmp_path, EXPIRED)

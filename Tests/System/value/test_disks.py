@@ -328,7 +328,7 @@ def test_a_node_can_stop_while_a_write_waits_for_a_file_check(start, data):
 
 @pytest.mark.slow
 def test_a_failed_probe_a_hung_probe_and_a_hung_file_check_raise_a_temporary_alarm(start):
-    observer = start()
+    observer = start(without_size=True)
     nodes = [start("--join", observer.address, disk=True).await_writable() for _ in range(3)]
     read_only, hung_probe, hung_check = nodes
     hang = f"delay_enter={FOREVER}s"
@@ -479,7 +479,7 @@ def test_an_idle_node_detects_a_restored_backup_and_does_not_overwrite_it(start)
 
 
 def test_a_node_with_a_failed_disk_keeps_serving_reads_while_writes_fail_over(start, spawn):
-    failed = start(disk=True).await_writable()
+    failed = start(disk=True, without_size=True).await_writable()
     healthy = start("--join", failed.address).await_writable()
     watch = spawn(f"watch {failed.url}")
     (failed.directory / "data/value").unlink()

@@ -92,7 +92,7 @@ def voter(start):
 
 
 def test_nodes_with_different_initial_values_keep_them_and_raise_an_alarm_until_the_first_write(start):
-    with_0 = start("--initial", "0", tokens=f"write {ALICE_TOKEN}")
+    with_0 = start("--initial", "0", tokens=f"write {ALICE_TOKEN}", without_size=True)
     with_42 = start("--join", with_0.address)
 
     detail = alarms.await_raised(with_0, "initial_values_differ", seen_by=with_42)
@@ -310,8 +310,8 @@ def check_https_address_prevents_cleartext_requests_to_members(node):
 
 
 def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(start):
-    n1 = start(tokens=TOKENS)
-    n2 = start(tokens=TOKENS)
+    n1 = start(tokens=TOKENS, without_size=True)
+    n2 = start(tokens=TOKENS, without_size=True)
     until(lambda: n1.ask("POST /set/5", AS_ALICE).status == 200)
     until(lambda: n2.ask("POST /set/3", AS_ROOT, source=2).status == 200)
     post(n2, "/set/4", AS_UNNAMED, source=3)
@@ -339,7 +339,7 @@ def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(star
 
 
 def test_the_history_command_warns_about_a_dead_member_until_it_restarts(start):
-    node = start().await_writable()
+    node = start(without_size=True).await_writable()
     other = start("--join", node.address, name="other")
     until(lambda: node.statuses().get("other") == "alive")
     other.kill()
@@ -412,8 +412,8 @@ def test_a_long_member_table_lists_departed_members_only_on_request(start):
 
 
 def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start):
-    n1 = start(tokens=TOKENS).await_writable(AS_ALICE)
-    n2 = start(tokens=TOKENS).await_writable(AS_UNNAMED)
+    n1 = start(tokens=TOKENS, without_size=True).await_writable(AS_ALICE)
+    n2 = start(tokens=TOKENS, without_size=True).await_writable(AS_UNNAMED)
     # One side of a partition repeats 42. The other side writes 0, and then learns of root's write, 3.42.
     # These writes get the generations 2, 3 and 4.
     for writer in AS_ALICE, AS_ROOT, AS_ALICE:
@@ -428,7 +428,7 @@ def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start)
 
 
 def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_at_debug_level(start):
-    one = start("--log-level", "debug", tokens=TOKENS).await_writable(AS_ROOT)
+    one = start("--log-level", "debug", tokens=TOKENS, without_size=True).await_writable(AS_ROOT)
     two = start("--join", one.address, tokens=TOKENS)
     until(lambda: len(one.statuses()) == 2)
 
@@ -458,7 +458,7 @@ def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_
 
 @pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["plain", "voters"])
 def test_repeating_a_value_on_alternating_nodes_evicts_no_entry(start, options):
-    n1 = start(*options, tokens=TOKENS, disk=True).await_writable(AS_ROOT)
+    n1 = start(*options, tokens=TOKENS, disk=True, without_size=True).await_writable(AS_ROOT)
     n2 = start(*options, "--join", n1.address, tokens=TOKENS)
     until(lambda: len(n1.statuses()) == 2 and n2.is_ready())
     value = 42 + 2**40  # It turns on bit 40 of the current value.

@@ -198,7 +198,7 @@ def test_a_hung_save_does_not_block_writes(start, data):
 
 
 def test_an_idle_node_does_not_rewrite_the_file(start, data):
-    node = start("--data", data).await_writable()
+    node = start("--data", data, without_size=True).await_writable()
     node.stop()
     modification_time = (data / "history").stat().st_mtime_ns
 

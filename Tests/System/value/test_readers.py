@@ -66,7 +66,7 @@ def unreachable(start, seed):
 
 
 def unreachable_with_value(start):
-    return unreachable(start, seed=ready(start))
+    return unreachable(start, seed=ready(start, without_size=True))
 
 
 def unreachable_without_value(start):

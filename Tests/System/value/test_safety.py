@@ -166,7 +166,7 @@ def test_a_directory_is_tied_to_its_cluster_once_it_holds_a_write_or_members(sta
     # The error ends with a command that resets the directory. It must work despite the space in the path.
     _, _, suggested_command = error.partition(" run ")
     run(suggested_command)
-    node = start("--data", data, "--cluster", "new")
+    node = start("--data", data, "--cluster", "new", without_size=True)
     assert node.etag() == "0.42"
 
     # A list of members ties the directory too.
@@ -241,7 +241,7 @@ def test_names_that_look_like_tokens_are_not_redacted(start):
     cluster_name = "ProdEuWest1KillSwitchV2"
     node_name = "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30"
 
-    first = start("--cluster", cluster_name, name=node_name)
+    first = start("--cluster", cluster_name, name=node_name, without_size=True)
     second = start("--cluster", cluster_name, "--join", first.address)
     for node in first, second:
         until(lambda: node_name in node.log() and cluster_name in node.log())

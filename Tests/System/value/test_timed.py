@@ -87,7 +87,7 @@ def cancel_timer(node):
 
 @pytest.fixture(scope="module")
 def shared_nodes(module_loopback):
-    seed = module_loopback.start()
+    seed = module_loopback.start(without_size=True)
     others = [module_loopback.start("--join", seed.address) for _ in range(2)]
     nodes = [seed, *others]
     until(lambda: is_formed(nodes))

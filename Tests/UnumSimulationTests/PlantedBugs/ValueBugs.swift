@@ -159,6 +159,13 @@ enum ValueBugs {
     ) { bug in
       bug.changeSentMessages { $0.sender.isAuthoritative = true }
     },
+    PlantedBug("a node is ready while it still waits", breaks: .authorityIsEarned, under: [.writes]) { bug in
+      bug.mapEffectsOnAllHosts { effect in
+        guard case .publishState(var state) = effect else { return effect }
+        state.waitReason = nil
+        return .publishState(state)
+      }
+    },
     PlantedBug("a restarted node writes at once", breaks: .authorityIsEarned, under: [.crash, .writes]) { bug in
       bug.changeSettingsOnAllHosts { $0.joinTimeout = .zero }
     },

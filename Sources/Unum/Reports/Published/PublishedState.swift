@@ -18,8 +18,7 @@ struct PublishedState {
   init(_ configuration: NodeConfiguration) {
     stamp = configuration.initial
     initialGeneration = configuration.initialGeneration
-    let size = configuration.size ?? 1
-    let expectsPeers = size > 1 || !configuration.seeds.isEmpty
+    let expectsPeers = configuration.size != 1 || !configuration.seeds.isEmpty
     mayLearnValue = expectsPeers || configuration.dataDirectory != nil
   }
 

@@ -262,8 +262,8 @@ package struct Settings: Equatable, Sendable {
   package var joinTimeout: Duration = .seconds(3)
   /// How long a node waits for look-ups that hang: the C library gives up on three name servers after this time.
   package var lookUpTimeout: Duration = .seconds(30)
-  /// How long the writes of a node without seeds wait. Members that have lost this node contact it every second, so a
-  /// restarted node learns the generation before it writes. A longer wait would delay the first writes of a node that
+  /// How long a node without seeds waits for the cluster's stamp. Members that have lost this node contact it every
+  /// second, so a restarted node learns the value before it serves. A longer wait would delay the start of a node that
   /// really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
   /// Whether to become ready without a majority once the timeouts above have passed (`--alone`). This risks losing the

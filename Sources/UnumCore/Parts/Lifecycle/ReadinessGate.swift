@@ -14,8 +14,8 @@
 //
 // A forced write that needs nothing from the old value does not wait for a majority, and ends the wait once accepted.
 //
-// A node without seeds has nobody to ask, so it serves reads while it waits. With a size of 1 and no remembered members
-// it expects nobody either, and does not wait at all.
+// A node without seeds has nobody to ask, but the members of its last run may contact it. With a size of 1 and no
+// remembered members it expects nobody, and does not wait at all.
 //
 // Rejected: ending the wait early if all seeds have acked (a load balancer may lead to this node now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
@@ -82,23 +82,16 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// Why the wait keeps the node unready; nil if the wait is over, or holds up only writes.
+  /// Why the wait keeps the node unready; nil if the wait is over.
   func waitReason(_ context: Context) -> UnreadyReason? {
     guard !isAuthoritative else { return nil }
-    if condition != .timeoutOnly {
-      if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {
-        return .blockedByPeer(last.peer)
-      }
-      if let needed = context.majority, lacksMajority(context) {
-        let hasTimedOut = timeoutAt == nil
-        guard hasTimedOut else { return .starting }
-        return .withoutMajority(met: heardFromCount(context), needed: needed)
-      }
-      // Stay unready until the wait ends: we could still lose the majority, and readiness is never taken back.
-      if let size = context.settings.size, size > 1 { return .starting }
+    guard condition != .timeoutOnly else { return .starting }
+    if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {
+      return .blockedByPeer(last.peer)
     }
-    let servesReadsWhileWaiting = context.settings.seeds.isEmpty
-    return servesReadsWhileWaiting ? nil : .starting
+    let hasTimedOut = timeoutAt == nil
+    guard hasTimedOut, let needed = context.majority, lacksMajority(context) else { return .starting }
+    return .withoutMajority(met: heardFromCount(context), needed: needed)
   }
 
   /// When to call `advance`: at the usual timeout, and after that when `condition` is satisfied.

@@ -1,10 +1,10 @@
 // Checks, by the headers of datagrams, that no write is based on a stale initial value.
 //
-// A new process neither claims to be authoritative nor accepts a write until it has heard from an authoritative
-// process, or has timed out waiting for one. Every authoritative process has followed the same rule, so the new one
-// starts from a stamp that the cluster held. The wait counts from the look-up of its seeds. If `Settings.size` is set,
-// the process also waits to meet a majority: for ever if it holds generation 0, and for a minute if it holds a value. A
-// forced write that needs nothing from the old value ends the wait for a majority.
+// A new process neither claims to be authoritative, nor is ready, nor accepts a write until it has heard from an
+// authoritative process, or has timed out waiting for one. Every authoritative process has followed the same rule, so
+// the new one starts from a stamp that the cluster held. The wait counts from the look-up of its seeds. If
+// `Settings.size` is set, the process also waits to meet a majority: for ever if it holds generation 0, and for a
+// minute if it holds a value. A forced write that needs nothing from the old value ends the wait for a majority.
 
 internal import UnumCore
 
@@ -39,7 +39,7 @@ struct ReadinessRule {
   /// Records the other members that the process lists from its start, which no report announces.
   mutating func recordPreloaded(members others: [Address]) { listedMembers.formUnion(others) }
 
-  /// Checks every datagram and accepted write of a process until it may be authoritative.
+  /// Checks every datagram, state and accepted write of a process until it may be authoritative.
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard !mayBeAuthoritative else { return }
     collectEvidence(from: step)
@@ -51,6 +51,8 @@ struct ReadinessRule {
         findings.broken(.authorityIsEarned, "is authoritative for \(step.shownStamp), and heard nobody")
       case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
+      case .publishState(let state) where state.waitReason == nil:
+        findings.broken(.authorityIsEarned, "is ready with \(step.shownStamp), and heard nobody")
       default:
         continue
       }

@@ -35,11 +35,19 @@ class Loopback:
         bind: str = "127.0.0.1:0",
         wrapper: Sequence[Argument] = (),
         wait: bool = True,
+        without_size: bool = False,
         **settings: Any,
     ) -> Node:
-        """Starts a node. The settings are those of `Node`. The default names are n1, n2 and so on."""
+        """Starts a node. The settings are those of `Node`. The default names are n1, n2 and so on.
+
+        A lone node gets a size of 1, so that it is ready at once. A node is not lone if it has seeds, a size or voters.
+        `without_size` is for a node that others will join, and for tests of what a node does without a size.
+        """
         name = name or f"n{len(self.sandbox.nodes) + 1}"
         node = Node(self, "serve", "--bind", bind, "--http", "127.0.0.1:0", *options, name=name, port=0, **settings)
+        expects_others = node.has_seeds_or_size() or node.has_setting("--voters", "VOTERS")
+        if not expects_others and not without_size:
+            node.variables["CLUSTER_SIZE"] = 1
         return node.start(wrapper, wait)
 
     def voters(self, names: Iterable[str] = "abcd", **shared_settings: Any) -> Cluster:

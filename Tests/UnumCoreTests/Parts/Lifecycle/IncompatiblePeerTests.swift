@@ -340,7 +340,7 @@ struct IncompatiblePeerTests {
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
-    // Both nodes are ready: `first` has no seeds, and `alone` has given up waiting for its seed.
+    // `first` still waits, but has no seeds. `alone` has given up waiting for its seed.
     var first = NodeFixture()
     var alone = Self.fixture()
     alone.advance(by: .seconds(4))
@@ -349,10 +349,10 @@ struct IncompatiblePeerTests {
     first.join([newcomer])
 
     alone.join([newcomer])
-    #expect(first.node.state == .ready(.synchronised))
     #expect(alone.node.state == .ready(.synchronised))
 
     first.advance(by: .seconds(2))
+    #expect(first.node.state == .ready(.synchronised))
     let ack = first.receivePing(from: newcomer).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [true])
   }

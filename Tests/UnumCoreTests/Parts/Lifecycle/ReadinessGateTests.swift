@@ -48,8 +48,14 @@ struct ReadinessGateTests {
     #expect(acks.map(\.message.sender.isAuthoritative) == [isAuthoritative], sourceLocation: sourceLocation)
   }
 
-  @Test func `a node without seeds is ready at once`() {
-    #expect(Self.fixture(seeds: 0).status.state == .ready(.first))
+  /// The node may be a cluster's first one that has restarted, and its readers must not get the initial value.
+  @Test func `a node without seeds is unready for 1.5 s, and has no value meanwhile`() {
+    var fixture = Self.fixture(seeds: 0)
+    #expect(fixture.node.state.unreadyReason == .starting)
+    #expect(!fixture.node.state.trustsInitialValue)
+
+    Self.expectReady(&fixture, .first, after: .milliseconds(1_500))
+    #expect(fixture.node.state == .ready(.first))
   }
 
   /// Members that knew the node before its start may still bring the cluster's value. Until then, a joiner must not
@@ -278,6 +284,7 @@ struct ReadinessGateTests {
 
   @Test func `a ready node publishes each change of its connectivity, but does not report readiness again`() {
     var fixture = NodeFixture()
+    fixture.advance(by: .seconds(2))
     var effects = fixture.join([Peer(1)])
 
     fixture.responding = []
@@ -401,6 +408,7 @@ struct ReadinessGateTests {
     fixture.advance(by: .milliseconds(1))
 
     let knowsNobody = seeds.isEmpty && lastSeen.isEmpty
-    #expect(fixture.node.lifecycle.gate.isAuthoritative == knowsNobody)
+    let isReady = fixture.node.state.unreadyReason == nil
+    #expect(isReady == knowsNobody)
   }
 }
