@@ -308,8 +308,10 @@ package struct Replica: Equatable, Sendable {
       let claimsSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
       let wasSentToAll = claimsSentToAll && isFromMember
       let cause: PushCause = wasSentToAll ? .directMail : .stamp
+      // Agreed writes have no twins, and a voter's disk keeps no tag.
+      let lineage = context.settings.voters == nil ? message.lineage : .unknown
       merge(
-        StampWithLineage(message.stamp, message.lineage),
+        StampWithLineage(message.stamp, lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause,
         timeLeft: message.timeLeft, context, into: &outbox)
     } else {

@@ -128,6 +128,17 @@ struct TwinWritesTests {
     #expect(effects.sent.map(\.message.tagged).contains(Self.ours.tagged))
   }
 
+  /// A voter would otherwise say that its disk lacks the stamp, until the next write.
+  @Test func `a cluster with voters ignores the tag of a faulty member`() {
+    var voter = VoterFixture.seated()
+    let held = voter.fixture.currentWrite
+    let later = StampWithLineage(Stamp(generation: held.generation + 1, value: 1))
+
+    voter.fixture.receive(from: Peer(1).holding(later.twin(tagDifference: 1)))
+
+    #expect(voter.fixture.currentWrite == later)
+  }
+
   // MARK: Reports
 
   @Test(arguments: [greaterTwin, lesserTwin])
