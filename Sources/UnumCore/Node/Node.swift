@@ -228,7 +228,7 @@ package struct Node: Equatable, Sendable {
   private mutating func move(to identity: Identity) {
     rejoin()
     detector.move(to: identity, &context)
-    lifecycle.localAddressChanged(context)
+    lifecycle.localAddressChanged(holding: replica.register.stamp, context)
     admission.restart()
     gossip.localAddressChanged()
   }

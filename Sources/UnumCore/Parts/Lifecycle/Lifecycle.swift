@@ -74,19 +74,16 @@ struct Lifecycle: Equatable, Sendable {
     newState.diskFailure = diskFailure
     newState.awaitsSeat = awaitsSeat
     newState.isLeaving = isLeaving
-    newState.trustsInitialValue = trustsInitialValue(in: newState, context.settings)
+    newState.trustsInitialValue = trustsInitialValue(in: newState)
     guard newState != state else { return }
     state = newState
     if state.unreadyReason == nil, !hasLoggedReady { becameReady(context, into: &outbox) }
     outbox.emit(.publishState(state))
   }
 
-  private func trustsInitialValue(in newState: NodeState, _ settings: Settings) -> Bool {
-    if newState.addressComplaint != nil, !gate.wasToldValue {
-      // The node that refuses our address may hold a value that cannot reach us.
-      let expectsPeers = !settings.seeds.isEmpty || (settings.size ?? 1) > 1
-      if expectsPeers { return false }
-    }
+  private func trustsInitialValue(in newState: NodeState) -> Bool {
+    // The node that refuses our address may hold a value that cannot reach us.
+    if newState.addressComplaint != nil, !gate.wasToldValue { return false }
     let hasFinishedWaiting = newState.waitReason == nil && !newState.isLeaving
     return hasFinishedWaiting || state.trustsInitialValue
   }
@@ -303,9 +300,10 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   /// Starts over at our new address, which may have been a lost member's.
-  mutating func localAddressChanged(_ context: Context) {
+  mutating func localAddressChanged(holding stamp: Stamp, _ context: Context) {
     book.remove(context.localAddress)
-    reachability = ReachabilityMonitor(at: context.time)
+    let lastingComplaint = mayForgetRefusal(holding: stamp, context.settings) ? nil : reachability.complaint
+    reachability = ReachabilityMonitor(at: context.time, complaint: lastingComplaint)
   }
 
   mutating func leave(_ context: Context) {

@@ -44,7 +44,12 @@ struct ReachabilityMonitor: Equatable, Sendable {
     let receivedAt: Instant
   }
 
-  init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
+  /// - Parameter complaint: one about our former address, which stands until a member reaches the new one.
+  init(at now: Instant, complaint: AddressComplaint? = nil) {
+    deadline = now + ReachabilityMonitor.firstRecheckInterval
+    self.complaint = complaint
+    if complaint != nil { lastNoticeAt = now }
+  }
 
   /// Records that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
   mutating func recordReachable(at now: Instant) {

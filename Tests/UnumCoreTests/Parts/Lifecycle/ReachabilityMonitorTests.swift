@@ -357,6 +357,19 @@ struct ReachabilityMonitorTests {
     #expect(fixture.node.state.unreadyReason == nil)
   }
 
+  @Test(arguments: [(restored: Stamp.initial, outlastsMove: true), (Stamp(generation: 1, value: 5), false)])
+  func `a refusal outlasts a move only if the node has no value`(restored: Stamp, outlastsMove: Bool) {
+    var fixture = NodeFixture(restored: restored) { $0.seeds = ["seed"] }
+    let nonce = Self.sendJoin(to: Peer(1), from: &fixture)
+    fixture.receive(.notice(.taken), from: Peer(0), source: Peer(1).address, nonce: nonce)
+    fixture.advance(by: .seconds(5))
+
+    _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
+
+    #expect((fixture.node.state.addressComplaint != nil) == outlastsMove)
+    #expect(fixture.node.state.trustsInitialValue != outlastsMove)
+  }
+
   @Test func `a node that went on alone stops trusting its initial value when its seed refuses its address`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
     fixture.resolveSeed(to: [Peer(1).address])
