@@ -194,6 +194,22 @@ struct AddressSelectorTests {
     #expect(newHost == testCase.expected)
   }
 
+  /// The route to the dead seed 10.8.0.1 is withdrawn, so the node has started with the default route's address.
+  @Test(
+    arguments: [(active: ["10.8.0.3"], expected: "10.8.0.2"), (active: [], expected: nil)] as [([String], String?)])
+  func `a refused node follows the route to a member that answers, not that to a silent seed`(
+    active: [String], expected: String?
+  ) {
+    let machine = Machine([ethernet, tunnel], routes: ["10.8.0.3": "10.8.0.2"], defaultSources: ["10.0.0.2"])
+    let selector = AddressSelector(
+      bound: ip("0.0.0.0"), port: 7946, seeds: [("10.8.0.1", [ip("10.8.0.1")])], members: [ip("10.8.0.3")],
+      activePeers: Set(active.map(ip)))
+
+    let successor = selector.successor(of: current, on: machine.interfaces, route: machine.source)
+
+    #expect(successor?.address.host == expected)
+  }
+
   @Test(arguments: [
     RerouteCase(seeds: ["10.8.0.1", "10.8.0.3"], expected: "10.8.0.2"),
     // Seeds on this machine or in the other family do not count.

@@ -74,22 +74,23 @@ struct AddressMonitor: Sendable {
   private func findMove(for agent: Agent, on localAddresses: [InterfaceAddress]) -> Move? {
     let isRefused = agent.published.node.addressComplaint != nil
     guard let reason = AddressSelector.reasonToMove(from: current, on: localAddresses, isRefused: isRefused) else {
-      let selector = makeSelector(for: agent, members: [])
+      let selector = makeSelector(for: agent, activePeers: [], lostPeers: [])
       let rerouted = selector.reroutedAddress(from: current, on: localAddresses, route: SocketCalls.source)
       let seeds = selector.remoteSeeds(inFamilyOf: current, on: localAddresses)
       return rerouted.map { Move(address: $0, reason: .rerouted, seeds: seeds) }
     }
     let members = agent.read { $0.node?.lastSeen } ?? []
-    let selector = makeSelector(for: agent, members: members.map(\.address))
+    let lostPeers = members.filter { $0.lost != nil }.map(\.address)
+    let selector = makeSelector(for: agent, activePeers: agent.activePeers, lostPeers: lostPeers)
     let successor = selector.successor(of: current, on: localAddresses, route: SocketCalls.source)
     return successor.map { Move(address: $0, reason: reason) }
   }
 
-  private func makeSelector(for agent: Agent, members: [Address]) -> AddressSelector {
+  private func makeSelector(for agent: Agent, activePeers: Set<Address>, lostPeers: [Address]) -> AddressSelector {
     AddressSelector(
       bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
       seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inPreferredOrder))),
-      members: inPreferredOrder(members))
+      members: inPreferredOrder(Array(activePeers)) + inPreferredOrder(lostPeers), activePeers: activePeers)
   }
 
   /// Sorts addresses, with the node's current address family first. Name servers shuffle their responses, and our

@@ -204,6 +204,16 @@ def test_a_node_moves_into_a_tunnel_that_comes_up_late(network, has_key):
     assert "because the routes to all seeds use another interface now" in node.log()
 
 
+def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_the_second(network, seed):
+    host = network.host("10.0.0.2/24")
+    add_default_route_through_docker(host)
+    # Only the default route leads to the first seed, as after its own route was withdrawn.
+    node = host.start("--join", f"10.0.1.1,{seed.address}")
+
+    until(lambda: "10.0.0.2:7946" in seed.alive_addresses())
+    assert DOCKER_ADDRESS in node.log()
+
+
 def test_a_node_without_seeds_prefers_the_route_to_its_members_to_the_default_route(network):
     node = network.host("10.0.0.1/24").start()
     member = network.host("10.0.0.2/24").start("--join", node.address)

@@ -13,6 +13,8 @@ package struct AddressSelector: Sendable {
   private let scope: AdvertisedAddress.InterfaceFilter?
   /// The addresses of seeds, and then of members.
   private var peers: [Target] = []
+  /// The addresses at which members answer us now.
+  private let activePeers: Set<Address>
   /// Whether some seed or member is on another machine.
   private var hasRemotePeers = false
   /// Whether some seed does not resolve. Such a seed may be on another machine, because no name resolves while the
@@ -46,8 +48,9 @@ package struct AddressSelector: Sendable {
   /// - Parameter seeds: each seed as configured, with its addresses.
   package init(
     bound: Address, port: UInt16, scope: AdvertisedAddress.InterfaceFilter? = nil, seeds: [(String, [Address])] = [],
-    members: [Address] = []
+    members: [Address] = [], activePeers: Set<Address> = []
   ) {
+    self.activePeers = activePeers
     self.bound = bound
     self.port = port
     self.scope = scope
@@ -99,12 +102,15 @@ package struct AddressSelector: Sendable {
   }
 
   /// The addresses whose routes to try, starting with those most likely to lead to the cluster. A shared list of seeds
-  /// names this machine too, and the route to ourselves says little about where the others are.
+  /// names this machine too, and the route to ourselves says little about where the others are. Nor does the
+  /// route to a silent peer: it may have been withdrawn, so that the default route takes over.
   private func targets(on localAddresses: [InterfaceAddress]) -> [Target] {
     let remotePeers = peers.filter { !$0.isLocal(on: localAddresses) }
+    let answeringPeers = remotePeers.filter { activePeers.contains($0.address) }
+    let silentPeers = remotePeers.filter { !activePeers.contains($0.address) }
     let localPeers = peers.filter { $0.isLocal(on: localAddresses) }
     let probes = AddressSelector.defaultRouteProbes.filter(bound.canSend)
-    return remotePeers + localPeers + probes.map { Target(address: $0, source: .defaultRoute) }
+    return answeringPeers + silentPeers + localPeers + probes.map { Target(address: $0, source: .defaultRoute) }
   }
 
   private func advertised(_ selected: InterfaceAddress, source: AdvertisedAddress.Source) -> AdvertisedAddress {
@@ -146,8 +152,6 @@ package struct AddressSelector: Sendable {
 
   /// The address on another interface that the routes to all seeds select, as after a tunnel has come up; nil if there
   /// is none. Only seeds on other machines count, and only in the family of `current`.
-  ///
-  /// Within that family, `best` selects the same address. So `successor` never undoes a move to it.
   package func reroutedAddress(
     from current: AdvertisedAddress, on localAddresses: [InterfaceAddress], route: (Address) -> Address?
   ) -> AdvertisedAddress? {
