@@ -97,7 +97,7 @@ struct NodeFixture {
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
     lastSeen: [RememberedMember] = [], expected: [NamedMember] = [],
-    restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    restored: Stamp = .initial, lineage: Lineage = .unknown, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
@@ -108,7 +108,8 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: StampWithLineage(restored), timeLeft: timeLeft, lastSeen: lastSeen, expected: expected, votes: votes)
+      restored: StampWithLineage(restored, lineage), timeLeft: timeLeft, lastSeen: lastSeen, expected: expected,
+      votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }

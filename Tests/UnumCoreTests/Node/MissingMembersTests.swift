@@ -116,6 +116,16 @@ struct MissingMembersTests {
     #expect(missing.names.sorted() == ["p1", "p2"])
   }
 
+  @Test mutating func `a member is still named after the one that took its address has moved on`() {
+    let peer = atAddressOfPeer1(named: "p2")
+    restart(meeting: [peer])
+    crash(peer)
+
+    fixture.join([successor(named: "p2").inNextIncarnation])
+
+    #expect(missing.names == ["p1"])
+  }
+
   @Test mutating func `a member that is still listed does not stand in for the one whose address it takes`() {
     stop(Peer(1))
     fixture.silence(Peer(2))
@@ -146,6 +156,18 @@ struct MissingMembersTests {
     fixture.advance(by: .seconds(30))
 
     #expect(missing.names == ["p1"])
+  }
+
+  /// The new process may have kept the HTTP address, and a post to an active member does not ask who receives it.
+  @Test mutating func `a member that moves is replaced, even if a post to its old entry gets a response`() {
+    fixture.silence(Peer(2))
+    fixture.join([successor(named: "p2")])
+    fixture.advance(by: .milliseconds(10))
+
+    _ = fixture.handle(.notifyDelivered(Peer(2).address))
+    fixture.advance(by: .seconds(30))
+
+    #expect(fixture.member(Peer(2))?.status == .replaced)
   }
 
   @Test mutating func `a node that starts over at another address still knows whom it misses`() {

@@ -65,6 +65,19 @@ struct DirectMailTests {
     #expect(repeats.sent(.directMail).isEmpty)
   }
 
+  @Test func `a write is also mailed to a member that holds a lesser twin`() {
+    var fixture = Self.fixture { $0.hasDisk = true }
+    fixture.responding = []
+    fixture.requestSet(7)
+    let lesserTwin = fixture.node.replica.register.latest.twin(tagDifference: -1)
+    fixture.receive(from: Peer(3).holding(lesserTwin))
+
+    var effects = fixture.handle(.stored)
+    effects += fixture.advance(by: .milliseconds(5))
+
+    #expect(Set(effects.sent(.directMail).map(\.to)) == Set(Self.others.map(\.address)))
+  }
+
   @Test func `without repeats, a write goes by fan-out`() {
     var fixture = Self.fixture { $0.pushes = [.zero] }
     let sent = Self.write(7, to: &fixture)

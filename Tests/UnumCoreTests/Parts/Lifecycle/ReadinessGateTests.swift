@@ -58,6 +58,12 @@ struct ReadinessGateTests {
     #expect(fixture.node.state == .ready(.first))
   }
 
+  @Test func `a node without seeds is unready at first even if it may start alone`() {
+    let fixture = NodeFixture { $0.startsAlone = true }
+
+    #expect(fixture.node.state.unreadyReason == .starting)
+  }
+
   /// Members that knew the node before its start may still bring the cluster's value. Until then, a joiner must not
   /// become ready with the node's initial value.
   @Test func `a node without seeds is authoritative for its value after 1.5 s, or once it hears a node that is`() {

@@ -208,6 +208,17 @@ struct ForcedWritesTests {
     #expect(fixture.lostWrites == expected.lost)
   }
 
+  @Test func `a write on top of a value that was forced twice is a copy of the second write`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.responding = []
+    for _ in 0..<2 { fixture.force(.set(1)) }
+    _ = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(1), RequestID(2), isForced: true))
+
+    let effects = fixture.receiveGossip(fixture.currentWrite.next(0), from: Peer(1))
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
   @Test func `a member does not count for an ancestor of a repetition`() {
     var fixture = waiting(peers: 2)
     let ours = fixture.currentWrite
@@ -281,6 +292,18 @@ struct ForcedWritesTests {
     fixture.receiveNotify(StampWithLineage.initial.forcing(Stamp(generation: fixture.clock + 500, value: 0)))
     // The node tracks its last 32 writes one by one. The three before them are unknown.
     #expect(fixture.lostWrites == LostWrites(replaced: 20, overwritten: 12, unknown: 3))
+  }
+
+  @Test func `forced writes that were counted as unknown are not counted again at the next loss`() {
+    let moreThanTracked: UInt64 = 40
+    var fixture = NodeFixture.settled(peers: 1)
+    for _ in 0..<moreThanTracked { fixture.force(.set(1)) }
+    fixture.receiveNotify(StampWithLineage(Stamp(generation: fixture.clock + 100, value: 0)))
+    fixture.write(times: 1)
+
+    fixture.receiveNotify(StampWithLineage(Stamp(generation: fixture.clock + 200, value: 0)))
+
+    #expect(fixture.lostWrites == LostWrites(unknown: moreThanTracked + 1))
   }
 
   @Test func `a forced write stays kept when many plain writes on top of it are replaced`() {

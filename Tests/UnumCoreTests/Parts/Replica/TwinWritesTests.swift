@@ -29,11 +29,14 @@ struct TwinWritesTests {
   /// The peer p1 acks the ping among these effects, while it holds this write.
   private func ack(
     _ pinged: [Effect], holding write: StampWithLineage, _ durability: DurabilityState = .inMemory,
-    to fixture: inout NodeFixture
+    onDisk: StampWithLineage? = nil, to fixture: inout NodeFixture
   ) throws -> [Effect] {
     let ping = try #require(pinged.sent(.ping, to: Peer(1).address).last)
     var message = Peer(1).holding(write).message(.ack, nonce: ping.message.nonce)
     message.sender.durability = durability
+    if let onDisk {
+      message.sender.stored = Message.StoredStamp(generation: onDisk.generation, hash: Lineage.hash(of: onDisk.tagged))
+    }
     return fixture.receive(message: message)
   }
 
@@ -88,6 +91,24 @@ struct TwinWritesTests {
     #expect(effects.sent(.gossip).map(\.to) == [Peer(2).address])
     #expect(effects.published == [])
     #expect(effects.reports == [])
+  }
+
+  @Test func `a node does not say that its disk has a twin before the sync has ended`() {
+    var fixture = afterWrite(hasDisk: true)
+    fixture.receive(from: Peer(1).holding(Self.greaterTwin))
+
+    let acks = fixture.receivePing(from: Peer(2)).sent(.ack)
+
+    #expect(acks.map(\.message.sender.durability) == [.storing])
+  }
+
+  @Test func `a restarted node says that its disk has the write that it restored`() {
+    var fixture = NodeFixture(restored: Self.ours.stamp, lineage: Self.ours.lineage) { $0.hasDisk = true }
+    fixture.join([Peer(1)])
+
+    let acks = fixture.receivePing(from: Peer(1)).sent(.ack)
+
+    #expect(acks.map(\.message.sender.durability) == [.stored])
   }
 
   @Test func `a member with a lesser twin gets ours in a reply`() {
@@ -225,6 +246,28 @@ struct TwinWritesTests {
     effects = fixture.receive(message: synced)
     #expect(effects.receiptOutcomes == [.copied])
     #expect(effects.receipts.map(\.onDisk) == [2])
+  }
+
+  @Test func `a member that answered with our value does not count while its disk has another one`() throws {
+    var fixture = afterWrite()
+    let pings = beginWait(&fixture)
+    let switchedOff = Self.lesserTwin.next(0)
+
+    let effects = try ack(pings, holding: switchedOff.next(1), .storing, onDisk: switchedOff, to: &fixture)
+
+    #expect(effects.receiptOutcomes == [])
+  }
+
+  @Test func `in a stream of our value, a member counts once its disk has passed its first answer`() throws {
+    var fixture = afterWrite()
+    let firstPings = beginWait(&fixture)
+    _ = try ack(firstPings, holding: Self.greaterTwin, .storing, to: &fixture)
+    let laterPings = fixture.advance(by: .milliseconds(100))
+    let second = Self.greaterTwin.next(1)
+
+    let effects = try ack(laterPings, holding: second.next(1), .storing, onDisk: second, to: &fixture)
+
+    #expect(effects.receiptOutcomes == [.copied])
   }
 
   @Test func `a member that held our write is asked again after a twin has won`() {
