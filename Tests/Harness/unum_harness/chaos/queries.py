@@ -130,7 +130,7 @@ def watch(address: Address, seen: Stamp, should_continue: Callable[[], bool]) ->
 def write(address: Address, value: int) -> Stamp:
     """Writes a value, and returns the stamp that the node confirms."""
     line = f"POST /set/{value}?format=json"
-    response = ask(address, line, timeout=WRITE_TIMEOUT)
+    response = _ask_resending_after_stall(address, line)
     with _parsing_success(line, response):
         return Stamp(int(response.json["generation"]), int(response.json["value"]))
 
@@ -138,7 +138,7 @@ def write(address: Address, value: int) -> Stamp:
 def ask_after(address: Address, route: str, seen: Stamp) -> Stamp:
     """Sends a request such as "GET /get" with `?seen=`, and returns the stamp of the response."""
     line = f"{route}?format=json&seen={seen}"
-    response = ask(address, line, timeout=WRITE_TIMEOUT)
+    response = _ask_resending_after_stall(address, line)
     description = f"{line} answered {summary(response)}"
     with _as_query_error(description):
         if response.status == 200:
@@ -147,6 +147,16 @@ def ask_after(address: Address, route: str, seen: Stamp) -> Stamp:
     if problem == Problem(503, "behind"):
         raise Behind(description)
     raise Refused(description)
+
+
+def _ask_resending_after_stall(address: Address, line: str) -> Response:
+    """Sends a request, and once more if a node that has just woken refuses it, as the guide tells clients to."""
+    response = ask(address, line, timeout=WRITE_TIMEOUT)
+    with _as_query_error(f"{line} answered {summary(response)}"):
+        has_stalled = response.status == 503 and response.problem == Problem(503, "stalled")
+    if has_stalled:
+        return ask(address, line, timeout=WRITE_TIMEOUT)
+    return response
 
 
 def certificate_serial(address: Address) -> int:
