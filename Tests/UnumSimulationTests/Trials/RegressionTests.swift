@@ -104,6 +104,25 @@ extension Action {
     try cluster.check()
   }
 
+  @Test func `a lost write may count as replaced by a forced one that waits for the disk`() throws {
+    var cluster = Cluster.settled(hosts: 2, disks: [0])
+    cluster.partition([0], [1])
+    cluster.write(1, on: 0)
+    cluster.write(2, on: 1)
+    cluster.run(for: .milliseconds(500))
+
+    // The forced write waits behind a plain one, so the disk never gets it before both time out.
+    cluster.perform(.slowDisk(0, .seconds(60)))
+    cluster.write(3, on: 0)
+    cluster.perform(.write(0, .set(4), isForced: true))
+    cluster.heal()
+    cluster.run(for: .seconds(40))
+
+    try #require(cluster.status(of: 0).replacedWrites == 1)
+    #expect(cluster.losses(of: 0) == 0)
+    try cluster.check()
+  }
+
   // MARK: The end of the faults
 
   /// Probes take seconds, as a slow network and poor local health can make them.

@@ -144,6 +144,8 @@ struct StampRules {
     let hasRetracted = step.effects.contains { if case .retract = $0 { true } else { false } }
     let base = hasRetracted ? step.shownWrite : max(previousLatest, step.shownWrite)
     history.recordPendingWrite(step.latestWrite, onTopOf: base)
+    // A forced write replaces its node's earlier writes at once, even if its disk never stores it.
+    if case .writeRequested(_, _, isForced: true) = step.event { history.recordForced(step.latest) }
     let firstGeneration = base.stamp.nextGeneration
     bases[firstGeneration] = base
     batches.append((base, step.latestWrite))
