@@ -81,7 +81,10 @@ struct ReceiptRule: Sendable {
     for case .complete(let request, .copied(let receipt)) in step.effects {
       // Nodes cannot tell colliding writes apart, so their receipts may then be wrong.
       guard let wait = waits.removeValue(forKey: request), !history.hasHashCollision else { continue }
-      let holders = processes.filter { wait.isCopied(by: $0, history) }
+      // The writer has its write, even if a rival came while the write waited for the disk, so that it was never shown.
+      let writer = currentProcess[step.host]
+      let holders = processes.indices.filter { $0 == writer || wait.isCopied(by: processes[$0], history) }
+        .map { processes[$0] }
       checkCounts(in: receipt, holders, &findings)
       if receipt.outcome == .overwritten, step.hasVoters || history.certainlyKeeps(wait.write, in: step.latestWrite) {
         findings.broken(.receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but \(step.latest) keeps it")

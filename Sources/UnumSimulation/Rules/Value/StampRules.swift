@@ -38,6 +38,8 @@ struct StampRules {
     var held = step.previouslyShown.stamp
     var heldBefore = held
     var adopted: [TaggedStamp] = []
+    // A twin of a timer's end may replace that end in the same step.
+    if let end = step.previouslyShown.end, step.endsTimer(in: end.stamp) { adopted.append(end) }
     for effect in step.effects {
       switch effect {
       case .publish(let stamp):
