@@ -82,7 +82,7 @@ import Testing
 
   @Test func `a node's error gets a line of its own`() async throws {
     let lease = try await heldLease()
-    voters.failNextWrites(.refused(.noMajority))
+    voters.failNextWrites(.refused(.noQuorum))
     try await lease.renew()
     #expect(voters.reports.all == ["refused", "the voters have not confirmed a write to the lock; still trying"])
   }
@@ -151,7 +151,7 @@ import Testing
     let lease = try await heldLease()
     #expect(voters.stamp.generation == 2)
     voters.advance(by: .seconds(50))
-    voters.failNextWrites(.refused(.noMajority), .refused(.refused), .arrivesLate)
+    voters.failNextWrites(.refused(.noQuorum), .refused(.refused), .arrivesLate)
     try await lease.renew()
     voters.advance(by: .seconds(50))
     #expect(lease.permission() == .mayRun)

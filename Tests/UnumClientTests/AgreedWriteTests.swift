@@ -67,7 +67,7 @@ import UnumClient
     }
   }
 
-  @Test(arguments: ["no_majority", "not_bootstrapped", "no_seat", "disks_lost", "below_known", "timeout"])
+  @Test(arguments: ["no_quorum", "not_bootstrapped", "no_seat", "disks_lost", "below_known", "timeout"])
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
     let first = try await FakeNode(.problem(503, reason))
     let second = try await FakeNode(.value(5))
@@ -97,7 +97,7 @@ import UnumClient
   }
 
   @Test func `a linearizable read fails over to a node with a majority, and stays linearizable`() async throws {
-    let first = try await FakeNode(.problem(503, "no_majority"))
+    let first = try await FakeNode(.problem(503, "no_quorum"))
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
 
@@ -108,11 +108,11 @@ import UnumClient
     #expect(requests.allSatisfy { $0.contains("linearizable=") })
   }
 
-  @Test(arguments: [("no_majority", StoreError.Code.noMajority), ("overloaded", .unavailable)])
+  @Test(arguments: [("no_quorum", StoreError.Code.noQuorum), ("overloaded", .unavailable)])
   func `the error has the nodes' code if they all agree, and else is unavailable`(reason: String, code: StoreError.Code)
     async throws
   {
-    let first = try await FakeNode(.problem(503, "no_majority"))
+    let first = try await FakeNode(.problem(503, "no_quorum"))
     let second = try await FakeNode(.problem(503, reason))
     let client = try client(first.address, FakeNode.unusedAddress, second.address)
 

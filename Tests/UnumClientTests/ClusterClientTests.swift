@@ -1,6 +1,6 @@
 // Which responses the client accepts, and where it sends a write, among nodes that fail in every way.
 //
-// A node is connected in the state "ready", and cut off from the majority in the state "alone". With several addresses,
+// A node is connected in the state "ready", and cut off from the majority in the state "cut_off". With several addresses,
 // the client probes a node's `/readyz` before it sends a write there. A `FakeNode` gives a fixed reply: `.value(5)` is
 // the value 5 of generation 1, and `.hold("")` never responds.
 
@@ -124,39 +124,39 @@ import UnumClient
   }
 
   @Test func `a node that is cut off is not used while a connected one responds`() async throws {
-    let alone = try await FakeNode(always: .value(9, generation: 9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, generation: 9, state: "cut_off"))
     let good = try await FakeNode(.value(5))
     let log = Log()
-    let reader = try client(alone.address, good.address, log: log)
+    let reader = try client(cutOff.address, good.address, log: log)
 
     #expect(try await reader.read().value == 5)
     #expect(reader.lastSeen?.value == 5)
-    let written = try await client(alone.address, good.address, log: log).set(5)
+    let written = try await client(cutOff.address, good.address, log: log).set(5)
     #expect(written.stamp.value == 5)
-    #expect(try await client(alone.address, good.address, log: log).members(as: .text).contains("5"))
-    #expect(alone.writeCount == 0)
+    #expect(try await client(cutOff.address, good.address, log: log).members(as: .text).contains("5"))
+    #expect(cutOff.writeCount == 0)
     #expect(log.all == [])
   }
 
   @Test func `a node that is cut off is used with a warning if no connected one responds`() async throws {
-    let alone = try await FakeNode(always: .value(9, generation: 9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, generation: 9, state: "cut_off"))
     let log = Log()
     let unready = try await FakeNode(always: .value(42, state: "unready"))
-    let client = try client(unready.address, alone.address, FakeNode.unusedAddress, log: log)
+    let client = try client(unready.address, cutOff.address, FakeNode.unusedAddress, log: log)
 
     #expect(try await client.read().value == 9)
     let written = try await client.set(9)
     #expect(written.stamp.value == 9)
     #expect(unready.writeCount == 0)
     #expect(log.all.count == 1)
-    #expect(log.all.allSatisfy { $0.hasPrefix("warning \(alone.address) is cut off") })
+    #expect(log.all.allSatisfy { $0.hasPrefix("warning \(cutOff.address) is cut off") })
   }
 
   @Test func `an unready node's value is the last resort, and only for a caller that allows it`() async throws {
     let unready = try await FakeNode(.value(7, state: "unready"))
     let log = Log()
-    let alone = try await FakeNode(.value(9, state: "alone"))
-    #expect(try await client(unready.address, alone.address).readAllowingUnready().stamp.value == 9)
+    let cutOff = try await FakeNode(.value(9, state: "cut_off"))
+    #expect(try await client(unready.address, cutOff.address).readAllowingUnready().stamp.value == 9)
 
     let reader = try client(FakeNode.unusedAddress, unready.address, log: log) { $0.tuning.readinessTimeout = .zero }
     await #expect(throws: StoreError.self) { try await reader.read() }
@@ -179,7 +179,7 @@ import UnumClient
   }
 
   @Test func `each period with only a cut-off node is logged once, by a read or by a write`() async throws {
-    let state = NIOLockedValueBox("alone")
+    let state = NIOLockedValueBox("cut_off")
     let log = Log()
     let node = try await FakeNode { _ in .value(9, state: state.withLockedValue { $0 }) }
     let client = try client(node.address, log: log)
@@ -189,28 +189,28 @@ import UnumClient
 
     state.withLockedValue { $0 = "ready" }
     _ = try await client.read()
-    state.withLockedValue { $0 = "alone" }
+    state.withLockedValue { $0 = "cut_off" }
     try await client.set(9)
     #expect(log.all.count == 2)
   }
 
   @Test func `a node that is cut off gets no write while a connected one is only overloaded`() async throws {
-    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let overloaded = try await FakeNode(.problem(503, "overloaded"))
 
-    await #expect(throws: StoreError.self) { try await client(alone.address, overloaded.address).set(5) }
-    #expect(alone.writeCount == 0)
+    await #expect(throws: StoreError.self) { try await client(cutOff.address, overloaded.address).set(5) }
+    #expect(cutOff.writeCount == 0)
     #expect(overloaded.writeCount == 1)
   }
 
   @Test func `a node that is cut off cannot refuse a read that a good one serves`() async throws {
-    let alone = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "alone"))
+    let cutOff = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "cut_off"))
     let good = try await FakeNode(.value(5))
 
-    #expect(try await client(alone.address, good.address).read().value == 5)
+    #expect(try await client(cutOff.address, good.address).read().value == 5)
 
     let error = await #expect(throws: StoreError.self) {
-      try await client(alone.address, FakeNode.unusedAddress).read()
+      try await client(cutOff.address, FakeNode.unusedAddress).read()
     }
     #expect(error?.code == .refused)
   }
@@ -225,10 +225,10 @@ import UnumClient
     #expect(degraded.writeCount == 0)
     #expect(good.writeCount == 1)
 
-    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let overloaded = try await FakeNode(.problem(503, "overloaded"))
-    try await client(alone.address, degraded.address, overloaded.address).set(5)
-    #expect(alone.writeCount == 0)
+    try await client(cutOff.address, degraded.address, overloaded.address).set(5)
+    #expect(cutOff.writeCount == 0)
     #expect(degraded.writeCount == 1)
     #expect(overloaded.writeCount == 1)
   }
@@ -275,13 +275,13 @@ import UnumClient
 
   @Test func `a write probes each node that it fails over to`() async throws {
     let overloaded = try await FakeNode(.problem(503, "overloaded"))
-    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let good = try await FakeNode(.value(5))
 
-    try await client(overloaded.address, alone.address, good.address).set(5)
+    try await client(overloaded.address, cutOff.address, good.address).set(5)
 
     #expect(overloaded.writeCount == 1)
-    #expect(alone.writeCount == 0)
+    #expect(cutOff.writeCount == 0)
     #expect(good.writeCount == 1)
   }
 
@@ -372,7 +372,7 @@ import UnumClient
     #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })
   }
 
-  @Test(arguments: [401, 403], ["ready", "alone"])
+  @Test(arguments: [401, 403], ["ready", "cut_off"])
   func `a request whose token is refused goes to the next node, with one warning`(status: Int, state: String)
     async throws
   {
@@ -477,23 +477,23 @@ import UnumClient
   }
 
   @Test func `a node that is cut off gets a write if the connected one has no working disk`() async throws {
-    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     // A node with a failed disk refuses writes, but its state is still "ready".
     let broken = try await FakeNode(.problem(503, "not_ready"))
 
-    try await client(alone.address, broken.address).set(5)
+    try await client(cutOff.address, broken.address).set(5)
 
-    #expect(alone.writeCount == 1)
+    #expect(cutOff.writeCount == 1)
     #expect(broken.writeCount == 1)
   }
 
   @Test func `a write prefers a connected node even if the nodes have no readyz route`() async throws {
-    let alone = try await FakeNode(.value(9, state: "alone"), readyz: .notANode(404))
+    let cutOff = try await FakeNode(.value(9, state: "cut_off"), readyz: .notANode(404))
     let good = try await FakeNode(.value(5), readyz: .notANode(404))
 
-    try await client(alone.address, good.address).set(5)
+    try await client(cutOff.address, good.address).set(5)
 
-    #expect(alone.writeCount == 0)
+    #expect(cutOff.writeCount == 0)
     #expect(good.writeCount == 1)
   }
 }

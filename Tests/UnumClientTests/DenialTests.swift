@@ -30,7 +30,7 @@ import Testing
     return try await FakeNode { $0.contains("/watch") ? .stream(stream) : .value(5) }
   }
 
-  @Test(arguments: Call.allCases, ["ready", "alone"])
+  @Test(arguments: Call.allCases, ["ready", "cut_off"])
   func `an anonymous client stops at the first denial`(call: Call, state: String) async throws {
     let denying = try await nodeWithTokens(state: state)
     let open = try await openNode()

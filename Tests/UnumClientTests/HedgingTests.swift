@@ -103,7 +103,7 @@ import Testing
     let requests = Collected<String>()
     let recovering = try await FakeNode { request in
       requests.add(request)
-      return requests.all.count <= 3 ? .problem(503, "no_majority") : .value(5)
+      return requests.all.count <= 3 ? .problem(503, "no_quorum") : .value(5)
     }
 
     #expect(try await hedgedRead(with: client(refusing.address, recovering.address)).value == 5)
@@ -115,18 +115,18 @@ import Testing
   }
 
   @Test func `the first node that responds decides the cluster, even if a later one is better`() async throws {
-    let alone = try await FakeNode(always: .value(9, state: "alone"))
+    let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let otherCluster = try await FakeNode {
       $0.contains("cluster=") ? .problem(409, "other_cluster") : Self.fromOtherCluster(.value(5))
     }
 
-    #expect(try await client(alone.address, otherCluster.address).read().value == 9)
+    #expect(try await client(cutOff.address, otherCluster.address).read().value == 9)
 
-    let client = try client(alone.address, otherCluster.address)
+    let client = try client(cutOff.address, otherCluster.address)
     let written = try await client.set(9)
     #expect(written.stamp.value == 9)
     #expect(otherCluster.writeCount == 0)
     #expect(client.addressInOtherCluster == otherCluster.address)
-    #expect(alone.requests.last?.contains("cluster=\(FakeNode.encodedCluster)") == true)
+    #expect(cutOff.requests.last?.contains("cluster=\(FakeNode.encodedCluster)") == true)
   }
 }

@@ -17,7 +17,7 @@ import Testing
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [FakeNode.unusedAddress, hung.address])
 
     // Any response counts, even that of a node that is cut off.
-    client.selector.recordState(.alone, of: hungNode)
+    client.selector.recordState(.cutOff, of: hungNode)
     #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [hung.address, FakeNode.unusedAddress])
     // A fake node stops listening when it is freed.
     withExtendedLifetime(hung) {}

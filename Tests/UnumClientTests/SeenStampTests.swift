@@ -1,7 +1,7 @@
 // What a client does when nodes are behind the stamp that it has seen.
 //
 // Requests carry that stamp as `seen=generation.value`, and a node that is behind refuses them. A node is connected in
-// the state "ready", and cut off from the majority in the state "alone".
+// the state "ready", and cut off from the majority in the state "cut_off".
 
 import TestHelpers
 import Testing
@@ -58,7 +58,7 @@ import Testing
     #expect(seen.stamp == .initial)
   }
 
-  @Test(arguments: ["alone", "unready"]) func `without a connected node a request fails`(state: String) async throws {
+  @Test(arguments: ["cut_off", "unready"]) func `without a connected node a request fails`(state: String) async throws {
     let (node, client) = try await makeLaggingNode(state: state)
 
     await #expect(throws: StoreError.self) { try await client.read() }
@@ -76,7 +76,7 @@ import Testing
     (.setBit(0, to: true), [true, false]),
   ])
   func `a forced write gets through at once`(change: Write.Change, sendsSeen: [Bool]) async throws {
-    let (node, client) = try await makeLaggingNode(state: "alone")
+    let (node, client) = try await makeLaggingNode(state: "cut_off")
 
     _ = try await client.write(Write(change, isForced: true))
 
@@ -106,13 +106,13 @@ import Testing
 
   @Test func `a read follows the connected nodes, although a cut-off node has the stamp`() async throws {
     let (connected, _) = try await makeLaggingNode(state: "ready")
-    let alone = try await FakeNode(always: .value(1, generation: 7, state: "alone"))
-    let client = try client(alone.address, connected.address)
+    let cutOff = try await FakeNode(always: .value(1, generation: 7, state: "cut_off"))
+    let client = try client(cutOff.address, connected.address)
     client.recordStamp(stamp, fromCluster: FakeNode.cluster)
 
     #expect(try await client.read().value == 5)
     // The client asks repeatedly for five seconds, and only then gives up its stamp.
     #expect(connected.requests.count > 2)
-    #expect(!alone.requests.isEmpty)
+    #expect(!cutOff.requests.isEmpty)
   }
 }

@@ -33,7 +33,7 @@ import UnumText
   }
 
   private static let faults: [(reply: FakeNode.Reply, problem: String)] = [
-    (reply(report(of: n2), state: "alone"), "is cut off"),
+    (reply(report(of: n2), state: "cut_off"), "is cut off"),
     (reply(report(of: n2), state: "unready"), "is not ready"),
     (reply(report(of: Member(name: "n3", address: n1.address))), "runs apart from n1"),
     (reply(report(of: Member(name: "n1", address: n2.address))), "runs apart from n1"),
@@ -156,7 +156,7 @@ import UnumText
   }
 
   @Test(arguments: [
-    (state: "ready", problem: "runs apart from n1"), (state: "alone", problem: "is cut off"),
+    (state: "ready", problem: "runs apart from n1"), (state: "cut_off", problem: "is cut off"),
     (state: "unready", problem: "is not ready"),
   ])
   func `a dead member that answers is not called down`(state: String, problem: String) async throws {

@@ -1,6 +1,6 @@
 // What a watch reports, in virtual time.
 //
-// A node is connected if it is `.ready`, and cut off if it is `.alone`. Generation 0 is an initial value, which may
+// A node is connected if it is `.ready`, and cut off if it is `.cutOff`. Generation 0 is an initial value, which may
 // differ between nodes. A watch warns once a problem has lasted 2 s. It goes back to a lower stamp once the connected
 // nodes have been behind for 5 s.
 
@@ -108,7 +108,7 @@ struct WatchStateMachineTests {
   @Test func `a node counts as connected while its stream is reopened, until that fails`() throws {
     var watcher = Watcher()
     try watcher.open(a, generation: 2)
-    try watcher.open(b, generation: 9, state: .alone)
+    try watcher.open(b, generation: 9, state: .cutOff)
     #expect(try watcher.settledEvents() == [.value(stamp(2))])
 
     watcher.machine.willReopen(a)
@@ -145,7 +145,7 @@ struct WatchStateMachineTests {
     try watcher.open(b, generation: 1)
     #expect(try watcher.settledEvents() == [])
 
-    try watcher.open(b, generation: 3, state: .alone)
+    try watcher.open(b, generation: 3, state: .cutOff)
     #expect(try watcher.settledEvents() == [])
 
     watcher.end(a)
@@ -154,7 +154,7 @@ struct WatchStateMachineTests {
 
   @Test func `a node that is cut off does not win by responding first`() throws {
     var watcher = Watcher()
-    try watcher.open(a, generation: 9, state: .alone)
+    try watcher.open(a, generation: 9, state: .cutOff)
     #expect(try watcher.events(forSeconds: 1) == [])
 
     try watcher.open(b, generation: 2)
@@ -193,7 +193,7 @@ struct WatchStateMachineTests {
     try watcher.open(a, generation: 0, state: .unready, value: 42)
     #expect(try watcher.events(forSeconds: 100) == [.warning(.cutOff)])
 
-    try watcher.open(b, generation: 1, state: .alone)
+    try watcher.open(b, generation: 1, state: .cutOff)
     try watcher.open(a, generation: 2, state: .unready)
     #expect(try watcher.events() == [.value(stamp(2))])
   }
@@ -219,14 +219,14 @@ struct WatchStateMachineTests {
     #expect(try watcher.settledEvents() == [.value(stamp(2))])
   }
 
-  @Test(arguments: [Readiness.alone, .unready])
+  @Test(arguments: [Readiness.cutOff, .unready])
   func `a watch never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1, state: state)
     #expect(try watcher.events(forSeconds: 60) == [.warning(.cutOff)])
   }
 
-  @Test(arguments: [Readiness.alone, .unready])
+  @Test(arguments: [Readiness.cutOff, .unready])
   func `a watch does not go back while any node holds its stamp`(state: Readiness) throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1)
@@ -241,10 +241,10 @@ struct WatchStateMachineTests {
   @Test func `a later stamp on a cut-off node keeps a watch from going back only if the value is the same`() throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1)
-    try watcher.open(b, generation: 8, state: .alone)
+    try watcher.open(b, generation: 8, state: .cutOff)
     #expect(try watcher.events(forSeconds: 60) == [.warning(.behind(stamp(1)))])
 
-    try watcher.open(b, generation: 9, state: .alone, value: 0)
+    try watcher.open(b, generation: 9, state: .cutOff, value: 0)
     #expect(try watcher.events(forSeconds: 5) == [.value(stamp(1)), .recovered])
   }
 
@@ -257,7 +257,7 @@ struct WatchStateMachineTests {
       Stamp(generation: 1, value: 0), Stamp(generation: 2, value: 1), Stamp(generation: 3, value: 0),
       Stamp(generation: 4, value: 1),
     ]
-    static let all = [Readiness.ready, .alone, .unready].flatMap { state in
+    static let all = [Readiness.ready, .cutOff, .unready].flatMap { state in
       stamps.map { Offer(state: state, stamp: $0) }
     }
     static let allPairs = all.flatMap { first in
@@ -297,7 +297,7 @@ struct WatchStateMachineTests {
     var watcher = Watcher(lastSeen: stamp(7))
     watcher.hasHeartbeats = false
     try watcher.open(a, generation: 1)
-    try watcher.open(b, generation: 1, state: .alone)
+    try watcher.open(b, generation: 1, state: .cutOff)
     #expect(try watcher.events(forSeconds: 4) == [.warning(.behind(stamp(1)))])
 
     try watcher.receiveHeartbeat(from: b)
@@ -306,7 +306,7 @@ struct WatchStateMachineTests {
 
   @Test func `the five seconds before going back restart after a time without a connected node`() throws {
     var watcher = Watcher(lastSeen: stamp(7))
-    for state in [Readiness.ready, .alone, .ready] {
+    for state in [Readiness.ready, .cutOff, .ready] {
       try watcher.open(a, generation: 1, state: state)
       #expect(try !watcher.events(forSeconds: 4).contains(.value(stamp(1))))
     }
@@ -314,7 +314,7 @@ struct WatchStateMachineTests {
 
   @Test func `a new stream ends a warning only after its first value`() throws {
     var watcher = Watcher()
-    try watcher.open(a, generation: 1, state: .alone)
+    try watcher.open(a, generation: 1, state: .cutOff)
     #expect(try watcher.settledEvents() == [.value(stamp(1)), .warning(.cutOff)])
 
     try watcher.receiveHead(from: b)
@@ -335,7 +335,7 @@ struct WatchStateMachineTests {
     ]
 
     for episode in episodes {
-      try watcher.receiveState("alone", from: a)
+      try watcher.receiveState("cut_off", from: a)
       #expect(try watcher.events(forSeconds: episode.seconds) == episode.during)
       try watcher.receiveState("ready", from: a)
       #expect(try watcher.events() == episode.after)

@@ -226,7 +226,7 @@ import UnumText
     #expect(body(.text, generation: 1) == "build 1")
     #expect(body(.text, generation: 2) == "build 3")
     #expect(body(.json, generation: 2) == "build 4")
-    #expect(body(.json, generation: 2, state: .alone) == "build 5")
-    #expect(body(.text, generation: 2, state: .alone) == "build 6")
+    #expect(body(.json, generation: 2, state: .cutOff) == "build 5")
+    #expect(body(.text, generation: 2, state: .cutOff) == "build 6")
   }
 }

@@ -49,11 +49,11 @@ private final class Fixture {
     try channel.writeInbound(ByteBuffer(string: request))
   }
 
-  /// Makes the node `ready`, `alone` or `unready`.
+  /// Makes the node `ready`, `cutOff` or `unready`.
   func publish(_ valueState: Readiness) {
     var state = NodeState()
     if valueState != .unready { state.waitReason = nil }
-    state.connectivity = valueState == .alone ? .alone : .first
+    state.connectivity = valueState == .cutOff ? .cutOff : .first
     routes.node.published.change(.readiness) { $0.show(state) }
   }
 
@@ -187,9 +187,9 @@ struct WatcherTests {
     (state: .ready, target: "/watch", lastEventID: "2.5", isSent: false),
     (state: .ready, target: "/watch?after=1.5", lastEventID: "9.5", isSent: true),
     (state: .ready, target: "/watch?after=8.5", lastEventID: "9.5", isSent: false),
-    (state: .alone, target: "/watch?after=1.5", lastEventID: "9.5", isSent: false),
-    (state: .alone, target: "/watch", lastEventID: "1.5", isSent: true),
-    (state: .alone, target: "/watch?flags", lastEventID: "9.5", isSent: true),
+    (state: .cutOff, target: "/watch?after=1.5", lastEventID: "9.5", isSent: false),
+    (state: .cutOff, target: "/watch", lastEventID: "1.5", isSent: true),
+    (state: .cutOff, target: "/watch?flags", lastEventID: "9.5", isSent: true),
   ])
   func `whether a resumed stream gets the stamp of generation 2`(
     state: Readiness, target: String, lastEventID: String, isSent: Bool
@@ -203,7 +203,7 @@ struct WatcherTests {
     #expect(fixture.output().contains("id: 2.5") == isSent)
   }
 
-  @Test(arguments: [Readiness.unready, .alone])
+  @Test(arguments: [Readiness.unready, .cutOff])
   func `a stream holds back a stamp below Last-Event-ID only until the node is first ready`(state: Readiness) throws {
     let fixture = Fixture()
     fixture.publish(generation: 2)

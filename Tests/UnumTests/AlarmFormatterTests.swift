@@ -68,23 +68,23 @@ struct AlarmFormatterTests {
   @Test func `each problem of the voters raises an alarm with the cause`() {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
     expectAlarm(
-      faults { $0.consensus = consensus(.noMajority) }, .noQuorum,
+      faults { $0.consensus = consensus(.noQuorum) }, .noQuorum,
       containing: "no quorum (n2 is away). Start or reconnect n2.")
     expectAlarm(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, containing: "Stop the writers")
     expectAlarm(faults { $0.consensus = consensus(.noSeat) }, .noSeat, containing: "has a new disk")
   }
 
   @Test func `a cut-off node says what it lacks`() {
-    expectAlarm(faults { $0.state.connectivity = .alone }, .cutOff, containing: "n3 reaches no other node")
+    expectAlarm(faults { $0.state.connectivity = .cutOff }, .cutOff, containing: "n3 reaches no other node")
 
     let inMinority = faults(size: 5) {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.activeCount = 2
     }
     expectAlarm(inMinority, .cutOff, containing: "n3 expects 5 nodes, but knows only 2")
 
     let withVoters = faults {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.consensus = consensus(nil)
       $0.activeCount = 2
     }
@@ -116,7 +116,7 @@ struct AlarmFormatterTests {
 
   @Test func `a cut-off node names who is missing, or else the seeds that it has not reached`() {
     let raised = faults {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.areSeedsSilent = true
       $0.reachedSeeds = [0]
       $0.missing = MissingNodes(names: ["n1", "n2"], size: 3, activeCount: 1)
@@ -126,7 +126,7 @@ struct AlarmFormatterTests {
       containing: "n3 cannot reach n1, n2, so its value may be out of date. Start")
 
     let withoutMissingMembers = faults {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.areSeedsSilent = true
       $0.reachedSeeds = [0]
     }
@@ -138,7 +138,7 @@ struct AlarmFormatterTests {
 
     let peer = IncompatiblePeer(.cluster, address)
     let incompatible = faults {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.areSeedsSilent = true
       $0.incompatiblePeer = peer
     }
@@ -177,7 +177,7 @@ struct AlarmFormatterTests {
 
   @Test func `a node that is cut off from a running member does not advise to start it`() {
     let raised = faults {
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: address)
       $0.isIsolated = true
     }
@@ -192,8 +192,8 @@ struct AlarmFormatterTests {
     let target = try #require(Address(text: target))
 
     let raised = faults(refusal: UDPTransport.Refusal(error: error, target: target)) {
-      $0.state.connectivity = .alone
-      $0.consensus = consensus(.noMajority)
+      $0.state.connectivity = .cutOff
+      $0.consensus = consensus(.noQuorum)
       $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: target)
     }
 
@@ -214,7 +214,7 @@ struct AlarmFormatterTests {
   @Test func `a wrong address raises no alarms for its consequences`() {
     let raised = faults {
       $0.state.addressComplaint = AddressComplaint(problem: .unreachable, reporter: address)
-      $0.state.connectivity = .alone
+      $0.state.connectivity = .cutOff
       $0.blockedMember = HealthSnapshot.BlockedMember(name: "n2", address: address)
     }
     #expect(raised.map(\.kind) == [.addressUnreachable])
@@ -223,7 +223,7 @@ struct AlarmFormatterTests {
   @Test func `a voter with a wrong address does not advise a recovery`() {
     let raised = faults {
       $0.state.addressComplaint = AddressComplaint(problem: .unreachable, reporter: address)
-      $0.consensus = consensus(.noMajority)
+      $0.consensus = consensus(.noQuorum)
     }
     #expect(raised.first { $0.kind == .noQuorum }?.remedy == "Fix the alarm address_unreachable first")
   }

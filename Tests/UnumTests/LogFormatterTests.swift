@@ -91,7 +91,7 @@ import UnumCore
       ),
       (.ready(.synchronised), LogLine(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), LogLine(.info, "Ready: this is the first node")),
-      (.ready(.alone), LogLine(.info, "Ready: this node serves its own copy until it meets other members")),
+      (.ready(.cutOff), LogLine(.info, "Ready: this node serves its own copy until it meets other members")),
       (
         .stalled(.milliseconds(1240)),
         LogLine(.event(.warning), "This process did not run for 1.2 s; no member is suspected because of it")

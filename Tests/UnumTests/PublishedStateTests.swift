@@ -33,8 +33,8 @@ struct PublishedStateTests {
     state.show(node)
 
     #expect(state.node.unreadyReason == .leaving)
-    // The end of the wait has changed this from `.unready`. It is `.alone` because the node has met no member.
-    #expect(state.node.valueState == .alone)
+    // The end of the wait has changed this from `.unready`. It is `.cutOff` because the node has met no member.
+    #expect(state.node.valueState == .cutOff)
   }
 
   @Test func `the initial value is current at once only in a cluster of one, without seeds or a disk`() {

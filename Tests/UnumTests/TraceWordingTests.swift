@@ -19,7 +19,7 @@ private let stamp = Stamp(generation: 3, value: 5)
 private let request = RequestID(1)
 private let identity = Identity(address: peer, name: "n1", httpPort: 8080)
 private let votes = VoterRecord(identity: 1)
-private let connectivities: [Connectivity] = [.synchronised, .first, .alone]
+private let connectivities: [Connectivity] = [.synchronised, .first, .cutOff]
 private let incompatibilities: [IncompatiblePeer.Reason] = [
   .version(9), .cluster, .otherKey, .noKey, .peerIsItselfBlocked,
 ]

@@ -154,7 +154,7 @@ import UnumCore
       "Not written: a reaches no quorum of the voters (b is away, c is away). "
       + "Start or reconnect b, c. "
       + "If a majority is gone for good, follow \"Recover from a lost quorum\" in \(Alarm.runbooks)."
-    await #expect(throws: StoreError(.noMajority, message)) { try await a.node.add(1) }
+    await #expect(throws: StoreError(.noQuorum, message)) { try await a.node.add(1) }
     try await stop(a)
   }
 

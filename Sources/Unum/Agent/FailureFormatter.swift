@@ -90,7 +90,7 @@ struct FailureFormatter {
   func cause(of problem: ConsensusProblem) -> String {
     let summary =
       switch problem {
-      case .noMajority: "\(name) reaches no quorum of the voters"
+      case .noQuorum: "\(name) reaches no quorum of the voters"
       case .notBootstrapped: "\(name) waits for all voters to meet for the first time"
       case .noSeat: "\(name) waits for a voter with a new disk to be admitted"
       case .disksLost: "\(name) finds that too many voters have lost their disks"
@@ -107,7 +107,7 @@ struct FailureFormatter {
 
   private func remedy(for problem: ConsensusProblem) -> String {
     switch problem {
-    case .noMajority: quorumRemedy
+    case .noQuorum: quorumRemedy
     case .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
     case .notBootstrapped: "Start all voters"
     case .noSeat: Self.useAnotherNode

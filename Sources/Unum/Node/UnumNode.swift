@@ -208,12 +208,12 @@ extension UnumNode {
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
-  /// Returns once the node is `ready` or `alone`. That takes milliseconds in a running cluster, three seconds if no
+  /// Returns once the node is `ready` or `cutOff`. That takes milliseconds in a running cluster, three seconds if no
   /// seed responds, and 1.5 seconds without seeds, unless the size is 1. If a size is configured and the node has no
   /// value, it waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws {
-    try await wait { hasBegun && [.ready, .alone].contains(readiness) }
+    try await wait { hasBegun && [.ready, .cutOff].contains(readiness) }
   }
 
   private func wait(until condition: () -> Bool) async throws {

@@ -86,7 +86,7 @@ struct AddressCheck: Sendable {
       return "\(subject) runs apart from \(report.reporterName). Check its seeds and its advertised address"
     }
     if let member, report.explainsState(of: member) { return nil }
-    let fault = answer.state == .alone ? "cut off" : "not ready"
+    let fault = answer.state == .cutOff ? "cut off" : "not ready"
     return "\(subject) is \(fault). To see why, run unum status with only that address"
   }
 

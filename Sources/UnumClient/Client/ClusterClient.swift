@@ -345,7 +345,7 @@ public final class ClusterClient: ValueStore, Service {
       // An error response may carry a stamp too (see `NodeHeaders.tag`).
       if let head = failure.refusal?.head, let stamp = head.tag { recordStamp(stamp, fromCluster: head.cluster) }
       guard let error = StoreError(endingWrite: failure, needsVoters: write.needsVoters) else { return nil }
-      if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
+      if error.code.wasWritten == true, failure.state == .cutOff { selector.warn(ofCutOff: failure.address) }
       return error
     }
   }

@@ -1,5 +1,5 @@
 // Chooses the node for a call: the best node is one that is connected to its cluster (state `ready`). The second best
-// is cut off from the majority (`alone`), and the worst is not ready.
+// is cut off from the majority (`cut_off`), and the worst is not ready.
 //
 // Every response reports its node's state. So a read is sent directly, and is repeated at the next node if the response
 // is not from a connected one. A request that must not be repeated probes `/readyz` first, unless there is only one
@@ -58,7 +58,7 @@ final class NodeSelector: Sendable {
         fallback = (node, state, result)
       } catch {
         if error.isFinalRefusal, !error.isAccessDenied {
-          guard error.state == .alone else { throw .refused(error) }
+          guard error.state == .cutOff else { throw .refused(error) }
           cutOffRefusal = .refused(error)
         }
         failures.append(error)
@@ -72,7 +72,7 @@ final class NodeSelector: Sendable {
     if failures.contains(where: \.isConnectedButBehind) { throw StoreError(afterAll: failures) }
     guard let fallback else { throw cutOffRefusal ?? StoreError(afterAll: failures) }
     warnOfDeniedAccess(in: failures, servedBy: fallback.node)
-    if fallback.state == .alone { warn(ofCutOff: fallback.node.name) }
+    if fallback.state == .cutOff { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
 
@@ -115,7 +115,7 @@ final class NodeSelector: Sendable {
       do throws(NodeError) {
         let (result, state) = try await attempt(node)
         warnOfDeniedAccess(in: failures, servedBy: node)
-        if state == .alone { warn(ofCutOff: node.name) }
+        if state == .cutOff { warn(ofCutOff: node.name) }
         return result
       } catch {
         if let storeError = finalError(error) {
@@ -244,7 +244,7 @@ extension Readiness {
   private var rank: Int {
     switch self {
     case .ready: 0
-    case .alone: 1
+    case .cutOff: 1
     default: 2
     }
   }

@@ -311,7 +311,7 @@ struct WatchStateMachine {
     let mayFindConnected = hasJustStarted && sources.contains(where: \.isConnecting)
     if mayFindConnected || ourSources.contains(where: isConnected) { return stamps(of: ourSources, in: .ready) }
     let unreadyStamps = stamps(of: ourSources, in: .unready).filter { acceptsUnreadyStamp($0, at: now) }
-    return stamps(of: ourSources, in: .alone) + unreadyStamps
+    return stamps(of: ourSources, in: .cutOff) + unreadyStamps
   }
 
   private func stamps(of sources: [Source], in state: Readiness) -> [Stamp] {

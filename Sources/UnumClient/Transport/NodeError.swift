@@ -61,7 +61,7 @@ extension StoreError {
 
   /// The error after every address has failed, normally `unavailable`. It is a refusal if no retry would help: all
   /// addresses belong to another cluster, or all of our nodes that responded deny access. If all nodes that responded
-  /// give the same temporary reason, such as `noMajority`, the error has that code.
+  /// give the same temporary reason, such as `noQuorum`, the error has that code.
   init(afterAll failures: [NodeError], isWrite: Bool = false) {
     let responses = failures.filter { $0.isFromNode && !$0.isInOtherCluster }
     if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {

@@ -119,7 +119,7 @@ struct QuorumCheck {
     let group = groups.first { $0.contains(host) } ?? groups[0]
     let workingCount = group.count { faultyDisks[$0] == nil }
     let hasQuorum = 2 * workingCount > status.voters.count
-    let expectedProblem: ConsensusProblem? = hasQuorum ? nil : .noMajority
+    let expectedProblem: ConsensusProblem? = hasQuorum ? nil : .noQuorum
     guard status.problem == expectedProblem else { return false }
     if let proposer = status.proposer {
       guard hasQuorum, group.map(Host.name).contains(proposer) else { return false }

@@ -14,7 +14,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case addressUnreachable
     /// The node's machine refuses to send its datagrams.
     case sendRefused
-    /// The node's active members are not a majority, so it is ``Readiness/alone``, or still waits for the value.
+    /// The node's active members are not a majority, so it is ``Readiness/cutOff``, or still waits for the value.
     case cutOff
     /// A seed has another cluster's name, another key, or another version of the protocol.
     case seedIncompatible

@@ -32,7 +32,7 @@ public struct StoreError: Error, CustomStringConvertible {
     /// The new generation would be too high. The limit depends on the node's clock, and rises by a million each second.
     case aboveCeiling = "above_ceiling"
     /// No quorum of the voters has responded recently with a working disk.
-    case noMajority = "no_majority"
+    case noQuorum = "no_quorum"
     /// The voters have not bootstrapped yet, which requires all of them to be up at the same time.
     case notBootstrapped = "not_bootstrapped"
     /// The voter has a new disk, and the others have not admitted it yet.
@@ -66,7 +66,7 @@ public struct StoreError: Error, CustomStringConvertible {
     /// Whether nothing was written, and the same request may succeed later or at another node.
     public var isRetryable: Bool {
       switch self {
-      case .notReady, .overloaded, .aboveCeiling, .noMajority, .notBootstrapped, .noSeat, .disksLost, .timeout,
+      case .notReady, .overloaded, .aboveCeiling, .noQuorum, .notBootstrapped, .noSeat, .disksLost, .timeout,
         .belowKnown, .unavailable:
         true
       case .invalid, .noSize, .noVoters, .conditionFailed, .overflow, .timerRunning, .notAgreed, .refused, .cancelled,

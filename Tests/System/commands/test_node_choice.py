@@ -52,7 +52,7 @@ def isolate(network, node, peers):
     """Cuts a node off from its peers, but not from clients. It keeps `STALE_VALUE`, and they get `CURRENT_VALUE`."""
     until(lambda: peers[0].try_ask(f"POST /set/{STALE_VALUE}?wait=3").status == 200)
     network.partition([node], peers)
-    until(lambda: node.ask("GET /readyz").headers["unum-state"] == "alone", timeout=60)
+    until(lambda: node.ask("GET /readyz").headers["unum-state"] == "cut_off", timeout=60)
     until(lambda: peers[0].try_ask(f"POST /set/{CURRENT_VALUE}?wait=2").status == 200)
 
 

@@ -228,7 +228,7 @@ def test_a_stream_leaves_a_backup_that_is_cut_off_once_the_others_are_back(netwo
     until(lambda: "Running on backup" in (tmp_path / "haproxy.log").read_text(), timeout=60)
 
     with client.stream("GET", "/watch") as stream:
-        assert stream.headers["Unum-State"] == "alone"
+        assert stream.headers["Unum-State"] == "cut_off"
         for node in others:
             node.start()
         await_broken(stream)

@@ -231,14 +231,14 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
 
     other.kill()
 
-    assert next(events)["data"] == {"state": "alone"}
+    assert next(events)["data"] == {"state": "cut_off"}
     assert next(events) == REFETCH_EVENT
-    alone = {"state": "alone", "generation": 1}
-    assert client.get_boolean_details("on", default_value=False).flag_metadata == alone
+    cut_off = {"state": "cut_off", "generation": 1}
+    assert client.get_boolean_details("on", default_value=False).flag_metadata == cut_off
     bulk = node.ask(f"POST {FLAGS}", f"If-None-Match: {old_etag}")
     assert bulk.status == 200
-    assert bulk.json["metadata"] == alone
-    assert all(flag["metadata"] == alone for flag in bulk.json["flags"])
+    assert bulk.json["metadata"] == cut_off
+    assert all(flag["metadata"] == cut_off for flag in bulk.json["flags"])
 
 
 def assert_initial_events(events):

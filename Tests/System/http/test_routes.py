@@ -396,7 +396,7 @@ def test_the_state_header_changes_when_a_node_is_cut_off_but_not_when_it_drains(
 
     # The header must change although the value stays the same.
     other.kill()
-    until(lambda: node.ask("GET /get").headers["unum-state"] == "alone")
+    until(lambda: node.ask("GET /get").headers["unum-state"] == "cut_off")
 
 
 def get_page(node):

@@ -309,10 +309,10 @@ def test_a_stream_reports_when_its_node_is_cut_off_and_when_it_recovers(start):
     state_events = events_of_type("state", stream)
 
     other.process.pause()
-    assert next(state_events)["data"]["state"] == "alone"
+    assert next(state_events)["data"]["state"] == "cut_off"
     response = node.ask("GET /readyz")
     assert response.status == 200
-    assert response.headers["unum-state"] == "alone"
+    assert response.headers["unum-state"] == "cut_off"
 
     other.process.resume()
     assert next(state_events)["data"]["state"] == "ready"

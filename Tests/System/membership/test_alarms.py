@@ -3,7 +3,7 @@
 Alarms about disks, voters, addresses and secrets are checked by the tests that already cause those faults.
 
 `--size` is the expected number of members. A node is *cut off* while it reaches no majority of them, and its header
-Unum-State is then "alone". With `--alone`, a new node becomes ready without a majority.
+Unum-State is then "cut_off". With `--alone`, a new node becomes ready without a majority.
 """
 
 import time
@@ -30,7 +30,7 @@ def test_the_minority_of_a_partition_raises_an_alarm_but_stays_ready(network):
     assert f"{one.name} cannot reach " in detail
     assert one.is_ready()
     assert unum("health", wrapper=one.host.nsenter).returncode == ExitStatus.SUCCESS
-    assert one.ask("GET /get").headers["unum-state"] == "alone"
+    assert one.ask("GET /get").headers["unum-state"] == "cut_off"
     assert majority[0].ask("GET /get").headers["unum-state"] == "ready"
     for node in majority:
         assert not alarms.raised(node)
@@ -55,7 +55,7 @@ def write_while_cut_off_and_stop(node, query=""):
     until(node.is_ready)
     response = node.ask(f"POST /set/7{query}")
     assert response.status == 200
-    assert response.headers["unum-state"] == "alone"
+    assert response.headers["unum-state"] == "cut_off"
     assert node.stop() == ExitStatus.SUCCESS
 
 

@@ -495,4 +495,4 @@ def test_a_node_with_a_failed_disk_keeps_serving_reads_while_writes_fail_over(st
 
     # The node also still tells readers when it is cut off.
     healthy.kill()
-    until(lambda: failed.ask("GET /get").headers["unum-state"] == "alone")
+    until(lambda: failed.ask("GET /get").headers["unum-state"] == "cut_off")

@@ -73,7 +73,7 @@ def test_reads_and_streams_wait_until_a_starting_node_gives_up_on_its_seed(start
     events = node.watch()
     response = node.ask("GET /get")
 
-    assert response.headers["unum-state"] == "alone"
+    assert response.headers["unum-state"] == "cut_off"
     assert next(events)["id"] == "0.42"
 
 

@@ -312,7 +312,7 @@ def test_hung_disks_are_reported_by_every_node_and_their_voters_recover(cluster)
         for node in cluster:
             until(lambda: node.inactive_voters() == {"b": "disk_hung", "c": "disk_hung"})
             until(lambda: voter_state_gauge(node, "b", "disk_hung") == 1)
-        refusal = follower.await_problem("no_majority")
+        refusal = follower.await_problem("no_quorum")
         assert "(the disk of b hangs, the disk of c hangs)" in refusal.text
 
         # A disk that hangs for half a minute counts as failed.
@@ -366,7 +366,7 @@ def test_a_partition_between_only_the_voters_is_reported_by_every_node_before_an
     until(lambda: all(reports_no_quorum(node) for node in nodes), timeout=10)
     for node in nodes:
         response = node.add()
-        assert response.problem == Problem(503, "no_majority")
+        assert response.problem == Problem(503, "no_quorum")
         assert "is cut off" in response.text
     until(lambda: all("no_quorum" in alarms.raised(node) for node in nodes))
 

@@ -333,7 +333,7 @@ def assert_refused_within_a_second(node, line, cause):
     latency = time.monotonic() - start_time
 
     assert latency < 1
-    assert response.problem == Problem(503, "no_majority")
+    assert response.problem == Problem(503, "no_quorum")
     assert "retry-after" in response.headers
     assert cause in response.text
 

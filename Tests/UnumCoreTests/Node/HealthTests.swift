@@ -1,6 +1,6 @@
 // When a node is cut off, cannot force a write, or holds the only copy of one.
 //
-// A node is `.synchronised` if it is in contact with enough members, `.alone` if it is cut off, and `.first` if it
+// A node is `.synchronised` if it is in contact with enough members, `.cutOff` if it is cut off, and `.first` if it
 // needs no peers. The *size* is how many nodes the cluster should have. A *forced* write takes its generation from the
 // clock, in milliseconds, so that it wins over earlier writes beyond a partition.
 
@@ -12,13 +12,13 @@ struct HealthTests {
   @Test(
     arguments: [
       (size: 5, active: 3, expected: .synchronised),
-      (size: 5, active: 2, expected: .alone),
+      (size: 5, active: 2, expected: .cutOff),
       (size: 4, active: 3, expected: .synchronised),
-      (size: 4, active: 2, expected: .alone),
-      (size: 2, active: 1, expected: .alone),
+      (size: 4, active: 2, expected: .cutOff),
+      (size: 2, active: 1, expected: .cutOff),
       (size: 1, active: 1, expected: .first),
       (size: nil, active: 2, expected: .synchronised),
-      (size: nil, active: 1, expected: .alone),
+      (size: nil, active: 1, expected: .cutOff),
     ] as [(Int?, Int, Connectivity)])
   func `a node is cut off if it lacks a majority of its size, or has no size and no peer`(
     size: Int?, active: Int, expected: Connectivity
@@ -29,7 +29,7 @@ struct HealthTests {
     fixture.advance(by: .seconds(60))
 
     let health = fixture.node.health
-    let shouldBeCutOff = expected == .alone
+    let shouldBeCutOff = expected == .cutOff
     #expect(health.state == .ready(expected))
     #expect(health.activeCount == active)
     #expect(health.state.isCutOff == shouldBeCutOff)
@@ -54,7 +54,7 @@ struct HealthTests {
     let followers = (30..<36).map { Peer($0) }
     voter.fixture.join(followers)
     let effects = voter.receiveGoodbye(from: Peer(1))
-    #expect(effects.contains(.publishState(.ready(.alone))))
+    #expect(effects.contains(.publishState(.ready(.cutOff))))
 
     _ = voter.fixture.handle(.storeFailed("no room"))
     #expect(voter.fixture.node.health.state.isCutOff, "another fault does not hide it")

@@ -138,7 +138,7 @@ enum DatagramBugs {
       }
     },
     PlantedBug("readiness is reported again with every change", breaks: .lifeIsOrdered, noOtherRule: true) { bug in
-      bug.addAfterEachPublish([.report(.ready(.alone))])
+      bug.addAfterEachPublish([.report(.ready(.cutOff))])
     },
     PlantedBug("the node stops without being asked", breaks: .lifeIsOrdered) { bug in
       bug.changeEffects { event, effects in

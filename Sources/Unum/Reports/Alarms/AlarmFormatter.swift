@@ -87,7 +87,7 @@ struct AlarmFormatter {
 
   private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
     switch problem {
-    case .noMajority: status.voters.quorumRemedy
+    case .noQuorum: status.voters.quorumRemedy
     case .notBootstrapped: "Start all voters. If they are running, check their \(setting(.name)) and \(setting(.seeds))"
     case .noSeat: seatRemedy(status)
     case .disksLost: "Stop the writers, and \(Alarm.Kind.recoverQuorum)"

@@ -10,7 +10,7 @@ extension HealthSnapshot {
   /// Whether the node has joined others, and only its stated size says that there should be more.
   var mayHaveWrongSize: Bool {
     guard activeCount > 1, incompatiblePeer == nil else { return false }
-    let lacksVoters = consensus != nil && state.connectivity == .alone
+    let lacksVoters = consensus != nil && state.connectivity == .cutOff
     return missing.names.isEmpty && !lacksVoters
   }
 

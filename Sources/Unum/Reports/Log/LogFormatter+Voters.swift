@@ -28,7 +28,7 @@ extension ConsensusProblem {
   /// The problem, as a clause without a full stop.
   package var description: String {
     switch self {
-    case .noMajority: "the voters have no quorum"
+    case .noQuorum: "the voters have no quorum"
     case .notBootstrapped: "the voters have not all met yet, which they must do once"
     case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
     case .disksLost: "too many voters have lost their disks, which needs manual recovery"

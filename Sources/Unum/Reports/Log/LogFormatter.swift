@@ -106,7 +106,7 @@ package struct LogFormatter: Sendable {
     switch connectivity {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
-    case .alone: LogLine(.info, "Ready: this node serves its own copy until it meets other members")
+    case .cutOff: LogLine(.info, "Ready: this node serves its own copy until it meets other members")
     }
   }
 

@@ -9,7 +9,7 @@ extension NodeState {
     return switch connectivity {
     case .synchronised: "has the cluster's value"
     case .first: "it is the first node, with no other to join"
-    case .alone: "it is cut off: too few members are active, so it goes on with its own copy"
+    case .cutOff: "it is cut off: too few members are active, so it goes on with its own copy"
     }
   }
 

@@ -11,7 +11,7 @@ package struct NodeState: Equatable, Sendable {
   package var waitReason: UnreadyReason? = .starting
   /// Whether the node's initial value counts as the cluster's value. Otherwise it is only a placeholder.
   package var trustsInitialValue = false
-  package var connectivity = Connectivity.alone
+  package var connectivity = Connectivity.cutOff
   /// What members say is wrong with our advertised address.
   package var addressComplaint: AddressComplaint?
   /// Why the disk has failed. An error lasts until a restart; a disk that only timed out may recover.
@@ -28,13 +28,13 @@ package struct NodeState: Equatable, Sendable {
   package init() {}
 
   /// Whether the node has finished waiting, and is in contact with too few others.
-  package var isCutOff: Bool { waitReason == nil && connectivity == .alone }
+  package var isCutOff: Bool { waitReason == nil && connectivity == .cutOff }
 
-  /// How far the value can be trusted: `ready`, `alone` or `unready`. A drain, a failed disk and a missing seat do not
+  /// How far the value can be trusted: `ready`, `cutOff` or `unready`. A drain, a failed disk and a missing seat do not
   /// count, because the node still gets each new value.
   package var valueState: Readiness {
     if isLeaving || waitReason != nil || addressComplaint != nil { return .unready }
-    return connectivity == .alone ? .alone : .ready
+    return connectivity == .cutOff ? .cutOff : .ready
   }
 
   /// The most serious reason for which `/readyz` says no; nil if it says yes.
@@ -62,8 +62,8 @@ package enum Connectivity: Equatable, Sendable {
   case synchronised
   /// The node needs no peers: it is a majority by itself, or knows of no other node.
   case first
-  /// The node is cut off; see `Readiness.alone`.
-  case alone
+  /// The node is cut off; see `Readiness.cutOff`.
+  case cutOff
 }
 
 /// What is wrong with our advertised address, and which member says so.

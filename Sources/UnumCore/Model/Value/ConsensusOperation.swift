@@ -31,7 +31,7 @@ extension ConsensusOperation.Change {
 /// Why the voters did not decide. The raw value is the byte on the wire.
 package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// Fewer than a quorum of the voters have recently responded with a working disk.
-  case noMajority = 1
+  case noQuorum = 1
   /// The voters have not bootstrapped yet, which needs all of them at once.
   case notBootstrapped
   /// This voter's disk is new, and has no seat yet. A quorum of the other voters must grant the seat, and they wait
@@ -50,7 +50,7 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// The matching error code, whose raw value also names the problem in `/members`.
   package var code: StoreError.Code {
     switch self {
-    case .noMajority: .noMajority
+    case .noQuorum: .noQuorum
     case .notBootstrapped: .notBootstrapped
     case .noSeat: .noSeat
     case .disksLost: .disksLost
@@ -62,7 +62,7 @@ package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// Whether the problem lasts more than a moment, so that operations are refused at once.
   var isLasting: Bool {
     switch self {
-    case .noMajority, .disksLost, .belowKnown: true
+    case .noQuorum, .disksLost, .belowKnown: true
     case .notBootstrapped, .noSeat, .timeout, .voterChanged: false
     }
   }

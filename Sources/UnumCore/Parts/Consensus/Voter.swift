@@ -76,7 +76,7 @@ struct Voter: Equatable, Sendable {
     guard isBootstrapped(activeVoters, shown: shown) else { return .notBootstrapped }
     guard monitor.hasQuorum(of: latestState, activeVoters) else {
       if holdsSeat, monitor.hasLostDisks(of: latestState, activeVoters) { return .disksLost }
-      return .noMajority
+      return .noQuorum
     }
     guard holdsSeat else { return .noSeat }
     return nil

@@ -42,7 +42,7 @@ struct VoterSurvey: Equatable, Sendable {
 
   /// Why operations would fail now, at the best voter that we reach.
   var problem: ConsensusProblem? {
-    guard let bestReport else { return .noMajority }
+    guard let bestReport else { return .noQuorum }
     return bestReport.problem
   }
 

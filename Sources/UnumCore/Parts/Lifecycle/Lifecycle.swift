@@ -43,7 +43,7 @@ struct Lifecycle: Equatable, Sendable {
   // MARK: Readiness
 
   private func connectivity(_ context: Context) -> Connectivity {
-    if isCutOff(context) { return .alone }
+    if isCutOff(context) { return .cutOff }
     // A node that has no peers and misses none is the first of its cluster.
     let isOnlyNode = context.activePeerCount <= 0
     return isOnlyNode ? .first : .synchronised

@@ -222,7 +222,7 @@ struct BatchSubmitterTests {
     #expect(effects.results.isEmpty)
 
     effects = fixture.advance(by: .seconds(2))
-    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(effects.results == [.notApplied(.noQuorum)])
   }
 
   @Test func `without a majority an operation is refused at once`() {
@@ -231,9 +231,9 @@ struct BatchSubmitterTests {
 
     let effects = voter.request(.add(1))
 
-    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(effects.results == [.notApplied(.noQuorum)])
     #expect(voter.states == [.voting, .away, .away])
-    #expect(voter.fixture.node.state == .ready(.alone), "local reads must work without a majority")
+    #expect(voter.fixture.node.state == .ready(.cutOff), "local reads must work without a majority")
   }
 
   @Test func `a voter refuses more operations than may wait, and any while it leaves`() {
@@ -472,12 +472,12 @@ struct BatchSubmitterTests {
 
     voter.receiveGoodbye(from: Peer(1), Peer(2))
     voter.advance(by: .seconds(10))
-    #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
+    #expect(voter.fixture.node.health.consensus?.problem == .noQuorum)
     #expect(voter.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
 
     // p1 returns at another address. It counts only once it has responded to a poll.
     voter.fixture.join([Peer(21, named: "p1")])
-    #expect(voter.fixture.node.health.consensus?.problem == .noMajority)
+    #expect(voter.fixture.node.health.consensus?.problem == .noQuorum)
 
     voter.respondToPolls(with: VoterFixture.pollResponse(seat: 1), from: Peer(21, named: "p1"))
     #expect(voter.fixture.node.health.consensus?.problem == nil)

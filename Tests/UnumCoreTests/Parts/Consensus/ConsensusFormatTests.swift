@@ -81,7 +81,7 @@ struct ConsensusFormatTests {
 
     // Problems.
     static let noProblem: [UInt8] = [0]
-    static let noMajority: [UInt8] = [1]
+    static let noQuorum: [UInt8] = [1]
     static let noSeat: [UInt8] = [3]
     static let timeout: [UInt8] = [5]
   }
@@ -125,8 +125,8 @@ struct ConsensusFormatTests {
       bytes(.verdict, Field.forwardID, Field.applied, Field.noProblem, Field.stamp, Field.token)
     ),
     (
-      .verdict(id, .notApplied(.noMajority), forwardingToken),
-      bytes(.verdict, Field.forwardID, Field.notApplied, Field.noMajority, Field.zeroStamp, Field.token)
+      .verdict(id, .notApplied(.noQuorum), forwardingToken),
+      bytes(.verdict, Field.forwardID, Field.notApplied, Field.noQuorum, Field.zeroStamp, Field.token)
     ),
     (
       .verdict(id, .unknown(.timeout), forwardingToken),
@@ -313,10 +313,10 @@ struct ConsensusFormatTests {
   @Test func `a verdict that does not match its problem is refused`() {
     let token = Field.tokenProcessAndExpiry + Field.noProblem
     let cases = [
-      (verdict: Field.applied, problem: Field.noMajority),
+      (verdict: Field.applied, problem: Field.noQuorum),
       (verdict: Field.notApplied, problem: Field.noProblem),
       (verdict: Field.unknown, problem: Field.noProblem),
-      (verdict: Field.unusedVerdict, problem: Field.noMajority),
+      (verdict: Field.unusedVerdict, problem: Field.noQuorum),
     ]
     for (verdict, problem) in cases {
       let bytes = Self.bytes(.verdict, Field.forwardID, verdict, problem, Field.zeroStamp, token)

@@ -297,7 +297,7 @@ struct ForwarderTests {
     if isSilent {
       effects = follower.advance(by: .milliseconds(1))
     } else {
-      effects = follower.receiveToken(token(process: 1, problem: .noMajority), from: 1)
+      effects = follower.receiveToken(token(process: 1, problem: .noQuorum), from: 1)
     }
     #expect(effects.results == [.unknown(.voterChanged)])
   }
@@ -321,7 +321,7 @@ struct ForwarderTests {
     let isolatedView = VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)
     follower.receiveToken(token(process: 1), view: majorityView, from: 1)
 
-    follower.receiveToken(token(process: 2, problem: .noMajority), view: isolatedView, from: 2)
+    follower.receiveToken(token(process: 2, problem: .noQuorum), view: isolatedView, from: 2)
     #expect(follower.states == majorityView.states)
     #expect(follower.status?.proposer == "p1")
     #expect(follower.status?.problem == nil)
@@ -341,7 +341,7 @@ struct ForwarderTests {
     #expect(follower.status?.proposer == nil)
 
     effects = follower.request(.add(1))
-    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(effects.results == [.notApplied(.noQuorum)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {

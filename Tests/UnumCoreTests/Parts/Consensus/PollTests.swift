@@ -238,7 +238,7 @@ struct PollTests {
     // Silent voters count as cut off after four seconds.
     let effects = voter.advance(by: .milliseconds(4500))
 
-    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(effects.results == [.notApplied(.noQuorum)])
   }
 
   // MARK: Who can vote
@@ -268,7 +268,7 @@ struct PollTests {
 
     var refused = voter.request(.add(1))
     refused += voter.request(.read)
-    #expect(refused.results == [.notApplied(.noMajority), .notApplied(.noMajority)])
+    #expect(refused.results == [.notApplied(.noQuorum), .notApplied(.noQuorum)])
 
     voter.fixture.pollResponses[Peer(2).address] = VoterFixture.pollResponse(seat: 2)
     // The next poll, and the time for its response.
@@ -299,7 +299,7 @@ struct PollTests {
 
     for seat in 1...3 { voter.respondToPolls(with: responses[seat], from: Peer(seat)) }
     #expect(voter.states == [.voting, .diskHung, .diskFailed, .noSeat, .voting])
-    #expect(voter.status?.problem == .noMajority)
+    #expect(voter.status?.problem == .noQuorum)
 
     // The new disk of p3 got its seat in a round that this node has missed.
     responses[3].round = 6
@@ -344,7 +344,7 @@ struct PollTests {
 
     // A voter that is away may come back with its disk.
     voter.receiveGoodbye(from: Peer(2))
-    #expect(voter.status?.problem == .noMajority)
+    #expect(voter.status?.problem == .noQuorum)
   }
 
   @Test func `a namesake without the seat does not speak for the voter that has it`() {

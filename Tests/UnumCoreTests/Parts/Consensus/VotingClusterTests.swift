@@ -157,7 +157,7 @@ struct VotingClusterTests {
     }
 
     var effects = harness.increment(at: "a")
-    #expect(effects.results == [.notApplied(.noMajority)])
+    #expect(effects.results == [.notApplied(.noQuorum)])
 
     effects = harness.increment(at: "f")
     #expect(effects.results == [done(increment: 1)])
@@ -165,7 +165,7 @@ struct VotingClusterTests {
     harness.link(["b"], ["c"], isCut: true)
     harness.run(.seconds(10))
     for host in harness.hosts {
-      #expect(host.node.consensusStatus?.problem == .noMajority)
+      #expect(host.node.consensusStatus?.problem == .noQuorum)
       #expect(host.node.consensusStatus?.proposer == nil)
       #expect(host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff])
       #expect(host.node.activeMembers.count == 4, "the voters still reach each other indirectly, through f")
@@ -226,8 +226,8 @@ struct VotingClusterTests {
     harness.run(.milliseconds(100))
     #expect(harness["b"].state.awaitsSeat)
     #expect(harness["b"].state.isCutOff)
-    // g has the value, but is `.alone` because most voters are down.
-    #expect(harness["g"].state == .ready(.alone))
+    // g has the value, but is `.cutOff` because most voters are down.
+    #expect(harness["g"].state == .ready(.cutOff))
     #expect(harness["g"].stamp.value == Stamp.initial.value + 1)
 
     for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
@@ -259,7 +259,7 @@ struct VotingClusterTests {
     harness.start("a")
     harness.run(.seconds(3))
 
-    #expect(harness["a"].state == .ready(.alone))
+    #expect(harness["a"].state == .ready(.cutOff))
   }
 
   @Test func `a restarted voter is ready without a quorum`() {
@@ -268,7 +268,7 @@ struct VotingClusterTests {
     harness.start("a")
     harness.run(.seconds(2))
 
-    #expect(harness["a"].state == .ready(.alone))
+    #expect(harness["a"].state == .ready(.cutOff))
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {

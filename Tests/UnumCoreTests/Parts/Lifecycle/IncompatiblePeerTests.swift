@@ -94,7 +94,7 @@ struct IncompatiblePeerTests {
     Self.receive(Self.otherVersion, on: &fixture)
 
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
-    #expect(fixture.node.state == .ready(.alone))
+    #expect(fixture.node.state == .ready(.cutOff))
   }
 
   @Test func `a node with a value from its disk becomes ready beside a seed of another version`() {
@@ -106,7 +106,7 @@ struct IncompatiblePeerTests {
     #expect(fixture.node.state.unreadyReason == .starting)
 
     Self.receive(Self.otherVersion, on: &fixture, seconds: 1)
-    #expect(fixture.node.state == .ready(.alone))
+    #expect(fixture.node.state == .ready(.cutOff))
     #expect(fixture.node.stamp == stamp)
   }
 
@@ -128,7 +128,7 @@ struct IncompatiblePeerTests {
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     fixture.advance(by: .seconds(4))
 
-    #expect(fixture.node.state == .ready(.alone))
+    #expect(fixture.node.state == .ready(.cutOff))
     #expect(fixture.node.health.incompatiblePeer == nil)
   }
 
@@ -142,9 +142,9 @@ struct IncompatiblePeerTests {
     // Ignore the periodic summaries.
     reports.removeAll { if case .summary = $0 { true } else { false } }
 
-    #expect(reports == [.ready(.alone)])
+    #expect(reports == [.ready(.cutOff)])
     #expect(alone.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
-    #expect(alone.node.state == .ready(.alone))
+    #expect(alone.node.state == .ready(.cutOff))
   }
 
   @Test func `a seed that responds from another of its addresses counts too, if it repeats the hash of our join`()
@@ -336,7 +336,7 @@ struct IncompatiblePeerTests {
     // The flag comes from a peer that is not a member, and not even from its address.
     other.receive(message: forged, source: Peer(9).address)
     other.advance(by: .seconds(4))
-    #expect(other.node.state == .ready(.alone))
+    #expect(other.node.state == .ready(.cutOff))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {

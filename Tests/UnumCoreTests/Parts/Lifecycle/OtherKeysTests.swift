@@ -50,7 +50,7 @@ struct OtherKeysTests {
     fixture.advance(by: .seconds(11))
 
     for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
-    #expect(fixture.node.state == .ready(.alone))
+    #expect(fixture.node.state == .ready(.cutOff))
 
     let write = fixture.requestSet(1)
     #expect(write.results == [.done(Stamp(generation: 1, value: 1))])

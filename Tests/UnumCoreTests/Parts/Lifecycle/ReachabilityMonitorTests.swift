@@ -413,7 +413,7 @@ struct ReachabilityMonitorTests {
     #expect(afterLookUp.states.isEmpty)
 
     let afterWait = fixture.advance(by: .seconds(4))
-    #expect(afterWait.states.map(\.readiness) == [.alone])
+    #expect(afterWait.states.map(\.readiness) == [.cutOff])
 
     let whileReady = fixture.advance(by: .seconds(4))
     #expect(whileReady.states.isEmpty)

@@ -2,7 +2,7 @@
 //
 // A starting node waits for the cluster's value, and is *authoritative* once that wait is over. The wait ends when an
 // authoritative member sends its stamp, or 3 s after the seeds' first look-up (1.5 s without seeds). A ready node is
-// `.synchronised` with its members, `.first` if it needs none, or `.alone` if it is cut off. `size` is the configured
+// `.synchronised` with its members, `.first` if it needs none, or `.cutOff` if it is cut off. `size` is the configured
 // size of the cluster, and a majority includes the node itself.
 
 import Testing
@@ -160,7 +160,7 @@ struct ReadinessGateTests {
     fixture.advance(by: .seconds(1))
     // A repeated look-up does not restart the wait.
     fixture.resolveSeed(to: [Peer(1).address])
-    Self.expectReady(&fixture, .alone, after: .seconds(2))
+    Self.expectReady(&fixture, .cutOff, after: .seconds(2))
 
     let later = fixture.advance(by: .seconds(10))
     #expect(later.readyReports == [])
@@ -172,7 +172,7 @@ struct ReadinessGateTests {
 
     if isLookedUp { fixture.resolveSeed(to: [Peer(1).address]) }
 
-    Self.expectReady(&fixture, .alone, after: .seconds(1))
+    Self.expectReady(&fixture, .cutOff, after: .seconds(1))
   }
 
   @Test(arguments: [[], ["seed"]])
@@ -199,7 +199,7 @@ struct ReadinessGateTests {
     // Readiness is never taken back.
     fixture.responding = []
     fixture.advance(by: .seconds(30))
-    #expect(fixture.node.state == .ready(.alone))
+    #expect(fixture.node.state == .ready(.cutOff))
   }
 
   @Test func `a majority does not shorten the wait, and an authoritative member ends it without a majority`() {
@@ -211,7 +211,7 @@ struct ReadinessGateTests {
     var minority = Self.lookedUp { $0.size = 5 }
     let effects = minority.join([Peer(2)])
     #expect(effects.readyReports == [.synchronised])
-    #expect(minority.node.state == .ready(.alone), "two of five are ready, but cut off from the majority")
+    #expect(minority.node.state == .ready(.cutOff), "two of five are ready, but cut off from the majority")
   }
 
   /// The node may lose the majority again, and readiness is never taken back.
@@ -240,7 +240,7 @@ struct ReadinessGateTests {
     #expect(withMajority.readyReports == [.synchronised])
 
     // The copy without a majority waits for the rest of the minute.
-    Self.expectReady(&fixture, .alone, after: .seconds(50))
+    Self.expectReady(&fixture, .cutOff, after: .seconds(50))
   }
 
   @Test func `a node with a value waits without limit while a seed has another key, unless a majority has ours`() {
@@ -258,19 +258,19 @@ struct ReadinessGateTests {
     #expect(withMajority.readyReports == [.synchronised])
 
     // The seed has stopped. Its last datagram counts for ten seconds, of which two have passed.
-    Self.expectReady(&fixture, .alone, after: .seconds(8))
+    Self.expectReady(&fixture, .cutOff, after: .seconds(8))
   }
 
   @Test func `a node needs no majority without a size, with --alone, or in a cluster of one`() {
     var withoutSize = Self.lookedUp(restored: Self.stored)
-    Self.expectReady(&withoutSize, .alone, after: .seconds(3))
+    Self.expectReady(&withoutSize, .cutOff, after: .seconds(3))
 
     for stamp in [Self.stored, .initial] {
       var startingAlone = Self.lookedUp(restored: stamp) {
         $0.size = 3
         $0.startsAlone = true
       }
-      Self.expectReady(&startingAlone, .alone, after: .seconds(3))
+      Self.expectReady(&startingAlone, .cutOff, after: .seconds(3))
 
       var onlyNode = Self.lookedUp(restored: stamp) { $0.size = 1 }
       Self.expectReady(&onlyNode, .first, after: .seconds(3))
@@ -296,9 +296,9 @@ struct ReadinessGateTests {
     fixture.responding = []
     effects += fixture.advance(by: .seconds(20))
 
-    #expect(effects.states == [.ready(.synchronised), .ready(.alone)])
+    #expect(effects.states == [.ready(.synchronised), .ready(.cutOff)])
     #expect(effects.readyReports == [])
-    #expect(fixture.status.state == .ready(.alone))
+    #expect(fixture.status.state == .ready(.cutOff))
   }
 
   /// Otherwise a restarted node would write a generation that the cluster has passed already.
@@ -401,7 +401,7 @@ struct ReadinessGateTests {
     #expect(fixture.node.state.readiness == .unready)
 
     fixture.advance(by: .seconds(3))
-    #expect(fixture.node.state.readiness == .alone)
+    #expect(fixture.node.state.readiness == .cutOff)
   }
 
   @Test(arguments: [[], ["seed"]], [[], [RememberedMember(address: Peer(3).address, lost: nil)]])

@@ -184,7 +184,7 @@ struct SeedAddressesTests {
 
   @Test(arguments: [
     (silentAddresses: [], connectivity: Connectivity.first),
-    (silentAddresses: [Peer(50).address], connectivity: .alone),
+    (silentAddresses: [Peer(50).address], connectivity: .cutOff),
   ])
   func `a node is the first only if every address of its seed leads back to itself`(
     silentAddresses: [Address], connectivity: Connectivity

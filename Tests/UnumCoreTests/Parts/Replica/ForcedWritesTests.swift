@@ -334,7 +334,7 @@ struct ForcedWritesTests {
       effects = fixture.handle(.stored)
     }
     #expect(effects.results == [.done(Stamp(generation: fixture.clock, value: 1))])
-    #expect(effects.contains(.publishState(.ready(.alone))))
+    #expect(effects.contains(.publishState(.ready(.cutOff))))
   }
 
   @Test func `without a majority a forced write is refused if it needs the old value, or the stamp is ahead`() {
