@@ -8,6 +8,7 @@ package struct Explanation: Equatable, Sendable {
     case overwritten = "Written, then overwritten"
     case notWritten = "Not written"
     case notRead = "Not read"
+    case nothingDone = "Nothing was done"
     case unknown = "Outcome unknown"
     case noResponse = "No node answered"
     case failed = "Request failed"

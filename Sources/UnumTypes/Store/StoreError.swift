@@ -1,4 +1,4 @@
-// The error type that nodes and clients share. A code's raw value is the `reason` in an HTTP error, so the server and
+// The error type that nodes and clients share. A code has the raw value of its `ErrorReason`, so the server and
 // the client need no table to translate between them. The message is stored beside the code, so that a client can pass
 // on a node's message unchanged.
 
