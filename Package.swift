@@ -111,7 +111,8 @@ let package = Package(
     .target(
       name: "UnumClient",
       dependencies: [
-        "UnumSystem", "UnumTypes", asn1, httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
+        "UnumSystem", "UnumText", "UnumTypes", asn1, httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix,
+        nioSSL, system,
       ],
       swiftSettings: strict),
     .executableTarget(

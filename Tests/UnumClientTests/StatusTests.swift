@@ -57,8 +57,8 @@ import UnumText
 
     #expect(!status.isHealthy)
     try #require(status.problems.count == 1)
-    #expect(status.problems[0].contains(faulty.address))
-    #expect(status.problems[0].contains(problem))
+    #expect(status.problems[0].description.contains(faulty.address))
+    #expect(status.problems[0].description.contains(problem))
   }
 
   @Test func `another node reports if the first answers but gives no report`() async throws {
@@ -90,7 +90,8 @@ import UnumText
 
     let status = try await client(faulty.address, first.address, second.address).status()
 
-    #expect(status.problems == ["n3 has the cluster size 30, but n1 has 3. Give all nodes the same size"])
+    #expect(
+      status.problems.map(\.description) == ["n3 has the cluster size 30, but n1 has 3. Give all nodes the same size"])
   }
 
   @Test(arguments: [
@@ -108,7 +109,10 @@ import UnumText
 
     let status = try await client(bystander.address, sender.address, receiver.address).status()
 
-    #expect(status.problems == ["\(listedName) did not answer n9. If that lasts, let UDP pass between them"])
+    #expect(
+      status.problems.map(\.description) == [
+        "\(listedName) did not answer n9. If that lasts, let UDP pass between them"
+      ])
   }
 
   @Test func `the first address decides the client's cluster, whoever reports`() async throws {
@@ -141,7 +145,7 @@ import UnumText
     let node = try Endpoint(address)
     let check = AddressCheck(node: node, outcome: .failed(NodeError(node, .nobodyListens)))
 
-    let problem = check.problem(besides: Self.reportWithDeadMember)
+    let problem = check.fault(besides: Self.reportWithDeadMember)
 
     #expect((problem != nil) == isAdded)
   }
@@ -152,7 +156,7 @@ import UnumText
     let node = try Endpoint("n2")
     let check = AddressCheck(node: node, outcome: .failed(NodeError(node, .nobodyListens)))
 
-    #expect(check.problem(besides: report) == nil)
+    #expect(check.fault(besides: report) == nil)
   }
 
   @Test(arguments: [
@@ -167,7 +171,7 @@ import UnumText
 
     #expect(!status.isHealthy)
     try #require(status.problems.count == 1)
-    #expect(status.problems[0].contains(problem))
+    #expect(status.problems[0].description.contains(problem))
   }
 
   @Test func `a stranger that answers does not hide a dead member`() async throws {
@@ -176,7 +180,7 @@ import UnumText
 
     let status = try await client(reporter.address, stranger.address).status()
 
-    #expect(status.problems.contains { $0.hasPrefix("n2 is down") })
+    #expect(status.problems.contains { $0.kind == .missing && $0.nodes == ["n2"] })
   }
 
   enum Behaviour { case answers, closed, stalls }
@@ -211,6 +215,6 @@ import UnumText
 
     for check in checks { survey.record(check, listing: []) }
 
-    #expect(survey.problems(besides: report).count == problemCount)
+    #expect(survey.faults(besides: report).count == problemCount)
   }
 }

@@ -18,9 +18,7 @@ extension UnumNode {
     }
     var status = status(from: snapshot, hasValue: hasValue)
     status.judge(sizeSetting: configuration.nameOfSetting(.size), list: UntrustedText.abbreviatedList)
-    if let running = memberSaidToRun(in: status) {
-      status.retractMissingNodes(ifAllAreAmong: [running.name], list: UntrustedText.abbreviatedList)
-    }
+    if let running = memberSaidToRun(in: status) { status.retractMissingNodes(ifAllAreAmong: [running.name]) }
     return status
   }
 
@@ -45,7 +43,7 @@ extension UnumNode {
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
       voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer,
       missingNames: snapshot.missing.names)
-    for problem in problems(in: snapshot, besidesAlarmsOf: status) { status.add(problem: problem) }
+    for fault in faults(in: snapshot, besidesAlarmsOf: status) { status.add(fault, list: UntrustedText.list) }
     status.notes = notes(in: snapshot)
     status.node.origin = agent?.currentHistory.origin(of: snapshot.stamp)
     status.node.sets = snapshot.sets
@@ -55,21 +53,22 @@ extension UnumNode {
   }
 
   /// Why the node is not ready, cannot write or is cut off, unless one of its alarms already says so.
-  private func problems(in snapshot: StatusSnapshot, besidesAlarmsOf status: ClusterStatus) -> [String] {
-    let name = UntrustedText.list(status.members.filter(\.isSelf).map(\.name))
-    var problems: [String] = []
+  private func faults(in snapshot: StatusSnapshot, besidesAlarmsOf status: ClusterStatus) -> [StatusProblem.Fault] {
+    let name = status.reporterName
+    var faults: [StatusProblem.Fault] = []
     // Use the protocol's state, which leaves out a drain: a draining node still serves its clients.
     let state = snapshot.state
     if let reason = state.unreadyReason, !Self.hasAlarm(explaining: reason, in: status) {
-      problems.append(configuration.message("\(name) is not ready: \(state.description)", about: state.settings))
+      let cause = configuration.message(state.description, about: state.settings)
+      faults.append(.reporterNotReady(reporter: name, cause: cause))
     }
     if let problem = snapshot.consensus?.problem, !status.hasOwnAlarm(.noQuorum), !status.hasOwnAlarm(.noSeat) {
-      problems.append("Writes to \(name) fail: \(problem.description)")
+      faults.append(.writesFail(reporter: name, cause: problem.description))
     }
     if state.isCutOff, state.addressComplaint == nil, !status.hasOwnAlarm(.cutOff) {
-      problems.append("\(name) is cut off, so its value may be out of date")
+      faults.append(.reporterCutOff(reporter: name))
     }
-    return problems
+    return faults
   }
 
   private static func hasAlarm(explaining reason: UnreadyReason, in status: ClusterStatus) -> Bool {

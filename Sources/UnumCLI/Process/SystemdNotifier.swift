@@ -86,7 +86,7 @@ extension SystemdNotifier {
     if !missing.names.isEmpty, !status.hasIsolationAlarm {
       summary += "; down or unreachable: \(missing.description(list: UntrustedText.abbreviatedList))"
     }
-    let sentences = [summary] + status.problems + status.alarms.map(\.headline) + status.notes
+    let sentences = [summary] + status.problems.map(\.description) + status.alarms.map(\.headline) + status.notes
     let text = StatusText.printable(sentences.joined(separator: ". "))
     return "STATUS=" + UntrustedText.prefix(text, bytes: maximumStatusSize)
   }

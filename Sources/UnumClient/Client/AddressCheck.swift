@@ -1,9 +1,11 @@
 // What one address has answered, and what the status says about it.
 //
 // An address passes only if a ready, connected and active member of the report has answered there, and states no other
-// size. A sentence is left out only if the report is unhealthy already, and names the same host.
+// size. A problem is left out only if the report is unhealthy already, and names the same host.
 
 struct AddressCheck: Sendable {
+  typealias Fault = StatusProblem.Fault
+
   enum Outcome {
     case answered(Answer)
     case failed(NodeError)
@@ -67,58 +69,51 @@ struct AddressCheck: Sendable {
 
   var isUnreachable: Bool { failure?.step == .connection }
 
-  /// The fault and its remedy; nil if the address passes, or if the report already has its fault.
-  func problem(besides report: ClusterStatus) -> String? {
+  /// Nil if the address passes, or if the report already has its fault.
+  func fault(besides report: ClusterStatus) -> Fault? {
     switch outcome {
-    case .answered(let answer): problem(with: answer, besides: report)
-    case .failed(let failure): problem(with: failure, besides: report)
+    case .answered(let answer): fault(of: answer, besides: report)
+    case .failed(let failure): fault(of: failure, besides: report)
     }
   }
 
   // MARK: An address that has answered
 
-  private func problem(with answer: Answer, besides report: ClusterStatus) -> String? {
-    guard answer.cluster == report.cluster else { return otherClusterProblem }
-    let subject = "\(answer.identity.name) at \(node.name)"
+  private func fault(of answer: Answer, besides report: ClusterStatus) -> Fault? {
+    guard answer.cluster == report.cluster else { return .otherCluster(address: node.name) }
+    let name = answer.identity.name
     let member = report.members.first { $0.isActive && answer.identity.listedForms.contains($0.identity) }
     if answer.state == .ready {
-      if member != nil { return sizeProblem(of: answer, besides: report) }
-      return "\(subject) runs apart from \(report.reporterName). Check its seeds and its advertised address"
+      if member != nil { return sizeFault(of: answer, besides: report) }
+      return .apart(node: name, address: node.name, reporter: report.reporterName)
     }
     if let member, report.explainsState(of: member) { return nil }
-    let fault = answer.state == .cutOff ? "cut off" : "not ready"
-    return "\(subject) is \(fault). To see why, run unum status with only that address"
+    if answer.state == .cutOff { return .cutOff(node: name, address: node.name) }
+    return .notReady(node: name, address: node.name)
   }
 
   /// Nodes with different sizes disagree on who is missing, so the verdict would depend on which of them reports.
-  private func sizeProblem(of answer: Answer, besides report: ClusterStatus) -> String? {
-    guard let size = answer.size, let reportedSize = report.size, size != reportedSize else { return nil }
+  private func sizeFault(of answer: Answer, besides report: ClusterStatus) -> Fault? {
+    guard let size = answer.size, let reportersSize = report.size, size != reportersSize else { return nil }
     // A size that is far too high cuts the reporter off, and its alarm says so.
     if report.hasIsolationAlarm { return nil }
-    let sizes = "\(answer.identity.name) has the cluster size \(size), but \(report.reporterName) has \(reportedSize)"
-    return "\(sizes). Give all nodes the same size"
-  }
-
-  private var otherClusterProblem: String {
-    "\(node.name) belongs to another cluster. If the address is right, correct that node's cluster name"
+    return .otherSize(
+      node: answer.identity.name, size: size, reporter: report.reporterName, reportersSize: reportersSize)
   }
 
   // MARK: An address that has failed
 
-  private func problem(with failure: NodeError, besides report: ClusterStatus) -> String? {
-    if failure.isInOtherCluster { return otherClusterProblem }
-    if let refusal = failure.refusal { return problem(with: refusal, failure, reporter: report.reporterName) }
+  private func fault(of failure: NodeError, besides report: ClusterStatus) -> Fault? {
+    if failure.isInOtherCluster { return .otherCluster(address: node.name) }
+    if let refusal = failure.refusal, refusal.status == 401 {
+      if refusal.head.lacksToken { return .wantsToken(address: node.name, reporter: report.reporterName) }
+      return .refusesToken(address: node.name, reporter: report.reporterName)
+    }
     let member = likelyMember(in: report)
-    if report.saysIsAbsent(member?.name ?? node.shortHost) { return nil }
+    if failure.refusal == nil, report.saysIsAbsent(member?.name ?? node.shortHost) { return nil }
+    let activeName = member?.isActive == true ? member?.name : nil
     let (cause, remedy) = causeAndRemedy(of: failure)
-    guard let member, member.isActive else { return "An address fails: \(cause). \(remedy)" }
-    return "\(member.name) is a member, but \(cause). \(remedy)"
-  }
-
-  private func problem(with refusal: NodeRefusal, _ failure: NodeError, reporter: String) -> String {
-    guard refusal.status == 401 else { return failure.description }
-    if refusal.head.lacksToken { return "\(node.name) wants a token, unlike \(reporter). Compare their token files" }
-    return "\(node.name) refused a token that \(reporter) accepts. Compare their token files"
+    return .addressFails(address: node.name, member: activeName, cause: cause, remedy: remedy)
   }
 
   private func causeAndRemedy(of failure: NodeError) -> (cause: String, remedy: String) {
@@ -162,8 +157,6 @@ extension Member {
 }
 
 extension ClusterStatus {
-  fileprivate var reporterName: String { members.first(where: \.isSelf)?.name ?? "another node" }
-
   /// Whether the report is unhealthy, and says why this member is not ready or is cut off.
   fileprivate func explainsState(of member: Member) -> Bool {
     guard !isHealthy else { return false }

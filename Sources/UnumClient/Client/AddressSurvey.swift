@@ -1,5 +1,7 @@
 // The answers of all of a client's addresses. They decide whose report the status shows, and what it adds to the report.
 
+import UnumText
+
 struct AddressSurvey {
   /// The nodes' names, in the order of the addresses and without duplicates.
   private let names: [String]
@@ -57,18 +59,17 @@ struct AddressSurvey {
     let answers = checks.compactMap(\.answer).filter { $0.cluster == report.cluster }
     let runningApart = answers.map(\.identity).filter { members.isDisjoint(with: $0.listedForms) }
     var status = report
-    // If the node has shortened or escaped the names, its sentence does not match, and stays.
-    status.retractMissingNodes(ifAllAreAmong: Set(runningApart.map(\.name))) { $0.joined(separator: ", ") }
-    for problem in problems(besides: report) { status.add(problem: problem) }
+    status.retractMissingNodes(ifAllAreAmong: Set(runningApart.map(\.name)))
+    for fault in faults(besides: report) { status.add(fault, list: UntrustedText.list) }
     return status
   }
 
-  /// One sentence for each address that has not answered as a sound member, unless the report already says why.
-  func problems(besides report: ClusterStatus) -> [String] {
+  /// One fault for each address that has not answered as a sound member, unless the report already says why.
+  func faults(besides report: ClusterStatus) -> [StatusProblem.Fault] {
     let checks = checks
     let checksByAddress = Dictionary(grouping: checks, by: \.node.given)
     let relevantChecks = checks.filter { !Self.isInUnusedFamily($0, among: checksByAddress[$0.node.given] ?? []) }
-    return relevantChecks.compactMap { $0.problem(besides: report) }
+    return relevantChecks.compactMap { $0.fault(besides: report) }
   }
 
   /// Whether a name accepts no connection in this address's family, and so is judged by its other family. If it accepts

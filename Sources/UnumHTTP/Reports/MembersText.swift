@@ -23,7 +23,7 @@ enum MembersText {
     }
     var title = "Cluster \(UntrustedText.name(status.cluster))"
     if let size = status.size { title += ", of size \(size)" }
-    let troubles = StatusText.lines(status.problems + StatusText.alarms(status))
+    let troubles = StatusText.lines(status.problems.map(\.description) + StatusText.alarms(status))
     let table = table(of: listedMembers, in: status) + omissionLine(for: omittedMembers)
     let valueAndKey = [StatusText.value(status), StatusText.commonKey(status.members)]
     let facts = StatusText.lines(valueAndKey + StatusText.facts(status))

@@ -17,7 +17,7 @@ enum PageText {
     return page([
       "cluster": escaped(UntrustedText.visible(status.cluster)),
       "name": escaped(UntrustedText.visible(localName)),
-      "problems": escaped(StatusText.lines(status.problems)),
+      "problems": escaped(StatusText.lines(status.problems.map(\.description))),
       "value": status.stamp?.value.description ?? "?",
       "generation": status.stamp?.generation.description ?? "?",
       "countdown": StatusText.lines([StatusText.timer(status.stamp, status.timeLeft)]),

@@ -11,7 +11,7 @@ package enum StatusText {
   package static func text(_ status: ClusterStatus) -> String {
     let health = status.isHealthy ? "healthy" : "NOT healthy"
     let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(health)"
-    let head: [String?] = [verdict] + status.problems + alarms(status)
+    let head: [String?] = [verdict] + status.problems.map(\.description) + alarms(status)
     let tail: [String?] = [valueAndCount(status)] + facts(status) + [differingKeys(status.members)]
     let report = lines(head + tail)
     return String(report.dropLast())

@@ -41,9 +41,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   public let proposer: String?
   /// The alarms of all members, without duplicates. Only the asked node's own alarms have a `detail`.
   public let alarms: [Alarm]
-  /// Faults that no alarm covers, for example that the asked node is still starting. Each is a sentence without its
-  /// last full stop.
-  public private(set) var problems: [String] = []
+  /// Faults that no alarm covers, for example that the asked node is still starting.
+  public private(set) var problems: [StatusProblem] = []
   /// Remarks that do not affect health, for example that there are more members than the stated size, or that a clock
   /// is days ahead. Each is a sentence without its last full stop.
   public package(set) var notes: [String] = []
@@ -95,9 +94,10 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   ///   - sizeSetting: what messages call the setting for the cluster's size.
   ///   - list: escapes and joins names, which come from the network.
   package mutating func judge(sizeSetting: String, list: ([String]) -> String) {
-    if let count, !hasIsolationAlarm {
-      if let problem = missingNodes(in: count, sizeSetting: sizeSetting, list: list) { problems.append(problem) }
-      problems += unconfirmedCopies(in: count, list: list)
+    if !hasIsolationAlarm {
+      // An alarm may know why nodes are missing, and so have a better remedy.
+      let faults = faultsOfCopies(sizeSetting: alarms.isEmpty ? sizeSetting : nil)
+      problems += faults.map { StatusProblem($0, list: list) }
     }
     let canAllVotersVote = voters.allSatisfy { $0.state == .voting }
     verdict = isValueEverywhere && canAllVotersVote && !hasFaults
@@ -109,61 +109,31 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     return hasOwnAlarm(.seedIncompatible) && activeCount == 1
   }
 
-  private var activeCount: Int { members.count(where: \.isActive) }
+  var activeCount: Int { members.count(where: \.isActive) }
 
   /// Whether the asked node itself has this alarm.
   package func hasOwnAlarm(_ kind: Alarm.Kind) -> Bool { alarms.contains { $0.kind == kind && $0.detail != nil } }
 
-  /// Says who is missing, and what to do about it; nil if nobody is.
-  private func missingNodes(in count: ValueCount, sizeSetting: String, list: ([String]) -> String) -> String? {
-    let missing = MissingNodes(names: count.gone, size: size, activeCount: activeCount)
-    guard missing.count > 0 else { return nil }
-    let fact = description(of: missing, among: count.all, list: list)
-    // An alarm may know the cause, and so have a better remedy.
-    guard alarms.isEmpty else { return fact }
-    return "\(fact). \(remedy(for: missing, sizeSetting: sizeSetting))"
+  /// The name of the asked node.
+  package var reporterName: String { members.first(where: \.isSelf)?.name ?? "" }
+
+  var missingNodes: MissingNodes { MissingNodes(names: count?.gone ?? [], size: size, activeCount: activeCount) }
+
+  /// Who is missing, and which active members are not known to hold the value.
+  private func faultsOfCopies(sizeSetting: String?) -> [StatusProblem.Fault] {
+    guard let count else { return [] }
+    var faults: [StatusProblem.Fault] = []
+    if missingNodes.count > 0 { faults.append(.missing(from: self, sizeSetting: sizeSetting)) }
+    if !count.behind.isEmpty { faults.append(.behind(count.behind)) }
+    if !count.unheard.isEmpty { faults.append(.unheard(count.unheard, reporter: reporterName)) }
+    return faults
   }
 
   /// Removes the problem that calls nodes down, if all of those are known to run. The verdict stays as it is.
-  package mutating func retractMissingNodes(ifAllAreAmong running: Set<String>, list: ([String]) -> String) {
-    guard let count else { return }
-    let missing = MissingNodes(names: count.gone, size: size, activeCount: activeCount)
-    let areAllNamed = missing.names.count >= missing.count
-    guard areAllNamed, running.isSuperset(of: missing.names) else { return }
-    let fact = description(of: missing, among: count.all, list: list)
-    problems.removeAll { $0.hasPrefix(fact) }
-  }
-
-  private func description(of missing: MissingNodes, among total: Int, list: ([String]) -> String) -> String {
-    if missing.names.isEmpty {
-      let askedNode = list(members.filter(\.isSelf).map(\.name))
-      return "\(askedNode) expects \(total) nodes, but knows only \(activeCount)"
-    }
-    let names = missing.description(list: list)
-    let predicate = missing.count == 1 ? "is down or unreachable" : "are down or unreachable"
-    if missing.mayIncludeRetired { return "\(missing.count) of the \(total) nodes \(predicate) (\(names))" }
-    let unnamedCount = missing.count - missing.names.count
-    if unnamedCount > 0 { return "\(names), and another \(unnamedCount) of the \(total) nodes \(predicate)" }
-    return "\(names) \(predicate)"
-  }
-
-  private func remedy(for missing: MissingNodes, sizeSetting: String) -> String {
-    if missing.names.isEmpty { return MissingNodes.startOrCorrect(sizeSetting) }
-    if missing.mayIncludeRetired { return MissingNodes.startUnlessRetired }
-    let start = missing.count == 1 ? "Start it" : "Start them"
-    guard size == nil else { return "\(start), or check the network" }
-    return "\(start). If gone for good, set \(sizeSetting) to \(activeCount) on all nodes"
-  }
-
-  /// Says which active members are not known to hold the value.
-  private func unconfirmedCopies(in count: ValueCount, list: ([String]) -> String) -> [String] {
-    var sentences: [String] = []
-    if !count.behind.isEmpty { sentences.append("The value has not reached \(list(count.behind))") }
-    if !count.unheard.isEmpty {
-      let askedNode = list(members.filter(\.isSelf).map(\.name))
-      sentences.append("\(list(count.unheard)) did not answer \(askedNode). If that lasts, let UDP pass between them")
-    }
-    return sentences
+  package mutating func retractMissingNodes(ifAllAreAmong running: Set<String>) {
+    let areAllNamed = missingNodes.names.count >= missingNodes.count
+    guard areAllNamed else { return }
+    problems.removeAll { $0.kind == .missing && running.isSuperset(of: $0.nodes) }
   }
 
   private var hasFaults: Bool { !alarms.isEmpty || !problems.isEmpty }
@@ -173,8 +143,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     return count.holding == count.all
   }
 
-  package mutating func add(problem: String) {
-    problems.append(problem)
+  package mutating func add(_ fault: StatusProblem.Fault, list: ([String]) -> String) {
+    problems.append(StatusProblem(fault, list: list))
     let wasJudged = verdict != nil
     if wasJudged { verdict = false }
   }

@@ -345,8 +345,8 @@ class Client:
         """Whether one of the node's problems or alarms says that writes fail."""
         membership = self._membership()
         alarms = [alarm["name"] for alarm in membership["alarms"]]
-        reports = membership["problems"] + alarms
-        return any(report.startswith(("Writes to ", "no_quorum", "no_seat")) for report in reports)
+        problems = [problem["kind"] for problem in membership["problems"]]
+        return any(name in ("no_quorum", "no_seat") for name in alarms + problems)
 
     def await_problem(self, reason: str) -> Response:
         """Repeats a linearizable read until it fails for this reason, and returns that response."""

@@ -293,7 +293,9 @@ def test_an_address_at_which_nobody_listens_fails_the_status_in_json_too(start):
     (problem,) = status["problems"]
     assert result.returncode == ExitStatus.FAILURE
     assert not status["healthy"]
-    assert "nobody listens at 127.0.0.1:1." in problem
+    assert problem["kind"] == "address_fails"
+    assert problem["nodes"] == ["127.0.0.1:1"]
+    assert "nobody listens at 127.0.0.1:1." in problem["detail"]
 
 
 def test_a_stalled_handshake_is_not_blamed_on_a_firewall(start):

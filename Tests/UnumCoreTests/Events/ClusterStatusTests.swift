@@ -28,7 +28,7 @@ struct ClusterStatusTests {
     var status = ClusterStatus(
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: ownAlarms,
       voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
-    if !isReady { status.add(problem: "Not ready") }
+    if !isReady { status.add(.reporterNotReady(reporter: "n0", cause: "starting"), list: { $0.joined() }) }
     status.judge(sizeSetting: "--size", list: { names in names.joined(separator: ", ") })
     return status
   }
@@ -57,7 +57,7 @@ struct ClusterStatusTests {
 
   @Test func `another member's alarm does not hide who is missing`() {
     let cutOff = member(1, .alive, .current, alarms: ["cut_off"])
-    #expect(status(cutOff, member(2, .dead), size: 3).problems == ["n2 is down or unreachable"])
+    #expect(status(cutOff, member(2, .dead), size: 3).sentences == ["n2 is down or unreachable"])
   }
 
   @Test func `dead members beyond the size do not make a cluster unhealthy`() {
@@ -67,23 +67,43 @@ struct ClusterStatusTests {
 
   @Test func `missing nodes are named once, with the remedy that applies`() {
     let dead = member(1, .dead)
-    #expect(status(dead, size: 2).problems == ["n1 is down or unreachable. Start it, or check the network"])
+    #expect(status(dead, size: 2).sentences == ["n1 is down or unreachable. Start it, or check the network"])
     #expect(
-      status(dead).problems == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
+      status(dead).sentences == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
     // An alarm replaces the remedy. The alarm that the node is cut off replaces the whole problem.
     #expect(
-      status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).problems == ["n1 is down or unreachable"])
+      status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).sentences == ["n1 is down or unreachable"])
     #expect(status(dead, size: 2, ownAlarms: [Alarm(.cutOff, "facts")]).problems.isEmpty)
   }
 
   @Test func `a node that knows no missing member doubts its size`() {
     let remedy = "If that is the whole cluster, correct --size. Otherwise start the other nodes"
-    #expect(status(size: 3).problems == ["n0 expects 3 nodes, but knows only 1. \(remedy)"])
+    #expect(status(size: 3).sentences == ["n0 expects 3 nodes, but knows only 1. \(remedy)"])
   }
 
   @Test func `if more members are gone than are missing, the status does not say to start them all`() {
     let problem = "1 of the 2 nodes is down or unreachable (some of n1, n2). Start those that you have not retired"
-    #expect(status(member(1, .dead), member(2, .dead), size: 2).problems == [problem])
+    #expect(status(member(1, .dead), member(2, .dead), size: 2).sentences == [problem])
+  }
+
+  @Test func `a problem has its kind and its nodes`() {
+    let problems = status(member(1, .dead), member(2, .alive, .behind), member(3, .alive, .unheard)).problems
+
+    #expect(problems.map(\.kind) == [.missing, .behind, .unheard])
+    #expect(problems.map(\.nodes) == [["n1"], ["n2"], ["n3"]])
+  }
+
+  @Test(arguments: [
+    (running: ["n1", "n2"], size: 3, isRetracted: true), (running: ["n1"], size: 3, isRetracted: false),
+    (running: ["n1", "n2"], size: 4, isRetracted: false),
+  ])
+  func `nodes are not called down if all that are missing run`(running: [String], size: Int, isRetracted: Bool) {
+    var status = status(member(1, .dead), member(2, .dead), size: size)
+
+    status.retractMissingNodes(ifAllAreAmong: Set(running))
+
+    #expect(status.problems.isEmpty == isRetracted)
+    #expect(!status.isHealthy)
   }
 
   @Test func `each fault by itself makes a cluster unhealthy`() {
@@ -110,4 +130,8 @@ struct ClusterStatusTests {
     #expect(status.members(with: status.alarms[1]).map(\.name) == ["n1"])
     #expect(try JSONDecoder().decode(ClusterStatus.self, from: JSONEncoder().encode(status)) == status)
   }
+}
+
+extension ClusterStatus {
+  fileprivate var sentences: [String] { problems.map(\.description) }
 }

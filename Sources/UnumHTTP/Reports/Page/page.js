@@ -395,7 +395,7 @@ const isStreamMissing = () => !isConnected && !document.hidden;
 /** The verdict on a cluster that is not healthy; null if all is well. */
 function trouble({ healthy, problems, alarms }) {
   if (healthy) return null;
-  if (problems.length) return `Not healthy. ${problems.join(". ")}.`;
+  if (problems.length) return `Not healthy. ${problems.map((problem) => problem.detail).join(". ")}.`;
   if (alarms.length) return "Not healthy: see the alarms";
   return "Not healthy: a voter cannot vote";
 }
