@@ -210,7 +210,7 @@ import UnumText
   }
 
   @Test func `a prepared response is rebuilt only for another stamp, state or format`() {
-    let prepared = PreparedResponses()
+    let prepared = PreparedResponses(cluster: "unum")
     var buildCount = 0
     func body(_ format: ResponseFormat, generation: UInt64, state: Readiness = .ready) -> String {
       let stamp = Stamp(generation: generation, value: 5)

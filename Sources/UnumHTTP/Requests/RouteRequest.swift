@@ -75,8 +75,7 @@ final class RouteRequest: Sendable {
     return ResponseFormat.isAccepted(anyOf: ["text/html"], by: fields["accept"])
   }
 
-  /// Refuses a request that is meant for another cluster. Clients without a token can get this error, so it omits our
-  /// cluster's name.
+  /// Refuses a request that is meant for another cluster.
   ///
   /// The check comes before any check of tokens. The sender of a notify takes a 401 as a sign that the member it meant
   /// to reach is alive, so a node of another cluster must never respond with 401.

@@ -33,6 +33,9 @@ final class PreparedResponses: Sendable {
 
   private let prepared = NIOLockedValueBox(Prepared())
   private let common = NIOLockedValueBox((second: UInt64.zero, state: Readiness.starting, fields: ResponseFields()))
+  private let encodedCluster: String
+
+  init(cluster: String) { encodedCluster = cluster.queryEncoded }
 
   func response(_ kind: Kind, at stamp: Stamp, in state: Readiness, otherwise make: () -> RouteResponse)
     -> RouteResponse
@@ -53,8 +56,8 @@ final class PreparedResponses: Sendable {
   }
 
   /// The headers of every response but a notify's bare status. `Unum-State` lets a client recognise a ready node, and
-  /// RFC 9110 (section 6.6.1) requires the date. `nosniff` keeps browsers from running a response as a script, and
-  /// `same-origin` from giving it to another site.
+  /// `Unum-Cluster` lets it keep to one cluster even if it is denied. RFC 9110 (section 6.6.1) requires the date.
+  /// `nosniff` keeps browsers from running a response as a script, and `same-origin` from giving it to another site.
   ///
   /// `no-store` is needed because one ETag stands for several bodies: text or JSON, with any time left on a timer.
   /// After a `304`, an HTTP cache could reuse the wrong body.
@@ -66,8 +69,8 @@ final class PreparedResponses: Sendable {
       common.second = second
       common.state = state
       common.fields = [
-        "Unum-State": state.rawValue, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",
-        "Cross-Origin-Resource-Policy": "same-origin", "Cache-Control": "no-store",
+        "Unum-State": state.rawValue, "Unum-Cluster": encodedCluster, "Date": Timestamp.http(microseconds: now),
+        "X-Content-Type-Options": "nosniff", "Cross-Origin-Resource-Policy": "same-origin", "Cache-Control": "no-store",
       ]
       return common.fields
     }

@@ -94,9 +94,7 @@ extension UnumRoutes {
   {
     var status = status
     status.node.httpsPort = securePort.withLockedValue { $0 }
-    var response = RouteResponse(format, text: text(status), json: JSON.Status(status: status))
-    response.fields.add(clusterField)
-    return response
+    return RouteResponse(format, text: text(status), json: JSON.Status(status: status))
   }
 
   private func metrics() async throws(RouteError) -> RouteResponse {
@@ -113,8 +111,7 @@ extension UnumRoutes {
     return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
   }
 
-  /// Handles `/readyz`. Anybody may ask. A client with read access also gets the cluster's name, so that it can choose
-  /// nodes of the right cluster.
+  /// Handles `/readyz`. Anybody may ask.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let state = node.state
     let format = request.format
@@ -130,7 +127,6 @@ extension UnumRoutes {
     }
     // The status stays as it is, because the node still serves readers.
     if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }
-    if allows(.read, in: request) { response.fields.add(clusterField) }
     return response
   }
 
@@ -160,7 +156,6 @@ extension UnumRoutes {
     let position = try initialPosition(for: request)
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
-      response.fields.add(clusterField)
       // This keeps nginx from buffering the stream.
       response.fields.add("X-Accel-Buffering", "no")
       // A placeholder, which makes the head omit Content-Length. The `EventStream` below supplies the body.
@@ -179,9 +174,7 @@ extension UnumRoutes {
   /// every proxy and router that the watch's stream does.
   private func heartbeat(from name: String) -> RouteResponse {
     watchers.heartbeatReceived(from: name)
-    var response = RouteResponse(type: EventStream.mediaType)
-    response.fields.add(clusterField)
-    return response
+    return RouteResponse(type: EventStream.mediaType)
   }
 
   /// The topics that a watcher asks for, and the stamp that it has already.

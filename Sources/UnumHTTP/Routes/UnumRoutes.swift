@@ -60,11 +60,9 @@ public final class UnumRoutes: Sendable {
   let waitingReads: WatcherRegistry
   let waitingWrites: WatcherRegistry
   let events: EventEncoder
-  let prepared = PreparedResponses()
+  let prepared: PreparedResponses
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
-  /// The `Unum-Cluster` header, which names the node's cluster.
-  let clusterField: ResponseFields
   /// The port at which the server of these routes serves TLS, if it does.
   let securePort = NIOLockedValueBox<UInt16?>(nil)
 
@@ -84,7 +82,7 @@ public final class UnumRoutes: Sendable {
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
-    clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
+    prepared = PreparedResponses(cluster: node.configuration.cluster)
     node.addAlarmSource { [weak watchers] name in watchers?.failingAlarm(of: name) }
     node.addAlarmSource { [weak watchers] name in watchers?.missingAlarm(of: name) }
     for host in configuration.allowedHosts where !Configuration.isValid(host: host) {
@@ -270,7 +268,7 @@ extension UnumRoutes {
     return response
   }
 
-  /// A response whose headers name a stamp, its timer and its cluster.
+  /// A response whose headers name a stamp and its timer.
   /// - Parameter make: gets the time that is left, so that the body and the header say the same.
   func response(about stamp: Stamp, _ make: (_ timeLeft: Duration?) -> RouteResponse) -> RouteResponse {
     let timeLeft = node.timeLeft(of: stamp)
@@ -278,7 +276,6 @@ extension UnumRoutes {
     response.fields.add(tagOf: stamp)
     if let timeLeft { response.fields.add("Unum-Time-Left", timeLeft.inDecimalSeconds) }
     if let timer = stamp.timer { response.fields.add("Unum-Then", String(timer.then)) }
-    response.fields.add(clusterField)
     return response
   }
 }

@@ -129,7 +129,7 @@ def assert_response_is_documented(document, operation, node, query="", header=No
         assert status in documented["description"], (line, response)
 
     # The document describes Unum-State once, not for each response.
-    known_headers = document["components"]["headers"].keys() - {"Unum-State"}
+    known_headers = document["components"]["headers"].keys() - {"Unum-State", "Unum-Cluster"}
     sent_headers = {name for name in known_headers if name.lower() in response.headers}
     documented_headers = set(documented.get("headers", {}))
     assert sent_headers <= documented_headers, (line, response)

@@ -372,8 +372,11 @@ def test_members_has_its_published_keys(node):
 @pytest.mark.parametrize(
     "line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"]
 )
-def test_every_response_has_the_nodes_state(node, line):
-    assert head_of(node, line).headers["unum-state"] == "ready"
+def test_every_response_has_the_nodes_state_and_cluster(node, line):
+    headers = head_of(node, line).headers
+
+    assert headers["unum-state"] == "ready"
+    assert headers["unum-cluster"] == "unum"
 
 
 def test_a_stamp_comes_with_its_cluster_name_encoded_for_a_query(start):

@@ -141,7 +141,7 @@ def test_a_request_needs_exactly_one_correct_bearer_token(protected, headers, st
     assert protected.ask("POST /set/5", *headers).status == status
 
 
-def test_each_kind_of_refusal_has_its_reason(protected):
+def test_each_kind_of_refusal_has_its_reason_and_names_the_cluster(protected):
     no_token = protected.ask("POST /set/5", ACCEPT_JSON)
     wrong_scope = protected.ask("POST /set/5", ACCEPT_JSON, READER)
     wrong_cluster = protected.ask("POST /set/5?cluster=other", ACCEPT_JSON)
@@ -151,6 +151,8 @@ def test_each_kind_of_refusal_has_its_reason(protected):
     assert wrong_scope.problem == Problem(403, "forbidden")
     assert wrong_cluster.problem == Problem(409, "other_cluster")
     assert wrong_host.problem == Problem(421, "other_host")
+    for response in no_token, wrong_scope, wrong_cluster, wrong_host:
+        assert response.headers["unum-cluster"] == "unum"
 
 
 def test_each_request_on_a_connection_is_authorized_by_its_own_token(protected):
