@@ -31,9 +31,10 @@ final class RouteRequest: Sendable {
     self.body = body
     self.client = client
     arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(RequestTarget.decoded)
-    format = ResponseFormat(of: target, fields)
+    format = ResponseFormat(of: target, fields, isError: false)
   }
 
+  var errorFormat: ResponseFormat { ResponseFormat(of: target, fields, isError: true) }
   var isHead: Bool { method == .HEAD }
   var isWrite: Bool { specification.effect == .writes }
   var bodySize: Int { body?.readableBytes ?? 0 }

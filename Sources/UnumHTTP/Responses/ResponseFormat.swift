@@ -2,13 +2,17 @@
 enum ResponseFormat: String, Sendable {
   case text, json
 
+  private static let successTypes = ["application/json"]
+  private static let errorTypes = ["application/json", "application/problem+json"]
+
   /// Negotiates the format (RFC 9110, section 12.5.1). The parameter `format=` wins. Without it, the format is JSON if
-  /// Accept names JSON, and otherwise text, which is what curl gets.
-  init(of target: RequestTarget, _ fields: RequestFields) {
+  /// Accept names JSON, and otherwise text, which is what curl gets. Problem details count only for an error, so that a
+  /// client can ask for a page of text and still get an error's reason.
+  init(of target: RequestTarget, _ fields: RequestFields, isError: Bool) {
     let parameter = target.parameters.first { $0.name == "format" }
     if let parameter, let format = ResponseFormat(rawValue: parameter.value) {
       self = format
-    } else if ResponseFormat.isAccepted(anyOf: ["application/json", "application/problem+json"], by: fields["accept"]) {
+    } else if Self.isAccepted(anyOf: isError ? Self.errorTypes : Self.successTypes, by: fields["accept"]) {
       self = .json
     } else {
       self = .text

@@ -122,8 +122,8 @@ extension UnumRoutes {
     if state.unreadyReason == nil {
       response = RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
     } else {
-      let detail = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
-      response = RouteResponse(RouteError(.serviceUnavailable, "not_ready", detail), format)
+      let detail = request.errorFormat == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
+      response = RouteResponse(RouteError(.serviceUnavailable, "not_ready", detail), request.errorFormat)
     }
     // The status stays as it is, because the node still serves readers.
     if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }

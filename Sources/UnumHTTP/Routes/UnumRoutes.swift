@@ -197,10 +197,10 @@ extension UnumRoutes {
     if revealsValue, !allows(.read, in: request) {
       var redacted = RouteError(problem.status, problem.reason, Self.redactedDetail(problem.shortfalls))
       redacted.shortfalls = problem.shortfalls
-      return RouteResponse(redacted, request.format)
+      return RouteResponse(redacted, request.errorFormat)
     }
-    guard let stamp else { return RouteResponse(problem, request.format) }
-    return response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) }
+    guard let stamp else { return RouteResponse(problem, request.errorFormat) }
+    return response(about: stamp) { RouteResponse(problem, request.errorFormat, timeLeft: $0) }
   }
 
   /// The detail for a client without the right to read. It replaces a detail that names the value.

@@ -205,14 +205,14 @@ final class HTTPConnection: ChannelInboundHandler {
 
   private func refuse(with problem: RouteError, _ framing: ResponseFraming) {
     var format = ResponseFormat.text
-    if let request { format = ResponseFormat(of: request.target, request.fields) }
+    if let request { format = ResponseFormat(of: request.target, request.fields, isError: true) }
     let response = table.routes.finalize(RouteResponse(problem, format), of: request?.route, latency: nil)
     send(response, framing)
   }
 
   private func start(_ request: IncomingRequest) {
     guard let route = request.route else {
-      let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
+      let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields, isError: true))
       return responseReady(table.routes.finalize(response, of: nil, latency: .zero))
     }
     let routeRequest = RouteRequest(

@@ -226,6 +226,11 @@ def test_an_error_in_json_has_problem_details_and_a_reason(node, line, problem):
     assert {"type", "title", "detail"} <= response.json.keys()
 
 
+@pytest.mark.parametrize("line", ["GET /members?cluster=other", "GET /nothing"])
+def test_a_client_can_ask_for_text_and_still_get_the_reason_of_an_error(node, line):
+    assert "reason" in node.ask(line, "Accept: text/plain, application/problem+json").json
+
+
 @pytest.mark.parametrize(
     "line, expected",
     [
@@ -302,7 +307,6 @@ def test_options_and_a_wrong_method_get_the_allowed_methods(node, path, allowed)
     [
         ("", "application/json"),
         ("", "text/html, Application/JSON;q=0.5"),
-        ("", "application/problem+json"),
         ("?format=json", "text/plain"),
     ],
 )
@@ -320,6 +324,7 @@ def test_the_format_parameter_or_the_accept_header_selects_json(node, query, acc
         ("", "application/json;q=0.000, */*"),
         ("", "*/*"),
         ("", "application/jsonx"),
+        ("", "text/plain, application/problem+json"),
         ("?format=text", "application/json"),
     ],
 )
