@@ -47,6 +47,7 @@ extension Result<WriteResult, StoreError> {
     case .failure(var error):
       error.shortfalls.insert(.notForced, at: 0)
       error.description += " \(warning)"
+      error.explanation?.addToRemedy(String(warning.dropLast(".".count)))
       return .failure(error)
     }
   }
@@ -89,12 +90,22 @@ extension Receipt {
   }
 }
 
+extension Explanation {
+  /// Appends a sentence, which has no full stop.
+  package mutating func addToRemedy(_ sentence: String) { remedy = remedy.map { "\($0). \(sentence)" } ?? sentence }
+}
+
 extension StoreError {
+  /// Whether the cause of a node's error names that node. It does if it is about the node's state, and not about the
+  /// request, the value or a receipt.
+  package var namesNode: Bool { code.isRetryable || (code == .unknown && receipt == nil) }
+
   static let noSize = StoreError(
-    .noSize, "Not written: waiting for a majority needs the cluster's size, which is not set.")
+    .noSize, Explanation(.notWritten, "waiting for a majority needs the cluster's size, which is not set"))
 
   package static let noVoters = StoreError(
-    .noVoters, "Nothing was done: adding, conditions and linearizable reads need voters, and this cluster has none.")
+    .noVoters,
+    Explanation(.nothingDone, "adding, conditions and linearizable reads need voters, and this cluster has none"))
 
   static let abandoned = StoreError(
     .unknown, "Outcome unknown: the request was cancelled. The write may have taken effect, or may still do so.")

@@ -138,8 +138,9 @@ final class WatcherRegistry: Sendable {
       return number
     }
     guard let number else {
-      throw .retryable(
-        "overloaded", "As many \(kind.rawValue) wait at this node as may (\(limit)); ask another node, or do not wait.")
+      throw RouteError(
+        .overloaded, "as many \(kind.rawValue) wait at this node as may (\(limit))",
+        remedy: "Ask another node, or do not wait")
     }
     evicted?.cancellation.cancel()
     switch kind {

@@ -4,7 +4,6 @@
 // passwords, whose slow hash would take as long as a thousand writes, and no sessions, since clients often switch
 // nodes.
 
-import HTTPTypes
 import Unum
 
 extension AccessScope {
@@ -75,20 +74,19 @@ struct AccessRules: Equatable, Sendable {
     let narrowestScope = AccessScope.allCases.first { $0.rights.contains(needed) }
     let scope = (narrowestScope ?? .admin).rawValue
     let hasToken = authorization.contains { Self.token(in: $0) != nil }
-    let example = hasToken ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
-    var problem = RouteError(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
+    let isTokenKnown = knowsToken(in: authorization)
+    let reason: ErrorReason = isTokenKnown ? .forbidden : .tokenNeeded
+    let example = hasToken ? nil : "Send it as in curl -H 'Authorization: Bearer <token>'"
+    var problem = RouteError(reason, "this needs a token with the scope \(scope)", remedy: example)
     if needed == .notify, hasKeys {
-      problem.detail = "Not written: /notify needs a member's signature, or a token with the scope \(scope). Use /set."
-      problem.settings = [.opensNotify]
+      let cause = "/notify needs a member's signature, or a token with the scope \(scope)"
+      problem = RouteError(reason, cause, remedy: "Use /set", about: [.opensNotify])
     }
     var challenge = "Bearer realm=\"unum\""
-    if knowsToken(in: authorization) {
-      problem.status = .forbidden
-      problem.reason = "forbidden"
+    if isTokenKnown {
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
     } else if !authorization.isEmpty {
-      problem.detail = "This node refused the token. Use a current one with the scope \(scope)."
-      problem.settings = []
+      problem = RouteError(reason, "this node refused the token", remedy: "Use a current one with the scope \(scope)")
       challenge += ", error=\"invalid_token\""
     }
     problem.fields = ["WWW-Authenticate": challenge]

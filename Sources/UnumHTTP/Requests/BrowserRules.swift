@@ -133,16 +133,15 @@ struct BrowserRules: Sendable {
     if let host, isAllowed(host: host) { return host }
     let hostName = UntrustedText.visible(host?.host ?? "")
     throw RouteError(
-      .misdirectedRequest, "other_host",
-      "The host name \"\(hostName)\" is not allowed for \(clients). Use the node's IP address, or allow the name.",
-      about: [.allowedHosts])
+      .otherHost, "the host name \"\(hostName)\" is not allowed for \(clients)",
+      remedy: "Use the node's IP address, or allow the name", about: [.allowedHosts])
   }
 
   private func checkBrowser(_ request: RouteRequest, _ fields: BrowserFields) throws(RouteError) {
     let host = try allowedHost(of: request, for: "browsers")
     guard changesState(request) else { return }
-    guard let reason = reasonToRefuseWrite(fields, host) else { return }
-    throw RouteError(.forbidden, "forbidden", "Not written: \(reason). Write with a program such as curl.")
+    guard let cause = reasonToRefuseWrite(fields, host) else { return }
+    throw RouteError(.forbidden, cause, remedy: "Write with a program such as curl")
   }
 
   /// Whether a request may change the value or an alarm. A watcher that gives its name may raise or clear an alarm.

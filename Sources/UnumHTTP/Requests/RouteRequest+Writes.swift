@@ -18,15 +18,14 @@ extension RouteRequest {
     // would add twice.
     if hasVoters, fields["idempotency-key"] != nil {
       throw RouteError(
-        .badRequest, "idempotency_key",
-        "Not written: Idempotency-Key is not supported. To repeat a write safely, use If-Match instead.")
+        .idempotencyKey, "Idempotency-Key is not supported", remedy: "To repeat a write safely, use If-Match instead")
     }
     guard fields["if-none-match"] == nil else {
-      throw .badRequest("Not written: writes do not support If-None-Match. Leave it out.")
+      throw .badRequest("writes do not support If-None-Match", remedy: "Leave it out")
     }
     if !hasVoters {
       let isUnconditionalSet = route == .set && fields["if-match"] == nil
-      guard isUnconditionalSet else { throw RouteError(.noVoters) }
+      guard isUnconditionalSet else { throw RouteError(StoreError.noVoters, of: nil) }
     }
     var write = Write(try parseChange(), ifCurrent: try parseCondition())
     write.timeout = try timeout(hasVoters: hasVoters)
@@ -40,7 +39,7 @@ extension RouteRequest {
     let (duration, then) = try parseTimer()
     if namesSingleBit {
       guard duration == nil else {
-        throw .badRequest("Not written: a single bit cannot be timed. Leave out for=, or set the whole value.")
+        throw .badRequest("a single bit cannot be timed", remedy: "Leave out for=, or set the whole value")
       }
       let (bit, isOn) = try parseBitState()
       return .setBit(bit, to: isOn)
@@ -56,7 +55,9 @@ extension RouteRequest {
       let (bit, isOn) = try parseBitState()
       return { value in value.isBitSet(bit) == isOn }
     }
-    guard !arguments.isEmpty else { throw .badRequest("Say what to check, as in /check/0 or /check/bit-3/on.") }
+    guard !arguments.isEmpty else {
+      throw .badRequest("the request does not say what to check", remedy: "Ask for /check/0 or /check/bit-3/on")
+    }
     let expected = try parseValue()
     return { $0 == expected }
   }
@@ -69,8 +70,8 @@ extension RouteRequest {
       ["on", "off"].contains(arguments[1])
     else {
       throw .badRequest(
-        "Nothing was done: invalid bit \(quoted(arguments.joined(separator: "/"))). "
-          + "Expected bit-0 to bit-63 and then on or off, as in \(specification.path)/bit-3/on.")
+        "invalid bit \(quoted(arguments.joined(separator: "/")))",
+        remedy: "Expected bit-0 to bit-63 and then on or off, as in \(specification.path)/bit-3/on")
     }
     return (bit, arguments[1] == "on")
   }
@@ -80,7 +81,7 @@ extension RouteRequest {
     let duration = try self.duration("for", allowed: Stamp.Timer.durations)
     let then = try parameter("then", is: Self.valueDescription) { Int64(valueText: $0) }
     if then != nil, duration == nil {
-      throw .badRequest("Nothing was done: then= needs for=, as in for=30m&then=0.")
+      throw .badRequest("then= needs for=, as in for=30m&then=0")
     }
     return (duration, then)
   }
@@ -94,26 +95,24 @@ extension RouteRequest {
       // This is never a valid value, but the error quotes it.
       default: arguments.joined(separator: "/")
       }
-    guard !text.isEmpty else { throw missingValueError }
+    guard !text.isEmpty else { throw missingValueError(.badRequest) }
     guard let value = Int64(valueText: text) else {
       throw .badRequest(
-        "Nothing was done: invalid value \(quoted(text)). "
-          + "Expected \(Self.valueDescription), as in \(specification.path)/5.")
+        "invalid value \(quoted(text))", remedy: "Expected \(Self.valueDescription), as in \(specification.path)/5")
     }
     return value
   }
 
-  var missingValueError: RouteError {
-    .badRequest(
-      "Not written: the request has no value. Give one as in \(specification.path)/5, or as the body of POST "
-        + "\(specification.path).")
+  func missingValueError(_ reason: ErrorReason) -> RouteError {
+    let remedy = "Give one as in \(specification.path)/5, or as the body of POST \(specification.path)"
+    return RouteError(reason, "the request has no value", remedy: remedy)
   }
 
   /// The body without the whitespace that files and shells add. A value has 66 characters at most, in binary.
   private func bodyText() throws(RouteError) -> String {
     guard let body else { return "" }
     guard body.readableBytes <= RouteRequest.maximumValueBodySize else {
-      throw .badRequest("Not written: the body is too long. Expected \(Self.integerDescription).")
+      throw .badRequest("the body is too long", remedy: "Expected \(Self.integerDescription)")
     }
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
   }
@@ -123,7 +122,7 @@ extension RouteRequest {
     guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
       throw .badRequest(
-        "Not written: invalid If-Match \(UntrustedText.visible(tag)). Expected one ETag, as in \"7.5\", or *.")
+        "invalid If-Match \(UntrustedText.visible(tag))", remedy: "Expected one ETag, as in \"7.5\", or *")
     }
     return stamp
   }
@@ -140,10 +139,10 @@ extension RouteRequest {
   func parseNotify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
     let bytes = Array(buffer: body ?? ByteBuffer())
     guard NotifyBody.isFor(cluster: cluster, bytes) else {
-      throw RouteError(.conflict, "other_cluster", "This notify is for another cluster.")
+      throw RouteError(.otherCluster, "this notify is for another cluster")
     }
     guard let notify = keys?.decrypt(bytes) else {
-      throw RouteError(.unauthorized, "other_key", "No key of this node decrypts this notify.")
+      throw RouteError(.otherKey, "no key of this node decrypts this notify")
     }
     return notify
   }
@@ -151,17 +150,17 @@ extension RouteRequest {
   /// Parses an unencrypted notify: `/notify/<value>/<generation>` and its query.
   func parseNotify() throws(RouteError) -> NotifyContent {
     guard arguments.count == 2 else {
-      throw .badRequest("Not written: invalid path. Expected /notify/<value>/<generation>?notifier=<name>.")
+      throw .badRequest("invalid path", remedy: "Expected /notify/<value>/<generation>?notifier=<name>")
     }
     guard let value = Int64(arguments[0]) else {
-      throw .badRequest("Not written: invalid value \(quoted(arguments[0])). Expected \(Self.integerDescription).")
+      throw .badRequest("invalid value \(quoted(arguments[0]))", remedy: "Expected \(Self.integerDescription)")
     }
     guard let generation = UInt64(arguments[1]) else {
       throw .badRequest(
-        "Not written: invalid generation \(quoted(arguments[1])). Expected an integer from 0 to \(UInt64.max).")
+        "invalid generation \(quoted(arguments[1]))", remedy: "Expected an integer from 0 to \(UInt64.max)")
     }
     guard self["wait"] == nil else {
-      throw .badRequest("Not written: /notify does not support wait=. To wait for copies, write with /set.")
+      throw .badRequest("/notify does not support wait=", remedy: "To wait for copies, write with /set")
     }
     // Only Unum nodes send a `Lineage`. A notify from curl or from the Go tutorial's program has none.
     let lineage = try parameter("lineage", is: "36 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
@@ -175,7 +174,7 @@ extension RouteRequest {
   private func notifiedTimer() throws(RouteError) -> Stamp.Timer? {
     let (duration, then) = try parseTimer()
     guard let duration else { return nil }
-    guard let then else { throw .badRequest("Not written: a notify with for= needs then= too.") }
+    guard let then else { throw .badRequest("a notify with for= needs then= too") }
     return Stamp.Timer(duration: duration, then: then)
   }
 
@@ -186,7 +185,7 @@ extension RouteRequest {
     let acceptsTimeout = try isLinearizable() || isWrite
     guard acceptsTimeout else {
       throw .badRequest(
-        "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
+        "a read takes timeout= only with linearizable", remedy: "To wait for a change, give after= and wait=")
     }
     return time
   }

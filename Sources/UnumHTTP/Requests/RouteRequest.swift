@@ -86,8 +86,7 @@ final class RouteRequest: Sendable {
     let mismatch = parameters.first { name, value in name == "cluster" && !value.utf8.elementsEqual(cluster.utf8) }
     guard let mismatch else { return }
     throw RouteError(
-      .conflict, "other_cluster",
-      "Nothing was done: this node does not belong to the cluster \(quoted(mismatch.value)); check the address.")
+      .otherCluster, "this node does not belong to the cluster \(quoted(mismatch.value))", remedy: "Check the address")
   }
 
   /// Refuses a token sent in cleartext, whether it is valid or not.
@@ -99,14 +98,10 @@ final class RouteRequest: Sendable {
 
   func checkMethod() throws(RouteError) {
     if routeMethods.contains(method) || method == .OPTIONS { return }
-    let detail =
-      if route == .set, method == .GET {
-        // `GET /set/5` is allowed, so the mistake in `GET /set` is the missing value.
-        missingValueError.detail
-      } else {
-        "\(method.rawValue) is not allowed at \(specification.path); it takes \(allowedMethods)."
-      }
-    var problem = RouteError(.methodNotAllowed, "method_not_allowed", detail)
+    let cause = "\(method.rawValue) is not allowed at \(specification.path); it takes \(allowedMethods)"
+    // `GET /set/5` is allowed, so the mistake in `GET /set` is the missing value.
+    let lacksValue = route == .set && method == .GET
+    var problem = lacksValue ? missingValueError(.methodNotAllowed) : RouteError(.methodNotAllowed, cause)
     problem.fields = ["Allow": allowedMethods]
     throw problem
   }
@@ -128,7 +123,7 @@ final class RouteRequest: Sendable {
       }
       let isRepeated = parameters[..<index].contains { $0.name == name }
       if isRepeated {
-        throw .badRequest("Nothing was done: \(name)= is given more than once.")
+        throw .badRequest("\(name)= is given more than once")
       }
     }
     // Only validate: `init` has read the format already, but ignores an invalid one.
@@ -140,9 +135,7 @@ final class RouteRequest: Sendable {
     let mayBeToken = name.utf8.count >= AccessToken.minimumLength
     let subject = mayBeToken ? "such parameter" : "parameter \(quoted(name))"
     let validNames = specification.parameters.joined(separator: ", ")
-    return RouteError(
-      .badRequest, "unknown_parameter",
-      "Nothing was done: \(specification.path) has no \(subject); it takes \(validNames).")
+    return RouteError(.unknownParameter, "\(specification.path) has no \(subject); it takes \(validNames)")
   }
 
   /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a permanent write instead
@@ -152,7 +145,7 @@ final class RouteRequest: Sendable {
     guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.maximumBodySize else { return }
     let fieldNames = FormBody.fieldNames(in: bytes, fields: fields)
     guard let name = fieldNames.first(where: { specification.parameters.contains($0) }) else { return }
-    throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
+    throw .badRequest("\(name)= belongs in the query, after a ? in the address, and not in the body")
   }
 
   /// Parses a parameter with `read`; nil if it is absent. `expected` describes a valid value, for the error.
@@ -161,7 +154,7 @@ final class RouteRequest: Sendable {
   {
     guard let text = self[name] else { return nil }
     guard let value = read(text) else {
-      throw .badRequest("Nothing was done: invalid \(name)=\(quoted(text)). Expected \(expected()).")
+      throw .badRequest("invalid \(name)=\(quoted(text))", remedy: "Expected \(expected())")
     }
     return value
   }

@@ -1,19 +1,21 @@
-// An HTTP error: plain text, or problem details (RFC 9457).
+// An HTTP error: plain text, or problem details (RFC 9457). Its status and first words follow from its reason.
 //
 // The status says whether anything was written. After a 503 or a 4xx, nothing was written, and the client may try
 // another node; the only exception is the reason `overwritten`. After a 504, the write took effect or may have.
 
 import HTTPTypes
+import NIOHTTP1
 import Unum
 import UnumText
 
 struct RouteError: Error, Sendable {
+  let reason: ErrorReason
+  var explanation: Explanation
+  /// The reason's status, unless the client of `/check` has chosen another.
   var status: HTTPResponse.Status
-  /// A word in snake_case, by which programs tell errors of one status apart. Unlike `detail`, it never changes.
-  var reason: String
-  /// What was wrong, and how to fix it.
-  var detail: String
-  /// The settings that the detail advises to change. The routes append their names.
+  /// The node's name, if the cause names the node. Otherwise a client has to say which node it means.
+  var node: String?
+  /// The settings that the remedy advises to change. The routes append their names.
   var settings: [ConfigurationKey]
   var fields = ResponseFields()
   /// The receipt of a write that waited for copies.
@@ -22,40 +24,80 @@ struct RouteError: Error, Sendable {
   var shortfalls: [Shortfall] = []
   /// The current stamp, if it caused the error.
   var current: Stamp?
-  /// The parts of the detail, if a read or a write has failed. They may name nodes.
-  var explanation: Explanation?
 
-  init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String, about settings: [ConfigurationKey] = []) {
-    self.status = status
+  /// The cause is a clause, and the remedy a sentence. Neither ends in a full stop.
+  init(_ reason: ErrorReason, _ cause: String, remedy: String? = nil, about settings: [ConfigurationKey] = []) {
     self.reason = reason
-    self.detail = detail
     self.settings = settings
+    explanation = Explanation(reason.outcome, cause, remedy: remedy)
+    status = HTTPResponse.Status(
+      code: reason.status, reasonPhrase: HTTPResponseStatus(statusCode: reason.status).reasonPhrase)
   }
 
-  static func badRequest(_ detail: String) -> RouteError { RouteError(.badRequest, "bad_request", detail) }
-
-  /// A transient error, with `Retry-After`.
-  static func retryable(_ reason: String, _ detail: String, status: HTTPResponse.Status = .serviceUnavailable)
-    -> RouteError
-  {
-    var problem = RouteError(status, reason, detail)
-    problem.fields = ["Retry-After": "1"]
-    return problem
+  /// An error of the node with this name. It keeps its own outcome, which tells a read from a write.
+  init(_ error: StoreError, of nodeName: String?) {
+    self.init(ErrorReason(error.code), error.description)
+    explanation = error.explanation ?? explanation
+    if error.namesNode { node = nodeName }
+    if reason == .noSize { settings = [.size] }
+    if reason == .noVoters { settings = [.voters] }
+    receipt = error.receipt
+    shortfalls = error.shortfalls
+    current = error.current
   }
 
-  static let notStarted = retryable("not_ready", "This node has not started.")
+  /// The whole message.
+  var detail: String { explanation.text { "?\($0)" } }
 
-  /// A transient error of a read or a write.
-  static func retryable(_ reason: String, _ explanation: Explanation) -> RouteError {
-    var problem = retryable(reason, explanation.text { "?\($0)" })
-    problem.explanation = explanation
-    return problem
+  /// The stamp that caused the error, or that of a write which was applied in spite of it.
+  var stamp: Stamp? { current ?? receipt?.stamp }
+
+  /// Whether the same request may well succeed in a second.
+  fileprivate var isTransient: Bool {
+    if reason == .checkFailed || reason == .off { return false }
+    return status == .serviceUnavailable || status == .tooManyRequests
   }
+}
+
+// MARK: Redaction
+
+extension RouteError {
+  /// The error for a client that may not read, which must learn neither the value nor the names of nodes.
+  var withoutDetails: RouteError {
+    guard node != nil || stamp != nil || !shortfalls.isEmpty else { return self }
+    var redacted = RouteError(reason, Self.causeWithoutDetails(shortfalls))
+    redacted.explanation.outcome = explanation.outcome
+    redacted.shortfalls = shortfalls
+    return redacted
+  }
+
+  static func causeWithoutDetails(_ shortfalls: [Shortfall]) -> String {
+    let cause = "the details need a token for reading"
+    if shortfalls.isEmpty { return cause }
+    return "the write has shortfalls (\(shortfalls.map(\.rawValue).joined(separator: ", "))), and \(cause)"
+  }
+
+  /// Client errors quote the request, which may contain a token. Conflicts and server errors are left alone, because
+  /// they name the cluster or its members, whose names may merely look like tokens.
+  mutating func redactSecrets() {
+    guard status.kind == .clientError, status != .conflict else { return }
+    explanation.cause = UntrustedText.withoutSecrets(explanation.cause)
+    explanation.remedy = explanation.remedy.map { UntrustedText.withoutSecrets($0) }
+  }
+}
+
+// MARK: Errors that several places throw
+
+extension RouteError {
+  static func badRequest(_ cause: String, remedy: String? = nil) -> RouteError {
+    RouteError(.badRequest, cause, remedy: remedy)
+  }
+
+  static let notStarted = RouteError(.notReady, "this node has not started")
 
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = RouteError(
-    .notFound, "not_found",
-    "There is no such path here; the paths are " + pathPatterns.joined(separator: ", ") + ".")
+    .notFound, "there is no such path here", remedy: "The paths are " + pathPatterns.joined(separator: ", "))
 
   /// The path of each route with its arguments, as in `/set/<n>`.
   private static var pathPatterns: [String] {
@@ -67,51 +109,19 @@ struct RouteError: Error, Sendable {
 
   /// The error for a request without a token, where a token would have to come over TLS.
   static let tokenNeedsTLS = RouteError(
-    .forbidden, "tls_needed", "This needs a token, and from other machines this node takes tokens only over https://.")
+    .tlsNeeded, "this needs a token, and from other machines this node takes tokens only over https://")
 
   /// The error for a token in cleartext. The token is already exposed, but the refusal makes its owner notice.
   static let tokenInClear = RouteError(
-    .forbidden, "tls_needed",
-    "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
-      + "replace it if anyone could listen.")
-
-  init(_ error: StoreError) {
-    let reason = error.code.rawValue
-    if !error.code.isRetryable {
-      self = RouteError(error.code.status, reason, error.description)
-    } else if let explanation = error.explanation {
-      self = .retryable(reason, explanation)
-    } else {
-      self = .retryable(reason, error.description)
-    }
-    explanation = error.explanation
-    if error.code == .noSize { settings = [.size] }
-    if error.code == .noVoters { settings = [.voters] }
-    receipt = error.receipt
-    shortfalls = error.shortfalls
-    current = error.current
-  }
+    .tlsNeeded, "from other machines, this node takes tokens only over https://",
+    remedy: "This one was not encrypted, so replace it if anyone could listen")
 }
 
-extension StoreError.Code {
-  /// False if the write took effect, and also if its result is unknown.
-  private var isKnownNotWritten: Bool { wasWritten == false }
-
-  /// The status of a code that is not retryable.
-  fileprivate var status: HTTPResponse.Status {
-    switch self {
-    case .conditionFailed: .preconditionFailed
-    case .overflow, .timerRunning, .notAgreed, .overwritten: .conflict
-    case _ where isKnownNotWritten: .badRequest
-    // The write took effect, or may have.
-    default: .gatewayTimeout
-    }
-  }
-}
+// MARK: The response
 
 extension RouteError: Encodable {
   private enum CodingKeys: String, CodingKey {
-    case type, title, status, detail, reason, shortfalls, cause, remedy
+    case type, title, status, detail, reason, shortfalls, cause, remedy, node
     case missingOptions = "missing_options"
   }
 
@@ -126,10 +136,10 @@ extension RouteError: Encodable {
     try problem.encode(detail, forKey: .detail)
     try problem.encode(reason, forKey: .reason)
     if !shortfalls.isEmpty { try problem.encode(shortfalls, forKey: .shortfalls) }
-    // After a 503 a client tries other nodes, and makes one message from the parts of all their errors.
-    guard status == .serviceUnavailable, let explanation else { return }
+    // A client that has tried several nodes makes one message from the parts of all their errors.
     try problem.encode(explanation.cause, forKey: .cause)
     try problem.encodeIfPresent(explanation.remedy, forKey: .remedy)
+    try problem.encodeIfPresent(node, forKey: .node)
     if !explanation.missingOptions.isEmpty { try problem.encode(explanation.missingOptions, forKey: .missingOptions) }
   }
 }
@@ -142,5 +152,6 @@ extension RouteResponse {
     }
     status = problem.status
     fields.add(problem.fields)
+    if problem.isTransient { fields.add("Retry-After", "1") }
   }
 }

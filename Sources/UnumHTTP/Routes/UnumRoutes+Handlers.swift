@@ -70,7 +70,7 @@ extension UnumRoutes {
   /// operators need the status most when a node is full.
   private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
     guard let status = await pollMembers(until: request.client.requestCancellation) else {
-      throw .retryable("not_ready", "This node has not started, or is stopping. Ask another node.")
+      throw RouteError(.notReady, "this node has not started, or is stopping", remedy: "Ask another node")
     }
     return response(with: status, request.format) { StatusText.text($0) + "\n" }
   }
@@ -114,16 +114,15 @@ extension UnumRoutes {
   /// Handles `/readyz`. Anybody may ask.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let state = node.state
-    let format = request.format
-    var reason = node.configuration.message(state.description, about: state.settings)
-    if let sendingProblem = node.sendingProblem { reason += "; \(sendingProblem)" }
+    var cause = node.configuration.message(state.description, about: state.settings)
+    if let sendingProblem = node.sendingProblem { cause += "; \(sendingProblem)" }
 
     var response: RouteResponse
     if state.unreadyReason == nil {
-      response = RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
+      response = RouteResponse(request.format, text: "ready: \(cause)\n", json: JSON.Ready(reason: cause))
     } else {
-      let detail = request.errorFormat == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
-      response = RouteResponse(RouteError(.serviceUnavailable, "not_ready", detail), request.errorFormat)
+      response = RouteResponse(RouteError(.notReady, cause), request.errorFormat)
+      if request.errorFormat == .text { response.body = "not ready: \(cause)\n" }
     }
     // The status stays as it is, because the node still serves readers.
     if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }
@@ -136,8 +135,9 @@ extension UnumRoutes {
     let failureStatus = try request.parameter("else", is: "a status from 400 to 499, or 503", Self.parseFailureStatus)
     return try withCurrentStamp { stamp throws(RouteError) in
       guard isExpected(stamp.value) else {
-        throw RouteError(
-          failureStatus ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
+        var problem = RouteError(.checkFailed, "the value is not the one that was checked for")
+        if let failureStatus { problem.status = failureStatus }
+        throw problem
       }
       return .ready(RouteResponse(request.format, text: "ok\n", json: ["ok": true]))
     }
@@ -199,9 +199,8 @@ extension UnumRoutes {
   private func trace(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     guard configuration.showsTraces || request.isFromThisMachine else {
       throw RouteError(
-        .forbidden, "forbidden",
-        "Remote traces are not allowed. Run unum trace on this node's own machine, without a proxy.",
-        about: [.showsTraces])
+        .forbidden, "remote traces are not allowed",
+        remedy: "Run unum trace on this node's own machine, without a proxy", about: [.showsTraces])
     }
     // A minute is what people mean by "just now".
     let last = try request.duration("last", allowed: WaitTime.traceRange) ?? .seconds(60)
@@ -210,11 +209,8 @@ extension UnumRoutes {
       return .ready(TraceText.response(trace, about: request["about"], request.format))
     } catch {
       switch error {
-      case .busy:
-        throw .retryable("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
-      case .off:
-        throw RouteError(
-          .serviceUnavailable, "off", "Tracing is turned off on this node.", about: [.traceMemory])
+      case .busy: throw RouteError(.busy, "this node is making another trace", remedy: "Try again in a second")
+      case .off: throw RouteError(.off, "tracing is turned off on this node", about: [.traceMemory])
       }
     }
   }

@@ -30,7 +30,7 @@ extension UnumRoutes {
     let clientStamp = try request.stamp("after")
     let waitTime = try request.duration("wait", allowed: WaitTime.waitRange)
     if waitTime != nil, clientStamp == nil {
-      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of a response.")
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of a response")
     }
     return try withUpToDateStamp(for: request) { [self] stamp throws(RouteError) in
       guard let clientStamp else { return .ready(readResponse(to: request, with: stamp)) }
@@ -94,7 +94,7 @@ extension UnumRoutes {
       slot?.release()
       switch result {
       case .success(let written): return .ready(writeResponse(to: request, written, waitedForCopies: waitsForCopies))
-      case .failure(let error): throw RouteError(error)
+      case .failure(let error): throw RouteError(error, of: node.name)
       }
     }
   }
@@ -121,7 +121,7 @@ extension UnumRoutes {
   /// A response without the value. It lists only the shortfalls: what the write asked for and did not achieve.
   private func redactedWriteResponse(_ result: WriteResult, _ format: ResponseFormat) -> RouteResponse {
     if result.shortfalls.isEmpty { return RouteResponse(status: .ok) }
-    let text = Self.redactedDetail(result.shortfalls) + "\n"
+    let text = Explanation(.written, RouteError.causeWithoutDetails(result.shortfalls)).text { $0 } + "\n"
     return RouteResponse(format, text: text, json: ["shortfalls": result.shortfalls])
   }
 }
@@ -170,11 +170,11 @@ extension UnumRoutes {
   /// Explains why a notify failed. Generations have a ceiling, because a generation of `UInt64.max` would block all
   /// later writes. The ceiling rises with the clock, so there is always room for more (see `GenerationCeiling`).
   private func mergeError(_ error: StoreError, generation: UInt64) -> RouteError {
-    guard let ceiling = error.ceiling else { return RouteError(error) }
+    guard let ceiling = error.ceiling else { return RouteError(error, of: node.name) }
     return RouteError(
-      .badRequest, "above_ceiling",
-      "Not written: generation \(generation) is too high. The limit is \(ceiling): this node's clock in "
-        + "microseconds since 1970, plus a day.")
+      .generationTooHigh,
+      "generation \(generation) is too high; the limit is \(ceiling), which is this node's clock in microseconds "
+        + "since 1970, plus a day")
   }
 }
 

@@ -31,7 +31,7 @@ extension UnumRoutes {
     return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
       if let stamp = node.current { return try next(stamp) }
-      throw RouteError(node.notReadyError(.notRead))
+      throw RouteError(node.notReadyError(.notRead), of: node.name)
     }
   }
 
@@ -70,10 +70,10 @@ extension UnumRoutes {
     let startRead: ResponseOrWait.Operation = { [node] completion in
       node.submitRead(timeout: timeout, completion: completion)
     }
-    return perform(startRead) { result throws(RouteError) in
+    return perform(startRead) { [node] result throws(RouteError) in
       switch result {
       case .success(let read): return try next(read.stamp)
-      case .failure(let error): throw RouteError(error)
+      case .failure(let error): throw RouteError(error, of: node.name)
       }
     }
   }
@@ -84,24 +84,25 @@ extension UnumRoutes {
   ) throws(RouteError) -> ResponseOrWait {
     let registry = request.isWrite ? waitingWrites : waitingReads
     // Without a free slot the request cannot wait, so it gets the same error as after a wait in vain.
-    guard let slot = try? registry.takeSlot(for: request.client) else { throw behindError(for: request) }
+    guard let slot = try? registry.takeSlot(for: request.client) else { throw behindError }
     return .task { [self] () async throws(RouteError) in
       let changes = node.changes(of: .value)
       slot.cancellation.whenCancelled(changes.wakeup.finish)
       let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
       slot.release()
-      guard hasCaughtUp else { throw behindError(for: request) }
+      guard hasCaughtUp else { throw behindError }
       // If the request is much older than the longest wait, the process has stalled. The client may have given up and
       // written something else since, so its old write must not begin now.
-      guard request.age < WaitTime.forSeen * 2 else { throw behindError(for: request) }
+      guard request.age < WaitTime.forSeen * 2 else { throw behindError }
       return try next(nil)
     }
   }
 
-  private func behindError(for request: RouteRequest) -> RouteError {
-    let outcome: Explanation.Outcome = request.isWrite ? .notWritten : .notRead
+  private var behindError: RouteError {
     let cause = "\(UntrustedText.name(node.name)) is behind the stamp that you have seen"
-    return .retryable("behind", Explanation(outcome, cause, remedy: "Try again"))
+    var problem = RouteError(.behind, cause, remedy: "Try again")
+    problem.node = node.name
+    return problem
   }
 
   /// Takes a watcher's slot, and authorizes the request again. New access tokens cancel only requests that already have

@@ -178,37 +178,14 @@ extension UnumRoutes {
     .ready(errorResponse(to: request, problem))
   }
 
-  /// Makes an error's response. Its ETag is the stamp that caused the error, if any. If a write was applied despite the
-  /// error, the ETag is that write's stamp.
+  /// Makes an error's response. Its ETag is the error's stamp, if it has one.
   func errorResponse(to request: RouteRequest, _ problem: RouteError) -> RouteResponse {
-    var problem = problem
-    if let outcome = problem.explanation?.outcome, !allows(.read, in: request) {
-      problem.detail = "\(outcome.rawValue). The details need a token for reading."
-      problem.explanation = nil
-    }
-    problem.detail = node.configuration.message(problem.detail, about: problem.settings)
-    // Client errors quote the request, which may contain a token. Conflicts and server errors are left alone, because
-    // they name the cluster or its members, whose names may merely look like tokens.
-    if problem.status.kind == .clientError, problem.status != .conflict {
-      problem.detail = UntrustedText.withoutSecrets(problem.detail)
-    }
-    let stamp = problem.current ?? problem.receipt?.stamp
-    let revealsValue = stamp != nil || !problem.shortfalls.isEmpty
-    if revealsValue, !allows(.read, in: request) {
-      var redacted = RouteError(problem.status, problem.reason, Self.redactedDetail(problem.shortfalls))
-      redacted.shortfalls = problem.shortfalls
-      return RouteResponse(redacted, request.errorFormat)
-    }
-    guard let stamp else { return RouteResponse(problem, request.errorFormat) }
+    var problem = allows(.read, in: request) ? problem : problem.withoutDetails
+    let settings = problem.settings.map(node.configuration.nameOfSetting)
+    if !settings.isEmpty { problem.explanation.addToRemedy("See \(settings.joined(separator: ", "))") }
+    problem.redactSecrets()
+    guard let stamp = problem.stamp else { return RouteResponse(problem, request.errorFormat) }
     return response(about: stamp) { RouteResponse(problem, request.errorFormat, timeLeft: $0) }
-  }
-
-  /// The detail for a client without the right to read. It replaces a detail that names the value.
-  static func redactedDetail(_ shortfalls: [Shortfall]) -> String {
-    let explanation = "The details name the value, so they need a token for reading."
-    if shortfalls.isEmpty { return explanation }
-    let list = shortfalls.map(\.rawValue).joined(separator: ", ")
-    return "Written, but not as asked: \(list). \(explanation)"
   }
 
   /// Handles a request that another server has read, in that server's task. `argumentCount` counts the path's segments

@@ -26,7 +26,7 @@ final class IncomingRequest {
     if fields.host != knownHost { knownHost = try IncomingRequest.validatedHost(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
     if let expect, !expect.matches("100-continue") {
-      throw RouteError(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
+      throw RouteError(.expectationFailed, "the only Expect that is supported is 100-continue")
     }
     let isLast = IncomingRequest.endsConnection(head, fields, isHTTP10: isHTTP10)
     target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
@@ -65,7 +65,7 @@ final class IncomingRequest {
     if isHTTP10, hosts.isEmpty { return "" }
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
     guard hosts.count == 1 else {
-      throw .badRequest("Invalid request: it has \(hosts.count) Host fields. Send exactly one.")
+      throw .badRequest("the request has \(hosts.count) Host fields", remedy: "Send exactly one")
     }
     // Some probes send an empty Host, which is valid (RFC 9110, section 7.2).
     guard let host = hosts.first, !host.isEmpty else { return "" }
@@ -75,7 +75,7 @@ final class IncomingRequest {
   /// Validates a host. The error does not quote the text, which may contain a secret, as in `token@node1`.
   private static func checked(host: String) throws(RouteError) -> String {
     guard Authority(host) != nil else {
-      throw .badRequest("Invalid host in the request. Expected one such as node1:8080 or [fd00::1]:8080.")
+      throw .badRequest("invalid host in the request", remedy: "Expected one such as node1:8080 or [fd00::1]:8080")
     }
     return host
   }

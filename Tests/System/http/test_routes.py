@@ -167,7 +167,7 @@ REQUESTS_BY_PROBLEM = {
     ],
     Problem(400, "no_size"): ["POST /set/5?wait=majority"],
     # The ceiling is the highest generation that a node accepts.
-    Problem(400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
+    Problem(400, "generation_too_high"): [f"POST /notify/5/{2**64 - 1}"],
     Problem(503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
     Problem(404, "not_found"): [
         "GET /nothing",
@@ -223,7 +223,12 @@ def test_an_error_in_json_has_problem_details_and_a_reason(node, line, problem):
     response = node.ask(line, ACCEPT_JSON)
     assert response.problem == problem
     assert response.json["status"] == problem.status
-    assert {"type", "title", "detail"} <= response.json.keys()
+    assert {"type", "title"} <= response.json.keys()
+    # The detail is the outcome and the parts, and nothing else.
+    outcome, _, rest = response.json["detail"].partition(": ")
+    assert outcome in ("Nothing was done", "Not written")
+    assert rest == " ".join(f"{response.json[part]}." for part in ("cause", "remedy") if part in response.json)
+    assert response.json.get("node") == ("Node1" if "Node1" in response.json["cause"] else None)
 
 
 @pytest.mark.parametrize("line", ["GET /members?cluster=other", "GET /nothing"])
