@@ -126,6 +126,7 @@ extension UnumRoutes {
     }
     // The status stays as it is, because the node still serves readers.
     if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }
+    if node.alarms.contains(where: { $0.kind == .cannotForce }) { response.fields.add("Unum-Force", "unavailable") }
     return response
   }
 

@@ -167,7 +167,11 @@ def test_no_node_can_force_a_write_until_the_clock_has_reached_the_generation(ne
     detail = alarms.await_raised(one, "cannot_force", seen_by=two)
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(end_time))
     assert f"until {timestamp}" in detail
+    readiness = one.ask("GET /readyz")
+    assert readiness.status == 200
+    assert readiness.headers["unum-force"] == "unavailable"
 
     alarms.await_ended(one, "cannot_force")
+    assert "unum-force" not in one.ask("GET /readyz").headers
     assert one.ask("POST /set/1?force").successful_text == "1"
     alarms.await_healthy(two)
