@@ -219,7 +219,7 @@ private struct TestServer {
   @Test func `a 503 names the missing voters`() async throws {
     let one = try await start(voters: ["a", "b", "c"]) { $0.tuning.consensusTimeout = .milliseconds(200) }
     try await eventually("the node misses the other voters") {
-      try await one.send("GET /members", acceptJSON).body.contains("have not all met")
+      try await one.send("GET /members", acceptJSON).body.contains("all voters to meet")
     }
 
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {

@@ -7,6 +7,8 @@ import Testing
 @testable import UnumHTTP
 
 struct RouteErrorTests {
+  private let formatter = FailureFormatter(name: "n1", health: nil, configuration: .test())
+
   @Test func `the OpenAPI document lists each reason under its status`() throws {
     let list = try #require(PageText.openapi.firstMatch(of: /later releases may add more\. (400: [^"]*)\."/)).1
 
@@ -28,7 +30,7 @@ struct RouteErrorTests {
   }
 
   @Test func `an error has its node only if its cause names it, and only for a client that may read`() {
-    let busy = RouteError(FailureFormatter(name: "n1", health: nil).overloaded(.notWritten), of: "n1")
+    let busy = RouteError(formatter.overloaded(.notWritten), of: "n1")
     #expect(RouteResponse(busy, .json).body.contains(#""node":"n1""#))
     #expect(!RouteResponse(busy.withoutDetails, .json).body.contains("n1"))
     #expect(busy.withoutDetails.detail == "Not written: the details need a token for reading.")
@@ -47,7 +49,7 @@ struct RouteErrorTests {
 
   @Test func `the error of a write keeps the warning that it was not forced`() throws {
     let warning = "Written, but not forced: why."
-    let result = Result<WriteResult, StoreError>.failure(FailureFormatter(name: "n1", health: nil).notStored("full"))
+    let result = Result<WriteResult, StoreError>.failure(formatter.notStored("full"))
 
     let error = try #require(throws: StoreError.self) { try result.addingNotForcedWarning(warning).get() }
 

@@ -69,9 +69,9 @@ struct AlarmFormatterTests {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
     expectAlarm(
       faults { $0.consensus = consensus(.noQuorum) }, .noQuorum,
-      containing: "no quorum (n2 is away). Start or reconnect n2.")
+      containing: "no quorum of the voters (n2 is away). Start or reconnect n2.")
     expectAlarm(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, containing: "Stop the writers")
-    expectAlarm(faults { $0.consensus = consensus(.noSeat) }, .noSeat, containing: "has a new disk")
+    expectAlarm(faults { $0.consensus = consensus(.noSeat) }, .noSeat, containing: "with a new disk")
   }
 
   @Test func `a cut-off node says what it lacks`() {
@@ -107,7 +107,7 @@ struct AlarmFormatterTests {
   @Test func `a refused write does not say to start a member that may be retired`() {
     var health = healthySnapshot()
     health.missing = MissingNodes(names: ["n1", "n2"], size: 2, activeCount: 1)
-    let formatter = FailureFormatter(name: "n3", health: health)
+    let formatter = FailureFormatter(name: "n3", health: health, configuration: .test())
 
     let error = formatter.notReady(.withoutMajority(met: 1, needed: 3), .notWritten)
 

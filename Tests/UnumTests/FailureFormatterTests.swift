@@ -11,7 +11,7 @@ struct FailureFormatterTests {
     var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
     // A forced write takes its generation from the clock, so a clock before the release date prevents it.
     health.cannotForceReason = canForce ? nil : .beforeRelease
-    let formatter = FailureFormatter(name: "n1", health: health)
+    let formatter = FailureFormatter(name: "n1", health: health, configuration: .test())
 
     let error = formatter.notReady(.withoutMajority(met: 1, needed: 2), .notWritten, write: Write(.set(1)))
 

@@ -141,14 +141,14 @@ import UnumCore
     // b and c wait until their leave is confirmed, so that a is sure to learn of it.
     let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .longerThanAnyTest }
     try await eventually("the log names c") {
-      log.contains("have not all met yet, which they must do once (c is away)")
+      log.contains("all voters to meet for the first time (c is away)")
     }
 
     let c = try await start("c", joining: a) { $0.tuning.leaveTimeout = .longerThanAnyTest }
     try await waitForQuorum(on: a)
 
     try await stop(b, c)
-    let reason = "the voters have no quorum (b is away, c is away)"
+    let reason = "it reaches no quorum of the voters (b is away, c is away)"
     try await eventually("the log names both") { log.contains(reason) }
     let message =
       "Not written: a reaches no quorum of the voters (b is away, c is away). "

@@ -145,7 +145,7 @@ extension Agent {
   var timeLeft: Duration? { read { $0.node?.timeLeft(at: .system) } }
 
   var failureFormatter: FailureFormatter {
-    FailureFormatter(name: configuration.name, health: read { $0.node?.health })
+    FailureFormatter(name: configuration.name, health: read { $0.node?.health }, configuration: configuration.given)
   }
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp.

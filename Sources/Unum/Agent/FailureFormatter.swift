@@ -9,13 +9,14 @@ struct FailureFormatter {
   let name: String
   /// Nil unless the node has begun.
   private let health: HealthSnapshot?
+  private let configuration: NodeConfiguration
 
-  private static let recovery = "\"Recover from a lost quorum\" in \(Alarm.runbooks)"
   private static let useAnotherNode = "Use another node"
 
-  init(name: String, health: HealthSnapshot?) {
+  init(name: String, health: HealthSnapshot?, configuration: NodeConfiguration) {
     self.name = UntrustedText.name(name)
     self.health = health
+    self.configuration = configuration
   }
 
   private var referralToStatus: String { "\(Self.useAnotherNode); unum status on \(name) shows the fix" }
@@ -83,44 +84,15 @@ struct FailureFormatter {
   // MARK: Voters
 
   func notApplied(_ problem: ConsensusProblem, _ outcome: Explanation.Outcome) -> StoreError {
-    StoreError(problem.code, Explanation(outcome, cause(of: problem), remedy: remedy(for: problem)))
-  }
-
-  /// The problem, and the voters that cannot vote.
-  func cause(of problem: ConsensusProblem) -> String {
-    let summary =
-      switch problem {
-      case .noQuorum: "\(name) reaches no quorum of the voters"
-      case .notBootstrapped: "\(name) waits for all voters to meet for the first time"
-      case .noSeat: "\(name) waits for a voter with a new disk to be admitted"
-      case .disksLost: "\(name) finds that too many voters have lost their disks"
-      case .timeout: "\(name) timed out waiting for the voters"
-      case .voterChanged: "\(name) is changing voters, because the one that had the write is silent or has no quorum"
-      case .belowKnown: "\(name) finds that the voters have an older value than was already served"
-      }
-    var voters = health?.consensus?.voters ?? []
-    // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
-    if problem == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
-    let faults = voters.compactMap(\.reasonForNotVoting).joined(separator: ", ")
-    return faults.isEmpty ? summary : "\(summary) (\(faults))"
-  }
-
-  private func remedy(for problem: ConsensusProblem) -> String {
-    switch problem {
-    case .noQuorum: quorumRemedy
-    case .belowKnown: "Bring the missing voters back. If you cannot, follow \(Self.recovery)"
-    case .notBootstrapped: "Start all voters"
-    case .noSeat: Self.useAnotherNode
-    case .disksLost: "Follow \(Self.recovery)"
-    case .timeout, .voterChanged: "Try again"
-    }
-  }
-
-  private var quorumRemedy: String {
-    guard let health, let voters = health.consensus?.voters else { return Self.useAnotherNode }
+    var remedy = problem.wording(in: health?.consensus, configuration).remedy
     // The other voters may be running, and have a quorum without this node.
-    let hasOwnFault = health.incompatiblePeer != nil || health.state.addressComplaint != nil
-    return hasOwnFault ? referralToStatus : voters.quorumRemedy
+    let hasOwnFault = health?.incompatiblePeer != nil || health?.state.addressComplaint != nil
+    if problem == .noQuorum, hasOwnFault { remedy = referralToStatus }
+    return StoreError(problem.code, Explanation(outcome, cause(of: problem), remedy: remedy))
+  }
+
+  func cause(of problem: ConsensusProblem) -> String {
+    "\(name) \(problem.wording(in: health?.consensus, configuration).cause)"
   }
 
   // MARK: Other failures

@@ -63,7 +63,8 @@ extension UnumNode {
       faults.append(.reporterNotReady(reporter: name, cause: cause))
     }
     if let problem = snapshot.consensus?.problem, !status.hasOwnAlarm(.noQuorum), !status.hasOwnAlarm(.noSeat) {
-      faults.append(.writesFail(reporter: name, cause: problem.description))
+      let cause = problem.wording(in: snapshot.consensus, configuration).cause
+      faults.append(.writesFail(reporter: name, cause: "it \(cause)"))
     }
     if state.isCutOff, state.addressComplaint == nil, !status.hasOwnAlarm(.cutOff) {
       faults.append(.reporterCutOff(reporter: name))

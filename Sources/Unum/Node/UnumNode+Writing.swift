@@ -123,7 +123,7 @@ extension UnumNode {
 
   /// The error for a refused request. A node that shows no reason was still starting when the request came.
   package func notReadyError(_ outcome: Explanation.Outcome) -> StoreError {
-    let formatter = agent?.failureFormatter ?? FailureFormatter(name: name, health: nil)
+    let formatter = agent?.failureFormatter ?? FailureFormatter(name: name, health: nil, configuration: configuration)
     return formatter.notReady(state.unreadyReason ?? .starting, outcome)
   }
 

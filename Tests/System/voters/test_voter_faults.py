@@ -83,7 +83,7 @@ def test_after_a_disk_is_restored_writes_are_refused_until_a_voter_with_the_newe
         assert "older value" in refusal.text
         assert node.add().status == 503
         assert node.stamp() == newest
-    until(lambda: "hold an older value than nodes have shown" in cluster["b"].log())
+    until(lambda: "have an older value than was already served" in cluster["b"].log())
 
     cluster.start("a")
     next_issued = retry_until_ok(cluster["d"].add)

@@ -57,11 +57,11 @@ struct AlarmFormatter {
 
   private func consensusFault(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
-    let detail = "writes to \(name) fail, because \(problem.description(listing: status.voters))"
+    let (cause, remedy) = problem.wording(in: status, configuration)
     let cutOffRemedy = health.state.isCutOff ? sendingRemedy : nil
     let rootRemedy = remedyOfRootCause(health) ?? cutOffRemedy
     let kind: Alarm.Kind = problem == .noSeat ? .noSeat : .noQuorum
-    return Alarm(kind, detail, remedy: rootRemedy ?? remedy(for: problem, in: status))
+    return Alarm(kind, "writes to \(name) fail, because it \(cause)", remedy: rootRemedy ?? remedy)
   }
 
   /// The remedy for what keeps this node from the others, which may well have a quorum without it. It refers only to
@@ -83,24 +83,6 @@ struct AlarmFormatter {
   private var sendingRemedy: String? {
     if let refusal { return remedy(for: refusal) }
     return seedsInOtherFamily.isEmpty ? nil : bindRemedy
-  }
-
-  private func remedy(for problem: ConsensusProblem, in status: ConsensusStatus) -> String {
-    switch problem {
-    case .noQuorum: status.voters.quorumRemedy
-    case .notBootstrapped: "Start all voters. If they are running, check their \(setting(.name)) and \(setting(.seeds))"
-    case .noSeat: seatRemedy(status)
-    case .disksLost: "Stop the writers, and \(Alarm.Kind.recoverQuorum)"
-    case .timeout, .voterChanged: "Check the voters' disks, and UDP between them"
-    case .belowKnown: "Start all voters. If the alarm stays, \(Alarm.Kind.recoverQuorum)"
-    }
-  }
-
-  private func seatRemedy(_ status: ConsensusStatus) -> String {
-    let hasCopiedDisk = status.voters.contains { $0.state == .diskCopied }
-    if hasCopiedDisk { return "Restart the voter that has the copy on an empty directory" }
-    guard let duplicate = status.duplicated.first else { return "Start or reconnect the other voters" }
-    return "Run only one node with the name \(UntrustedText.name(duplicate))"
   }
 
   private func addressFault(_ complaint: AddressComplaint, isIsolated: Bool) -> Alarm {

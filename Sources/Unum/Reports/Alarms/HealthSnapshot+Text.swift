@@ -37,9 +37,51 @@ extension HealthSnapshot {
   }
 }
 
+extension ConsensusProblem {
+  /// What a node finds, followed by the voters that cannot vote, and what to do. The cause lacks its subject, the node.
+  func wording(in status: ConsensusStatus?, _ configuration: NodeConfiguration) -> (cause: String, remedy: String) {
+    var voters = status?.voters ?? []
+    // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
+    if self == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
+    let settings = [.name, .seeds].map(configuration.nameOfSetting).joined(separator: " and ")
+    let checkVoters = "Try again. If that does not help, check the voters' disks, and UDP between them"
+    let (cause, remedy) =
+      switch self {
+      case .noQuorum: ("reaches no quorum of the voters", voters.quorumRemedy)
+      case .notBootstrapped:
+        (
+          "waits for all voters to meet for the first time",
+          "Start all voters. If they are running, check their \(settings)"
+        )
+      case .noSeat:
+        ("waits for a voter with a new disk to be admitted", voters.seatRemedy(duplicate: status?.duplicated.first))
+      case .disksLost:
+        ("finds that too many voters have lost their disks", "Stop the writers, and \(Alarm.Kind.recoverQuorum)")
+      case .timeout: ("timed out waiting for the voters", checkVoters)
+      case .voterChanged:
+        ("is changing voters, because the one that had the write is silent or has no quorum", checkVoters)
+      case .belowKnown:
+        (
+          "finds that the voters have an older value than was already served",
+          "Start all voters. If that does not help, \(Alarm.Kind.recoverQuorum)"
+        )
+      }
+    let faults = voters.compactMap(\.reasonForNotVoting).joined(separator: ", ")
+    return (faults.isEmpty ? cause : "\(cause) (\(faults))", remedy)
+  }
+}
+
 extension [VoterStatus] {
+  /// What to do while a voter has no seat. `duplicate` is a voter's name that several members have.
+  fileprivate func seatRemedy(duplicate: String?) -> String {
+    let hasCopiedDisk = contains { $0.state == .diskCopied }
+    if hasCopiedDisk { return "Restart the voter that has the copy on an empty directory" }
+    guard let duplicate else { return "Start or reconnect the other voters" }
+    return "Run only one node with the name \(UntrustedText.name(duplicate))"
+  }
+
   /// What to do while these voters have no quorum.
-  var quorumRemedy: String {
+  fileprivate var quorumRemedy: String {
     let absent = filter { $0.state == .away || $0.state == .cutOff }.map(\.name)
     guard absent.isEmpty else {
       let names = UntrustedText.list(absent)

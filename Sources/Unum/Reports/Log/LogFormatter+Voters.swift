@@ -24,31 +24,6 @@ extension ConsensusStatus {
   package var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
 }
 
-extension ConsensusProblem {
-  /// The problem, as a clause without a full stop.
-  package var description: String {
-    switch self {
-    case .noQuorum: "the voters have no quorum"
-    case .notBootstrapped: "the voters have not all met yet, which they must do once"
-    case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
-    case .disksLost: "too many voters have lost their disks, which needs manual recovery"
-    case .timeout: "the voters did not answer in time"
-    case .voterChanged: "the voter that had the request is silent or has no quorum"
-    case .belowKnown: "the voters that answer hold an older value than nodes have shown"
-    }
-  }
-
-  /// The problem as a clause, followed by the voters that cannot vote.
-  func description(listing voters: [VoterStatus]) -> String {
-    var voters = voters
-    // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
-    if self == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
-    let details = voters.compactMap { $0.reasonForNotVoting }
-    if details.isEmpty { return description }
-    return "\(description) (\(details.joined(separator: ", ")))"
-  }
-}
-
 extension LogFormatter {
   static func line(for report: ConsensusReport) -> LogLine {
     switch report {
