@@ -69,7 +69,9 @@ struct AlarmFormatterTests {
     #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
     expectAlarm(
       faults { $0.consensus = consensus(.noQuorum) }, .noQuorum,
-      containing: "no quorum of the voters (n2 is away). Start or reconnect n2.")
+      containing:
+        "no quorum of the voters (n2 is away). Ask another host first. If none reaches a quorum, start or reconnect n2."
+    )
     expectAlarm(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, containing: "Stop the writers")
     expectAlarm(faults { $0.consensus = consensus(.noSeat) }, .noSeat, containing: "with a new disk")
   }

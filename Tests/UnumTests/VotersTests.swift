@@ -152,7 +152,7 @@ import UnumCore
     try await eventually("the log names both") { log.contains(reason) }
     let message =
       "Not written: a reaches no quorum of the voters (b is away, c is away). "
-      + "Start or reconnect b, c. "
+      + "Ask another host first. If none reaches a quorum, start or reconnect b, c. "
       + "If a majority is gone for good, follow \"Recover from a lost quorum\" in \(Alarm.runbooks)."
     await #expect(throws: StoreError(.noQuorum, message)) { try await a.node.add(1) }
     try await stop(a)

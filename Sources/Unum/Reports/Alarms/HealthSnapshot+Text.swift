@@ -85,7 +85,9 @@ extension [VoterStatus] {
     let absent = filter { $0.state == .away || $0.state == .cutOff }.map(\.name)
     guard absent.isEmpty else {
       let names = UntrustedText.list(absent)
-      return "Start or reconnect \(names). If a majority is gone for good, \(Alarm.Kind.recoverQuorum)"
+      // The fault may be in this node's network alone, and the recovery founds a new cluster.
+      return "Ask another host first. If none reaches a quorum, start or reconnect \(names). "
+        + "If a majority is gone for good, \(Alarm.Kind.recoverQuorum)"
     }
     let faulty = filter { $0.state != .voting }.map(\.name)
     guard !faulty.isEmpty else { return "Let UDP pass between the voters" }
