@@ -103,7 +103,7 @@ import UnumClient
 
     #expect(try await client.readLinearizable().value == 5)
     #expect(client.lastSeen?.value == 5)
-    let requests = first.requests + second.requests
+    let requests = (first.requests + second.requests).filter { !$0.contains("/readyz") }
     #expect(requests.count == 2)
     #expect(requests.allSatisfy { $0.contains("linearizable=") })
   }

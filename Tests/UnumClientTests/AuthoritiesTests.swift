@@ -21,7 +21,7 @@ import UnumClient
   @Test(arguments: ["127.0.0.1", "localhost"])
   func `the connections of old authorities are closed`(host: String) async throws {
     let body = #"{"generation":1,"value":5}"#
-    let head = "HTTP/1.1 200 X\r\nUnum-State: ready\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
+    let head = "HTTP/1.1 200 X\r\nUnum-State: ready\r\nUnum-Cluster: a\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
     // Neither the node nor an idle timeout closes a connection, so only the replacement can.
     let node = try await FakeNode(host: "127.0.0.1") { _ in .hold(head + body) }
     let client = try client(node.address.replacing("127.0.0.1", with: host)) {

@@ -55,6 +55,48 @@ import UnumClient
     #expect(second.writeCount == 0)
   }
 
+  /// The silent address accepts no connection, as a host that has vanished.
+  @Test func `a client with a timeout of an hour passes a silent address and a hung node`() async throws {
+    let silent = try await SilentPort()
+    let hung = try await FakeNode(always: .hold(""))
+    let good = try await FakeNode(.value(5))
+    func makeClient() throws -> ClusterClient {
+      try client(silent.address, hung.address, good.address, timeout: .seconds(3600)) {
+        $0.cluster = FakeNode.cluster
+        $0.tuning.probeDelay = .milliseconds(100)
+      }
+    }
+    let (reader, writer) = (try makeClient(), try makeClient())
+
+    #expect(try await reader.read().value == 5)
+    _ = try await writer.write(Write(.set(5), isForced: true))
+
+    #expect(good.writeCount == 1)
+    #expect(hung.writeCount == 0)
+    // The clients are alive, so it is the calls that have ended their probes.
+    await hung.waitForClosedConnections(hung.requests.count)
+    withExtendedLifetime((silent, reader, writer)) {}
+  }
+
+  @Test func `a forced write prefers a node that can force it`() async throws {
+    let unable = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Force: unavailable\r\n"))
+    let good = try await FakeNode(.value(5))
+
+    _ = try await client(unable.address, good.address).write(Write(.set(5), isForced: true))
+
+    #expect(unable.writeCount == 0)
+    #expect(good.writeCount == 1)
+  }
+
+  @Test func `a request for text passes a node of another cluster`() async throws {
+    let stranger = try await FakeNode(always: .problem(409, "other_cluster").fromOtherCluster)
+    let good = try await FakeNode(.node(200, "table"))
+    let client = try client(stranger.address, good.address) { $0.cluster = FakeNode.cluster }
+
+    #expect(try await client.members(as: .text) == "table")
+    #expect(stranger.requests.first?.contains("Accept: text/plain, application/problem+json") == true)
+  }
+
   @Test func `a write is sent again to a node that refuses its old connections after a stall`() async throws {
     let replies = NIOLockedValueBox<[FakeNode.Reply]>([.problem(503, "stalled"), .problem(503, "stalled"), .value(5)])
     let node = try await FakeNode { _ in replies.withLockedValue { $0.removeFirst() } }
@@ -90,7 +132,7 @@ import UnumClient
     #expect(error?.code == .unavailable)
   }
 
-  @Test(arguments: [(408, "too_slow"), (429, "busy"), (409, "other_cluster")])
+  @Test(arguments: [(408, "too_slow"), (429, "busy")])
   func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
     let first = try await FakeNode(.problem(status, reason))
     let second = try await FakeNode(.value(5))
@@ -415,9 +457,11 @@ import UnumClient
   }
 
   @Test func `a forbidden write states its outcome once`() async throws {
-    let node = try await FakeNode(.node(403, #"{"detail":"Nothing was done: use TLS.","reason":"tls_needed"}"#))
+    let body =
+      #"{"cause":"no TLS","detail":"Nothing was done: no TLS. Use it.","reason":"tls_needed","remedy":"Use it"}"#
+    let node = try await FakeNode(.node(403, body))
     let error = await #expect(throws: StoreError.self) { try await client(node.address).set(5) }
-    #expect(error?.description == "Not written: \(node.address) refused access. Use TLS.")
+    #expect(error?.description == "Not written: \(node.address) refused access: no TLS. Use it.")
   }
 
   @Test func `addresses are hosts, ports and URLs`() throws {

@@ -1,4 +1,4 @@
-// Requests that are turned away: by a node that keeps its cluster's name secret, or by a proxy.
+// Requests that are turned away: by a node that refuses the token, or by a proxy.
 
 import TestHelpers
 import Testing
@@ -7,87 +7,44 @@ import Testing
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct DenialTests {
   enum Call: CaseIterable {
-    case read, write, watch, choiceOfCluster
+    case read, write, watch
 
     func make(with client: ClusterClient) async throws {
       switch self {
       case .read: _ = try await client.read()
       case .write: _ = try await client.set(5)
       case .watch: _ = try await client.firstWatched()
-      case .choiceOfCluster: try await client.chooseCluster()
       }
     }
   }
 
-  /// A node that wants a token for everything but `/readyz`, and never names its cluster.
-  private func nodeWithTokens(state: String = "ready") async throws -> FakeNode {
-    let fields = "Unum-State: \(state)\r\n"
-    return try await FakeNode(.notANode(401, fields: fields), readyz: .notANode(200, fields: fields))
-  }
-
-  private func openNode() async throws -> FakeNode {
+  private static func openReply(to request: String) -> FakeNode.Reply {
     let stream = FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":5}\n\n"
-    return try await FakeNode { $0.contains("/watch") ? .stream(stream) : .value(5) }
+    return request.contains("/watch") ? .stream(stream) : .value(5)
   }
 
-  @Test(arguments: Call.allCases, ["ready", "cut_off"])
-  func `an anonymous client stops at the first denial`(call: Call, state: String) async throws {
-    let denying = try await nodeWithTokens(state: state)
-    let open = try await openNode()
-    defer { withExtendedLifetime(denying) {} }
+  @Test(arguments: Call.allCases, [nil, "outdated"])
+  func `a denial chooses the cluster`(call: Call, token: String?) async throws {
+    let denying = try await FakeNode(.problem(401, "token_needed"))
+    let open = try await FakeNode { Self.openReply(to: $0).fromOtherCluster }
+    let client = try client(denying.address, open.address, token: token)
 
-    let error = await #expect(throws: StoreError.self) {
-      try await call.make(with: client(denying.address, open.address))
-    }
+    let error = try await #require(throws: StoreError.self) { try await call.make(with: client) }
 
-    #expect(error?.refusal?.status == 401)
+    #expect(error.code == .refused)
+    #expect(error.failures.map(\.address) == [open.address, denying.address])
+    #expect(error.failures.first?.cause == .otherCluster(expected: FakeNode.cluster, actual: "other"))
     #expect(open.writeCount == 0)
+    #expect(client.cluster == nil)
   }
 
-  @Test func `an anonymous hedged request ends at a denial, although another node may still respond`() async throws {
-    struct DenialPassedOver: Error {}
-    let denying = try await nodeWithTokens()
-    let silent = try await FakeNode(always: .hold(""))
-    defer { withExtendedLifetime((denying, silent)) {} }
-    let client = try client(denying.address, silent.address)
+  @Test(arguments: Call.allCases)
+  func `a client without a token goes on to an open node of the same cluster`(call: Call) async throws {
+    let denying = try await FakeNode(.problem(401, "token_needed"))
+    let open = try await FakeNode(Self.openReply)
+    defer { withExtendedLifetime((denying, open)) {} }
 
-    let error = await #expect(throws: StoreError.self) {
-      try await client.hedge(every: .seconds(1)) { node throws(StoreError) in
-        try await node.readLinearizable()
-      } onFailure: { _, _ in
-        throw DenialPassedOver()
-      }
-    }
-
-    #expect(error?.refusal?.status == 401)
-  }
-
-  @Test(arguments: [(token: "secret", cluster: nil), (token: nil, cluster: FakeNode.cluster)] as [(String?, String?)])
-  func `a client with a token or its cluster's name goes on`(token: String?, cluster: String?) async throws {
-    let denying = try await nodeWithTokens()
-    let open = try await openNode()
-    let client = try client(denying.address, open.address, token: token) { $0.cluster = cluster }
-
-    _ = try await client.set(5)
-
-    #expect(denying.writeCount == 1)
-    #expect(open.writeCount == 1)
-  }
-
-  @Test func `an anonymous watch keeps waiting for the node that denied it, even while that node is down`() throws {
-    let (denying, open) = (try Endpoint("a"), try Endpoint("b"))
-    var machine = WatchStateMachine(cluster: nil, last: nil, retriesAtStart: true, at: .now)
-    _ = machine.update([denying, open], at: .now)
-    try machine.partReceived(.head(NodeHeaders(state: .ready, cluster: "other")), from: open)
-
-    for cause in [NodeError.Cause.notANode(status: 401), .nobodyListens] {
-      var failure = NodeError(denying, cause)
-      failure.wasAnonymous = true
-      _ = machine.streamEnded(from: denying, with: failure)
-      _ = try machine.nextEvent(at: .now)
-    }
-
-    #expect(machine.cluster == nil)
+    try await call.make(with: client(denying.address, open.address))
   }
 
   @Test(arguments: [

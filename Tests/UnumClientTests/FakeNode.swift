@@ -33,6 +33,16 @@ final class FakeNode: Sendable {
       .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(extraJSON)}"#, fields: fields)
     }
 
+    /// The same reply from a node of the cluster "other".
+    var fromOtherCluster: Reply {
+      func renamed(_ text: String) -> String { text.replacing(encodedCluster, with: "other") }
+      return switch self {
+      case .close(let text): .close(renamed(text))
+      case .hold(let text): .hold(renamed(text))
+      case .stream(let text): .stream(renamed(text))
+      }
+    }
+
     /// A response without a node's header fields, as from a proxy. Its body looks like a value.
     static func notANode(_ status: Int, fields: String = "") -> Reply {
       .close("HTTP/1.1 \(status) X\r\n\(fields)Connection: close\r\n\r\n" + #"{"generation":9,"value":9}"#)
@@ -128,7 +138,7 @@ final class FakeNode: Sendable {
   }
 }
 
-/// A client that never times out, unless the test sets a timeout.
+/// A client that never times out, and probes one address at a time, unless the test says otherwise.
 func client(
   _ addresses: String..., token: String? = nil, timeout: Duration = .longerThanAnyTest, log: Log = Log(),
   change: (inout ClusterClient.Configuration) -> Void = { _ in }
@@ -137,7 +147,7 @@ func client(
   configuration.timeout = timeout
   configuration.tuning = ClientTuning(
     watchTimeout: .longerThanAnyTest, traceTimeout: .longerThanAnyTest, firstLookupTimeout: .longerThanAnyTest,
-    stateLifetime: .longerThanAnyTest)
+    stateLifetime: .longerThanAnyTest, probeDelay: .longerThanAnyTest)
   // This configuration follows redirects, so the tests show that the client turns them off.
   configuration.http = .singletonConfiguration
   change(&configuration)

@@ -8,12 +8,6 @@ import Testing
 @testable import UnumClient
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct HedgingTests {
-  /// The same reply, with another cluster's name in its head.
-  private static func fromOtherCluster(_ reply: FakeNode.Reply) -> FakeNode.Reply {
-    guard case .close(let text) = reply else { return reply }
-    return .close(text.replacing(FakeNode.encodedCluster, with: "other"))
-  }
-
   private func hedgedRead(with client: ClusterClient) async throws -> Stamp {
     try await client.hedge(every: .milliseconds(20)) { node throws(StoreError) in
       try await node.readLinearizable()
@@ -94,7 +88,7 @@ import Testing
 
     #expect(try await hedgedRead(with: client).value == 5)
     await hung.waitForClosedConnections(1)
-    let preferred = client.selector.inPreferredOrder(client.resolver.nodes).first
+    let preferred = client.table.withLockedValue { $0.ordered(client.resolver.nodes, at: .now).first }
     #expect(preferred?.name == good.address)
   }
 
@@ -114,10 +108,22 @@ import Testing
     #expect(error?.refusal?.status == 403)
   }
 
+  @Test func `a choice of the cluster passes a dead address, and fails if there is no other`() async throws {
+    let node = try await FakeNode(always: .problem(401, "token_needed"))
+    let lucky = try client(FakeNode.unusedAddress, node.address)
+
+    try await lucky.chooseCluster()
+    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.unusedAddress).chooseCluster() }
+
+    #expect(lucky.cluster == FakeNode.cluster)
+    #expect(node.requests.count == 1)
+    #expect(error?.code == .unavailable)
+  }
+
   @Test func `the first node that responds decides the cluster, even if a later one is better`() async throws {
     let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let otherCluster = try await FakeNode {
-      $0.contains("cluster=") ? .problem(409, "other_cluster") : Self.fromOtherCluster(.value(5))
+      ($0.contains("cluster=") ? FakeNode.Reply.problem(409, "other_cluster") : .value(5)).fromOtherCluster
     }
 
     #expect(try await client(cutOff.address, otherCluster.address).read().value == 9)

@@ -13,7 +13,8 @@ import UnumText
   private static let stranger = Member(name: "n9", address: Address(ipv4: 0x0A00_0009, port: 7946))
 
   private static func report(
-    of reporter: Member, listing others: [Member] = [], cluster: String = "shop", size: Int? = nil, alarms: [Alarm] = []
+    of reporter: Member, listing others: [Member] = [], cluster: String = FakeNode.cluster, size: Int? = nil,
+    alarms: [Alarm] = []
   ) -> ClusterStatus {
     var reporter = reporter
     reporter.isSelf = true
@@ -38,7 +39,8 @@ import UnumText
     (reply(report(of: Member(name: "n3", address: n1.address))), "runs apart from n1"),
     (reply(report(of: Member(name: "n1", address: n2.address))), "runs apart from n1"),
     (reply(report(of: stranger, cluster: "other")), "belongs to another cluster"),
-    (.problem(409, "other_cluster"), "belongs to another cluster"),
+    (.problem(409, "other_cluster").fromOtherCluster, "belongs to another cluster"),
+    (.problem(401, "token_needed").fromOtherCluster, "belongs to another cluster"),
     (.problem(401, "token_needed"), "refused a token that n1 accepts"),
     (.problem(500, "new_reason"), "Because of new_reason"),
     (.notANode(200), "not from Unum"),
@@ -115,14 +117,15 @@ import UnumText
       ])
   }
 
-  @Test func `the first address decides the client's cluster, whoever reports`() async throws {
+  @Test func `the reporter decides the client's cluster`() async throws {
     let first = try await FakeNode(Self.reply(Self.report(of: Self.stranger, cluster: "other")))
     let sound = try await soundNode()
     let client = try client(first.address, sound.address)
 
     _ = try await client.status()
 
-    #expect(client.cluster == "other")
+    #expect(client.cluster == FakeNode.cluster)
+    withExtendedLifetime((first, sound)) {}
   }
 
   @Test(arguments: [(members: 3, seconds: 2..<3), (members: 10_000, seconds: 120..<130)])

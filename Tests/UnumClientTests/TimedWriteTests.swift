@@ -36,7 +36,8 @@ import UnumClient
   @Test func `a read returns the time left, and later requests send the stamp with its timer`() async throws {
     let node = try await FakeNode(.node(200, Self.json))
     let client = try client(node.address)
-    let reading = Reading(stamp: Self.stamp, timeLeft: .milliseconds(1500))
+    var reading = Reading(stamp: Self.stamp, timeLeft: .milliseconds(1500))
+    reading.state = .ready
 
     #expect(try await client.readWithTimeLeft() == reading)
     #expect(try await client.readLinearizableWithTimeLeft() == reading)

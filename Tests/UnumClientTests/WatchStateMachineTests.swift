@@ -372,6 +372,22 @@ struct WatchStateMachineTests {
     #expect(try watcher.settledEvents() == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
   }
 
+  @Test func `until its first value, a watch chooses its cluster anew`() throws {
+    var watcher = Watcher(retriesAtStart: true)
+    let denial = NodeRefusal(status: 403, body: "", head: NodeHeaders(state: .ready, cluster: "one"))
+    watcher.fail(a, with: .refused(denial))
+    try watcher.open(b, generation: 9, cluster: "two")
+    let warnings = try watcher.settledEvents()
+    #expect(warnings.count == 1)
+    #expect(warnings.description.contains("b:8080 does not belong to the cluster one, but to two"))
+
+    watcher.fail(a, with: .nobodyListens)
+    #expect(try watcher.events() == [.value(stamp(9)), .recovered])
+
+    try watcher.open(a, generation: 10)
+    #expect(try watcher.settledEvents() == [.warning(.otherCluster(address: "a:8080"))])
+  }
+
   @Test func `after its first value a watch does not give up, even if every node refuses the token`() throws {
     var watcher = Watcher()
     try watcher.open(a, generation: 1)

@@ -157,23 +157,3 @@ extension TrustOptions {
     return Self.generalAdviceOnToken
   }
 }
-
-extension [NodeError] {
-  /// The remedy for a failed DNS lookup, a stalled handshake or a rejected certificate; nil for other failures.
-  var remedy: String? { compactMap(\.remedy).first }
-}
-
-extension NodeError {
-  fileprivate var remedy: String? {
-    if case .unresolved = cause { return "Check the name, and this machine's name servers" }
-    if isTimeout, step == .handshake { return "If the node runs, check whether the path loses large packets (MTU)" }
-    if case .broken = cause, step == .handshake { return "Check the port against the node's --https" }
-    guard case .certificate(let fault) = cause else { return nil }
-    return switch fault {
-    case .expired: "Until the renewal, run this command on a node's host, without an address"
-    case .notYetValid: "Check this machine's clock"
-    case .untrusted, .unverified: "The --ca-file, or the ca.crt in --secrets-dir, must hold the CA's current root"
-    case .otherName: "Use a host name from the subjectAltName"
-    }
-  }
-}

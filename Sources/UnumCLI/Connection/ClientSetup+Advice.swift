@@ -19,7 +19,7 @@ extension ClientSetup {
   /// Without a cluster's name, the first response has chosen the cluster. The nodes that then refuse may be the right ones.
   private func messageForMixedClusters(_ error: StoreError) -> String? {
     guard cluster == nil, let chosen = client.cluster, let outcome = error.explanation?.outcome else { return nil }
-    guard let other = error.failures.first(where: \.isInOtherCluster) else { return nil }
+    guard let other = error.failures.first(where: { $0.verdict == .otherCluster }) else { return nil }
     return "\(outcome.rawValue): the addresses lead to different clusters. "
       + "The first node to answer is in \(UntrustedText.name(chosen)), and \(other.address) is in another. "
       + "Add --cluster with the name of the one that you mean."
@@ -30,17 +30,17 @@ extension ClientSetup {
     guard let failure = error.failures.first else { return false }
     // A node checks the cluster's name before the token, so a denial confirms any name that was sent.
     if failure.refusal?.status == 401 { return cluster == nil }
-    return failure.isInOtherCluster || failure.cause == .nobodyListens
+    return failure.verdict == .otherCluster || failure.cause == .nobodyListens
   }
 
   private func remedy(for error: StoreError, trust: TrustOptions) async -> String? {
     if error.code == .refused, let refusal = error.refusal {
       if refusal.status == 401 { return await trust.adviceOnToken(hasToken: client.hasToken) }
-      if refusal.reason == "tls_needed" { return adviceOnTLS(localNode: trust.localNode) }
+      if refusal.reason == .tlsNeeded { return adviceOnTLS(localNode: trust.localNode) }
     }
     guard error.exitCode == .noResponse, error.failures.allSatisfy({ $0.hint == nil }) else { return nil }
     if let unit { return "See systemctl status \(unit)" }
-    return error.failures.remedy ?? "Check that the node runs, or give another node's address"
+    return error.failures.first?.remedy
   }
 
   /// The user's command with `https` addresses. The port and the secrets are those of the cluster's node on this host.

@@ -104,7 +104,7 @@ struct AddressCheck: Sendable {
   // MARK: An address that has failed
 
   private func fault(of failure: NodeError, besides report: ClusterStatus) -> Fault? {
-    if failure.isInOtherCluster { return .otherCluster(address: node.name) }
+    if let head = failure.head, head.cluster != report.cluster { return .otherCluster(address: node.name) }
     if let refusal = failure.refusal, refusal.status == 401 {
       if refusal.head.lacksToken { return .wantsToken(address: node.name, reporter: report.reporterName) }
       return .refusesToken(address: node.name, reporter: report.reporterName)
@@ -112,25 +112,8 @@ struct AddressCheck: Sendable {
     let member = likelyMember(in: report)
     if failure.refusal == nil, report.saysIsAbsent(member?.name ?? node.shortHost) { return nil }
     let activeName = member?.isActive == true ? member?.name : nil
-    let (cause, remedy) = causeAndRemedy(of: failure)
-    return .addressFails(address: node.name, member: activeName, cause: cause, remedy: remedy)
-  }
-
-  private func causeAndRemedy(of failure: NodeError) -> (cause: String, remedy: String) {
-    let checkFirewall = "Check the address and the firewall"
-    switch failure.cause {
-    case .silence where isUnreachable: return ("no connection to \(node.name) opens", checkFirewall)
-    case .silence:
-      return ("\(failure.stepDescription) stalls", "If the node runs, check whether the path loses large packets (MTU)")
-    case .unresolved: return (failure.description, "Check the name, and this machine's name servers")
-    case .nobodyListens: return (failure.description, "Check the port, and that no firewall rejects it")
-    case .certificate(.expired): return (failure.description, "Renew the certificate")
-    case .certificate(.notYetValid): return (failure.description, "Check this machine's clock")
-    case .certificate: return (failure.description, "Compare its TLS files with the other nodes'")
-    case .broken where failure.step == .handshake: return (failure.description, "Check the port")
-    case .broken(let fault): return ("requests to \(node.name) fail: \(fault)", checkFirewall)
-    case .notANode, .unready, .refused: return (failure.description, "Check the address")
-    }
+    let remedy = failure.remedy(whileOthersServe: true)
+    return .addressFails(address: node.name, member: activeName, cause: failure.description, remedy: remedy)
   }
 
   /// The member that a silent address seems to stand for; nil if there is none, or several.

@@ -3,9 +3,9 @@
 import UnumText
 
 struct AddressSurvey {
-  /// The nodes' names, in the order of the addresses and without duplicates.
-  private let names: [String]
-  private var checksByName: [String: AddressCheck] = [:]
+  /// The nodes, in the order of the addresses and without duplicates.
+  private let ids: [Endpoint.ID]
+  private var checksByID: [Endpoint.ID: AddressCheck] = [:]
   /// How many connected nodes list each member as active.
   private var listings: [Member.Identity: Int] = [:]
   /// How many connected nodes state each cluster size.
@@ -15,21 +15,21 @@ struct AddressSurvey {
   private static let silenceStep: Duration = .seconds(5)
 
   init(of nodes: [Endpoint]) {
-    var seenNames: Set<String> = []
-    names = nodes.map(\.name).filter { seenNames.insert($0).inserted }
+    var seenIDs: Set<Endpoint.ID> = []
+    ids = nodes.map(\.id).filter { seenIDs.insert($0).inserted }
   }
 
-  var checks: [AddressCheck] { names.compactMap { checksByName[$0] } }
+  var checks: [AddressCheck] { ids.compactMap { checksByID[$0] } }
 
   mutating func record(_ check: AddressCheck, listing members: [Member]) {
-    checksByName[check.node.name] = check
+    checksByID[check.node.id] = check
     guard let answer = check.answer, answer.state == .ready else { return }
     if let size = answer.size { sizes[size, default: 0] += 1 }
     for member in members where member.isActive { listings[member.identity, default: 0] += 1 }
   }
 
   /// Records that a node which had answered has failed to give its report.
-  mutating func record(_ failure: NodeError, of node: Endpoint) { checksByName[node.name]?.outcome = .failed(failure) }
+  mutating func record(_ failure: NodeError, of node: Endpoint) { checksByID[node.id]?.outcome = .failed(failure) }
 
   /// The node to ask for the report; the first among equals, and nil if none has answered.
   var bestReporter: (node: Endpoint, answer: AddressCheck.Answer)? {

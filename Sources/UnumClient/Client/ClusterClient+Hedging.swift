@@ -4,7 +4,6 @@
 // If all nodes are slow, for example because of the voters' disks, we would give up on every attempt.
 
 import NIOConcurrencyHelpers
-import NIOCore
 
 extension ClusterClient {
   private enum HedgeEvent<Value: Sendable> {
@@ -13,16 +12,7 @@ extension ClusterClient {
     case failed(Endpoint, StoreError)
   }
 
-  private enum ProbeResult: Equatable {
-    case pending
-    case responded(NodeHeaders)
-    case failed(NodeError)
-
-    var isResponse: Bool {
-      guard case .responded = self else { return false }
-      return true
-    }
-  }
+  private typealias ProbeResult = Result<NodeHeaders, NodeError>
 
   /// How long ``chooseCluster()`` waits for the addresses that are listed after one that has responded. It allows for a
   /// round trip around the world.
@@ -50,14 +40,13 @@ extension ClusterClient {
       var event = HedgeEvent<Value>.tick
       while true {
         try Task.checkCancellation()
-        let nodes = selector.inPreferredOrder(resolver.nodes)
+        let nodes = table.withLockedValue { $0.ordered(resolver.nodes, at: .now) }
         switch event {
         case .succeeded(let node, let value):
-          selector.recordState(.ready, of: node)
-          selector.warnOfDeniedAccess(in: schedule.lastFailures(of: nodes), servedBy: node)
+          table.withLockedValue { $0.prefer(node) }
+          driver.warn(ofDenialsAmong: schedule.lastFailures(of: nodes), using: node)
           return value
         case .failed(let node, let error):
-          if error.failures.contains(where: \.isAnonymousDenial) { throw error }
           schedule.record(error, of: node)
           if let (error, haveAllFailed) = schedule.failure(among: nodes) { try onFailure(error, haveAllFailed) }
         case .tick:
@@ -87,69 +76,69 @@ extension ClusterClient {
   /// Asks all nodes at once which cluster they belong to. If ``cluster`` is already known, it only waits until one
   /// address is resolved.
   ///
-  /// The cluster is that of the first address in the list that responds. So we wait up to 2 s for addresses that are
-  /// earlier in the list. We also wait 0.3 s for later addresses, so that ``addressInOtherCluster`` can report one that
-  /// disagrees. Call this before ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest
-  /// node.
-  /// - Throws: `unavailable` if no node responds, `refused` if an anonymous client is denied access, and `cancelled`.
+  /// Later addresses get 0.3 s, so that ``addressInOtherCluster`` can report one that disagrees. Call this before
+  /// ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest node.
+  /// - Throws: `unavailable` if no node responds, and `cancelled`.
   package func chooseCluster() async throws(StoreError) {
     guard cluster == nil else { return await resolver.waitForFirstNode() }
     let nodes = await resolver.settledNodes()
-    let results = await probeAll(nodes)
+    let (chosen, results) = await probeAll(nodes)
     guard !Task.isCancelled else { throw .cancelled }
-    var firstReadyNode: Endpoint?
-    var failures: [NodeError] = []
-    for (node, result) in zip(nodes, results) {
-      switch result {
-      case .responded(let head):
-        learnCluster(named: head.cluster, of: node)
-        do { try await checkAnonymousAccess(to: node) } catch { throw StoreError(afterAll: failures + [error]) }
-        if firstReadyNode == nil, head.state == .ready { firstReadyNode = node }
-      case .failed(let failure):
-        failures.append(failure)
-        if cluster == nil, failure.isAnonymousDenial { throw StoreError(afterAll: failures) }
-      case .pending: break
-      }
+    guard let chosen else {
+      // A name whose look-up is pending may still lead to a node.
+      guard nodes.count == resolver.nodes.count else { return }
+      throw StoreError(afterAll: await results.compactMap { $0?.failure }.diagnosed())
     }
-    if let firstReadyNode { selector.recordState(.ready, of: firstReadyNode) }
-    let haveAllFailed = failures.count == resolver.nodes.count
-    if haveAllFailed { throw .unavailable(await failures.diagnosed()) }
+    let answers = zip(nodes, results).compactMap { node, result in (try? result?.get()).map { (node: node, head: $0) } }
+    let strangers = answers.filter { $0.head.cluster != chosen }
+    let firstConnected = answers.first { $0.head.cluster == chosen && $0.head.state == .ready }
+    table.withLockedValue { table in
+      table.adopt(chosen)
+      table.recordOtherClusters(among: strangers.map { NodeError($0.node, head: $0.head, expecting: chosen) })
+      if let firstConnected { table.prefer(firstConnected.node) }
+    }
   }
 
-  /// Probes all nodes at once. Once one node has responded, nodes that take too long are left `pending`.
-  private func probeAll(_ nodes: [Endpoint]) async -> [ProbeResult] {
-    let results = NIOLockedValueBox([ProbeResult](repeating: .pending, count: nodes.count))
-    let (changes, changed) = AsyncStream.makeStream(of: Void.self)
-    let cancels = nodes.enumerated().map { index, node in
-      start(node, ClientRequest("readyz"), within: timeout) { part in
-        if case .head(let head) = part { results.withLockedValue { $0[index] = .responded(head) } }
-      } onEnd: { failure in
-        if let refusal = failure?.refusal {
-          results.withLockedValue { $0[index] = .responded(refusal.head) }
-        } else if let failure {
-          results.withLockedValue { $0[index] = .failed(failure) }
-        }
-        changed.yield()
+  /// Probes all nodes at once, until their cluster is chosen. A probe that is still open then has no result.
+  private func probeAll(_ nodes: [Endpoint]) async -> (cluster: String?, results: [ProbeResult?]) {
+    await withTaskGroup(of: (index: Int, result: ProbeResult)?.self) { tasks in
+      defer { tasks.cancelAll() }
+      let startedAt = ContinuousClock.now
+      for (index, node) in nodes.enumerated() {
+        tasks.addTask { (index, await self.probe(node)) }
       }
+      for timeLimit in [Self.laterAddressTimeout, ClusterEvidence.timeout] {
+        tasks.addTask {
+          try? await Task.sleep(for: timeLimit)
+          return nil
+        }
+      }
+      var results = [ProbeResult?](repeating: nil, count: nodes.count)
+      var chosen: String?
+      for await event in tasks {
+        if let event { results[event.index] = event.result }
+        let elapsed = ContinuousClock.now - startedAt
+        let isInTime = elapsed < ClusterEvidence.timeout
+        chosen = results.map { ClusterEvidence(try? $0?.get(), isAwaited: $0 == nil && isInTime) }.chosenCluster
+        if !results.contains(nil) { break }
+        if chosen != nil, elapsed >= Self.laterAddressTimeout { break }
+      }
+      return (chosen, results)
     }
-    let startedAt = ContinuousClock.now
-    // Wake the loop below at each of its two time limits.
-    let timers = [Self.laterAddressTimeout, EndpointResolver.precedenceTimeout].map { time in
-      loop.scheduleTask(in: .init(time)) { changed.yield() }
+  }
+
+  private func probe(_ node: Endpoint) async -> ProbeResult {
+    do throws(NodeError) {
+      return .success(try await transport.probe(node, in: nil))
+    } catch {
+      return .failure(error)
     }
-    defer {
-      for cancel in cancels { cancel() }
-      for timer in timers { timer.cancel() }
-    }
-    for await _ in changes {
-      let resultsSoFar = results.withLockedValue { $0 }
-      // Stop if every probe has ended. Otherwise wait for a first response, and then for the time limit.
-      guard let firstPending = resultsSoFar.firstIndex(of: .pending) else { break }
-      guard let firstResponse = resultsSoFar.firstIndex(where: \.isResponse) else { continue }
-      let awaitsEarlierAddress = firstPending < firstResponse
-      let timeLimit = awaitsEarlierAddress ? EndpointResolver.precedenceTimeout : Self.laterAddressTimeout
-      if .now - startedAt >= timeLimit { break }
-    }
-    return results.withLockedValue { $0 }
+  }
+}
+
+extension Result {
+  fileprivate var failure: Failure? {
+    guard case .failure(let failure) = self else { return nil }
+    return failure
   }
 }

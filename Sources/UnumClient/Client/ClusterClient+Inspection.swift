@@ -13,7 +13,15 @@ extension ClusterClient {
     /// JSON, for programs.
     case json
 
-    var mediaType: String { self == .json ? "application/json" : "text/plain" }
+    /// Errors come as JSON in either format, so that the client gets their reason.
+    var mediaTypes: String { self == .json ? "application/json" : "text/plain, application/problem+json" }
+  }
+
+  /// A node's one-line response to a health check.
+  package struct NodeReply: Sendable {
+    package let text: String
+    package let address: String
+    package let state: Readiness
   }
 
   /// Fetches the member list of one node, preferably one that is connected to its cluster.
@@ -23,10 +31,9 @@ extension ClusterClient {
   /// The best node's own view of the cluster. The node asks no members, so the status has no verdict on health. It
   /// throws as ``members()`` does.
   package func localStatus(within time: Duration? = nil) async throws(StoreError) -> ClusterStatus {
-    try await selector.askBestNode { node throws(NodeError) in
-      let response = try await ask(node, ClientRequest("members"), within: time)
-      return (try response.decoded(), response.head.state)
-    }
+    var request = ClientRequest("members")
+    request.timeout = time
+    return try await driver.call(.read, request) { response throws(NodeError) in try response.decoded() }.value
   }
 
   /// The best node's member list, as the node writes it. It throws as ``members()`` does.
@@ -36,28 +43,29 @@ extension ClusterClient {
   package func members(as format: Format, showsAll: Bool = false) async throws(StoreError) -> String {
     var query: [String: String] = [:]
     if showsAll { query["all"] = "" }
-    return try await page("members", query: query, as: format)
+    return try await page("members", query: query, as: format).text
   }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
   /// there are tokens, and throws as ``members()`` does.
-  package func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
+  package func history(as format: Format) async throws(StoreError) -> String {
+    try await page("history", as: format).text
+  }
 
   /// Checks that some node is ready, and returns that node's one-line response to `/readyz`.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
-  package func requireReady() async throws(StoreError) -> String { try await page("readyz", as: .text) }
+  package func requireReady() async throws(StoreError) -> NodeReply { try await page("readyz", as: .text) }
 
   /// Checks that some node runs, ready or not, and returns that node's one-line response to `/livez`.
-  package func requireAlive() async throws(StoreError) -> String { try await page("livez", as: .text) }
+  package func requireAlive() async throws(StoreError) -> NodeReply { try await page("livez", as: .text) }
 
-  private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError) -> String
+  private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError)
+    -> NodeReply
   {
     var request = ClientRequest(path, query: query)
-    request.accept = format.mediaType
-    return try await selector.askBestNode { node throws(NodeError) in
-      let response = try await ask(node, request)
-      return (response.text, response.head.state)
-    }
+    request.accept = format.mediaTypes
+    let served = try await driver.call(.read, request, decode: { $0.text })
+    return NodeReply(text: served.value, address: served.node.name, state: served.head.state)
   }
 
   /// What the best node did lately, line by line. By default, nodes serve traces only to their own machine.
@@ -74,14 +82,15 @@ extension ClusterClient {
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
     var request = ClientRequest("trace", query: ["last": last.asParameter])
     request.query["about"] = member
-    request.accept = format.mediaType
+    request.accept = format.mediaTypes
     request.isStream = true
     request.limit = .max
-    // A trace has a long timeout, so probe first to detect a hung node.
-    let parts = try await selector.probeThenAskBestNode(with: probe) { node throws(NodeError) in
-      let (head, parts) = try await open(node, request, within: tuning.traceTimeout)
-      return (parts, head.state)
+    request.timeout = tuning.traceTimeout
+    let served = try await driver.call(.slowRead, request) { [transport] node, request throws(NodeError) in
+      let (head, parts) = try await transport.open(request, to: node)
+      return Served(value: parts, node: node, head: head)
     }
+    let parts = served.value
     // The stream calls this closure once for each line, until it returns nil.
     return AsyncThrowingStream<String, any Error> {
       try await cancelWhenGracefulShutdown {

@@ -20,12 +20,13 @@ extension ClusterClient {
   /// The call takes a few seconds if a node is silent, and up to a minute among 10,000 members.
   /// - Throws: as ``read()`` does, if no node gives a report.
   public func status() async throws(StoreError) -> ClusterStatus {
-    var survey = await survey(resolver.allNodes(within: timeout))
-    for check in survey.checks { learnCluster(named: check.answer?.cluster, of: check.node) }
+    var survey = await survey(resolver.allNodes(within: transport.timeout))
     while !Task.isCancelled, let (node, answer) = survey.bestReporter {
       do throws(NodeError) {
-        let request = ClientRequest("status", query: ["cluster": answer.cluster])
-        let report: ClusterStatus = try await ask(node, request, within: timeout + answer.pollTime).decoded()
+        var request = ClientRequest("status", cluster: answer.cluster)
+        request.timeout = transport.timeout + answer.pollTime
+        let report: ClusterStatus = try await transport.send(request, to: node).decoded()
+        table.withLockedValue { $0.adopt(answer.cluster) }
         return survey.status(from: report)
       } catch {
         survey.record(error, of: node)
@@ -50,10 +51,8 @@ extension ClusterClient {
   }
 
   private func check(_ node: Endpoint) async -> (check: AddressCheck, members: [Member]) {
-    // The quickest node must not decide which cluster this client uses.
-    let client = ClusterClient(of: node, like: self, sharesCluster: false)
     do throws(NodeError) {
-      let response = try await client.ask(node, ClientRequest("members"))
+      let response = try await transport.send(ClientRequest("members", cluster: cluster), to: node)
       let view: ClusterStatus = try response.decoded()
       guard let answer = AddressCheck.Answer(view, state: response.head.state) else {
         throw NodeError(node, .broken("its member list lacks the node itself"))

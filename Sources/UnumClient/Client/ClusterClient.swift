@@ -1,8 +1,7 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
-// The client adds three things to plain HTTP. It trusts only a complete response from a node. It fails over to the next
-// address when that is safe. And it keeps reads monotonic: each request carries the greatest stamp seen so far, and a
-// node must have reached that stamp to serve the request.
+// The client adds three things to plain HTTP. It trusts only a complete response from a node (`Exchange`). It fails over
+// to the next address when that is safe (`Failover`). And it keeps reads monotonic (`SeenStamp`).
 //
 // Rejected: repeating a write whose response was lost. The original may have arrived, and the repetition would then
 // undo whatever others wrote in between, or add twice.
@@ -22,7 +21,8 @@ public import ServiceLifecycle
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
-/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds.
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds. A silent
+/// address delays a read or a forced write by 100 ms, and another write by two seconds.
 ///
 /// Run the client as a service, and ``current`` has the value in memory. Single requests also work without ``run()``;
 /// the client then holds its connections open until it is released.
@@ -37,7 +37,8 @@ public final class ClusterClient: ValueStore, Service {
     /// CA certificates in PEM format, which are trusted for `https` in place of the system's. In either case, a node's
     /// certificate must be valid for the host in its address.
     public var authorities: String?
-    /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first response decides.
+    /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first address that
+    /// answers decides, even with a denial. Until then, a silent address delays each call by two seconds.
     public var cluster: String?
     /// How long one node may take to respond, in addition to a call's own timeout. The maximum is an hour. The default
     /// allows for a node that has just started, which defers writes for up to 4 s.
@@ -59,22 +60,8 @@ public final class ClusterClient: ValueStore, Service {
     }
   }
 
-  private struct Credentials {
-    var token: String?
-    /// See `ClientRequest.hasSharedToken`.
-    var isTokenShared = false
-    var authorities: [NIOSSLCertificate]?
-    var hasNodeChain = false
-  }
-
-  /// What responses have said about the cluster that their nodes belong to.
-  private struct ClusterIdentity {
-    var name: String?
-    var addressInOtherCluster: String?
-  }
-
   /// The nodes' addresses, in the form that errors use. A call tries them in this order, beginning with the node that
-  /// last responded as ready. A node that has timed out goes last.
+  /// has served it last.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
@@ -89,30 +76,22 @@ public final class ClusterClient: ValueStore, Service {
     return seen.withLockedValue { $0.stamp }
   }
 
-  /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
-  public var cluster: String? { identity.withLockedValue { $0.name } }
+  /// The name of the client's cluster: the one that it was given, or else that of the first call that a node has served.
+  public var cluster: String? { table.withLockedValue { $0.cluster } }
   /// An address at which a node of another cluster has responded, if there was one.
-  package var addressInOtherCluster: String? { identity.withLockedValue { $0.addressInOtherCluster } }
-
-  let resolver: EndpointResolver
-  let selector: NodeSelector
-  let timeout: Duration
-  let tuning: ClientTuning
+  package var addressInOtherCluster: String? { table.withLockedValue { $0.addressInOtherCluster } }
   /// The event loop of the connections and their timers.
-  package let loop: any EventLoop
-  private let connections: ConnectionPool
-  private let credentials: NIOLockedValueBox<Credentials>
-  private let identity: NIOLockedValueBox<ClusterIdentity>
+  package var loop: any EventLoop { transport.loop }
+
+  let driver: FailoverDriver
+  let tuning: ClientTuning
   let seen = NIOLockedValueBox(SeenStamp())
   private let hasStarted = NIOLockedValueBox(false)
   let logger: Logger
 
-  /// The pause before nodes that were behind or unready are asked again. They may respond at once, and we must not retry
-  /// in a tight loop.
-  private static let retryPause: Duration = .milliseconds(250)
-  /// How often a write is sent again to a node that has stalled. Each refusal closes one old connection, and the pool
-  /// keeps eight by default. A higher limit would only prolong the exchange with a server that always refuses.
-  private static let maximumResends = 16
+  var resolver: EndpointResolver { driver.resolver }
+  var transport: Transport { driver.transport }
+  var table: NIOLockedValueBox<NodeTable> { driver.table }
 
   /// Makes a client, without any I/O.
   /// - Parameters:
@@ -126,30 +105,25 @@ public final class ClusterClient: ValueStore, Service {
     guard !configuration.addresses.isEmpty else { throw .invalid("a client needs at least one address") }
     try Write.validate(timeout: configuration.timeout)
     let given = try configuration.addresses.map(Endpoint.init)
-    identity = NIOLockedValueBox(ClusterIdentity(name: configuration.cluster))
-    timeout = configuration.timeout
     tuning = configuration.tuning
-    loop = eventLoopGroup.any()
-    connections = ConnectionPool(configuration.http, on: eventLoopGroup)
-    resolver = EndpointResolver(given, connections: connections, tuning: tuning, on: loop)
-    selector = NodeSelector(among: resolver, tuning: tuning, logger: logger)
-    credentials = NIOLockedValueBox(Credentials())
+    let loop = eventLoopGroup.any()
+    let connections = ConnectionPool(configuration.http, on: eventLoopGroup)
+    driver = FailoverDriver(
+      resolver: EndpointResolver(given, connections: connections, tuning: tuning, on: loop),
+      transport: Transport(connections: connections, timeout: configuration.timeout, on: loop),
+      table: NIOLockedValueBox(NodeTable(cluster: configuration.cluster, probeLifetime: tuning.stateLifetime)),
+      probeDelay: tuning.probeDelay, logger: logger)
     self.logger = logger
     try replaceToken(with: configuration.token)
     try replaceAuthorities(with: configuration.authorities)
   }
 
   /// A client of one node. It shares the cluster, credentials and connections of `other`, but has its own `seen`.
-  /// - Parameter sharesCluster: whether `other` adopts a cluster name that this client learns.
-  init(of node: Endpoint, like other: ClusterClient, sharesCluster: Bool = true) {
-    identity = sharesCluster ? other.identity : NIOLockedValueBox(ClusterIdentity(name: other.cluster))
-    timeout = other.timeout
+  init(of node: Endpoint, like other: ClusterClient) {
     tuning = other.tuning
-    loop = other.loop
-    connections = other.connections
-    resolver = EndpointResolver([node], connections: connections, tuning: tuning, on: loop)
-    selector = NodeSelector(among: resolver, tuning: tuning, logger: nil)
-    credentials = other.credentials
+    let resolver = EndpointResolver([node], connections: other.transport.connections, tuning: tuning, on: other.loop)
+    driver = FailoverDriver(
+      resolver: resolver, transport: other.transport, table: other.table, probeDelay: tuning.probeDelay, logger: nil)
     logger = other.logger
   }
 
@@ -165,7 +139,7 @@ public final class ClusterClient: ValueStore, Service {
     var node = try Endpoint(address)
     node.withholdsToken = !node.isSecure
     if let ip, let host = node.hostToResolve {
-      node = node.pinned(to: ip, with: other.connections.pinning(host, to: ip))
+      node = node.pinned(to: ip, with: other.transport.connections.pinning(host, to: ip))
     }
     self.init(of: node, like: other)
   }
@@ -177,12 +151,15 @@ public final class ClusterClient: ValueStore, Service {
   public func run() async {
     hasStarted.withLockedValue { $0 = true }
     await followValue()
-    await connections.close()
+    await transport.connections.close()
   }
 
   /// A client for each node behind the addresses, to ask them one by one.
   package func clientsOfEachNode() async -> [ClusterClient] {
-    await resolver.settledNodes().map { ClusterClient(of: $0, like: self) }
+    let nodes = await resolver.settledNodes()
+    // Otherwise the quickest node would decide. If no node responds, each client reports that itself.
+    if nodes.count > 1 { try? await chooseCluster() }
+    return nodes.map { ClusterClient(of: $0, like: self) }
   }
 
   /// Waits for first look-ups, and returns a failure for each name that has no IP address.
@@ -191,14 +168,14 @@ public final class ClusterClient: ValueStore, Service {
     await resolver.nodesAfterLookups(within: time ?? tuning.firstLookupTimeout).compactMap(\.lookupFailure)
   }
 
-  /// Whether the client has neither a token nor its cluster's name. See `NodeError.isAnonymousDenial`.
-  private var isAnonymous: Bool { !hasToken && cluster == nil }
   /// Whether the client sends a token.
-  package var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
+  package var hasToken: Bool { transport.hasToken }
   /// Whether the client trusts certificates of its own, in place of the system's.
-  package var hasAuthorities: Bool { credentials.withLockedValue { $0.authorities != nil } }
+  package var hasAuthorities: Bool { transport.credentials.withLockedValue { $0.authorities != nil } }
   /// Whether the client was given certificates, even ones that leave the trust to the system.
-  package var hasCertificates: Bool { credentials.withLockedValue { $0.authorities != nil || $0.hasNodeChain } }
+  package var hasCertificates: Bool {
+    transport.credentials.withLockedValue { $0.authorities != nil || $0.hasNodeChain }
+  }
 
   /// Replaces the token for all later requests, including those of a watch that reconnects.
   /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
@@ -211,7 +188,7 @@ public final class ClusterClient: ValueStore, Service {
     if let token, !token.utf8.allSatisfy(visibleASCII.contains) {
       throw .invalid("the token has a space or a character outside ASCII")
     }
-    credentials.withLockedValue { credentials in
+    transport.credentials.withLockedValue { credentials in
       credentials.token = token
       credentials.isTokenShared = isShared
     }
@@ -221,7 +198,7 @@ public final class ClusterClient: ValueStore, Service {
   /// - Throws: `invalid` if the text is not in PEM format. The client then keeps its old certificates.
   public func replaceAuthorities(with authorities: String?) throws(StoreError) {
     let roots = try authorities.map(Self.certificates)
-    credentials.withLockedValue { $0.authorities = roots }
+    transport.credentials.withLockedValue { $0.authorities = roots }
   }
 
   /// Trusts a node's own certificate if it is self-signed, and otherwise the system's roots. A root at the end of the
@@ -229,7 +206,7 @@ public final class ClusterClient: ValueStore, Service {
   package func replaceAuthorities(withNodeChain text: String) throws(StoreError) {
     let chain = try Self.certificates(in: text)
     let isSelfSigned = chain.first?.isSelfIssued == true
-    credentials.withLockedValue { credentials in
+    transport.credentials.withLockedValue { credentials in
       credentials.authorities = isSelfSigned ? chain : nil
       credentials.hasNodeChain = true
     }
@@ -242,10 +219,6 @@ public final class ClusterClient: ValueStore, Service {
     return roots
   }
 
-  /// The connect timeout. The minimum of 2 s covers one lost SYN, which is resent after 1 s. It grows with `timeout`,
-  /// because a user who raises that probably has a slow network.
-  private var connectTime: Duration { max(.seconds(2), timeout * 0.4) }
-
   /// Reads the value from a node that is ready, preferably one that is connected to its cluster.
   ///
   /// If the cluster has lost a stamp that this client has seen, the next read or write takes about six seconds.
@@ -255,17 +228,14 @@ public final class ClusterClient: ValueStore, Service {
   /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
     try await withSeenStamp { seen throws(StoreError) in
-      let (reading, head): (Reading, NodeHeaders) = try await selector.askBestNode { node throws(NodeError) in
-        var request = ClientRequest("get")
-        request.query["seen"] = seen?.text
-        let response = try await ask(node, request)
-        guard response.head.state != .unready else { throw NodeError(node, .unready) }
-        let reading: Reading = try response.decoded()
-        return (result: (reading, response.head), state: response.head.state)
+      var request = ClientRequest("get")
+      request.query["seen"] = seen?.text
+      let served = try await driver.call(.read, request) { response throws(NodeError) in
+        guard response.head.state != .unready else { throw NodeError(response.node, .unready, head: response.head) }
+        return try response.reading()
       }
-      // Record only the chosen node's stamp. A cut-off node's stamp could make all connected nodes seem to be behind.
-      recordStamp(reading.stamp, fromCluster: head.cluster, after: seen)
-      return reading
+      recordStamp(served.value.stamp, fromCluster: served.head.cluster, after: seen)
+      return served.value
     }
   }
 
@@ -274,14 +244,13 @@ public final class ClusterClient: ValueStore, Service {
   package func readAllowingUnready() async throws(StoreError) -> Reading {
     let deadline = ContinuousClock.now + tuning.readinessTimeout
     while true {
-      let (reading, response): (Reading, ClientResponse) = try await selector.askBestNode { node throws(NodeError) in
-        let response = try await ask(node, ClientRequest("get"))
-        return (result: (try response.decoded(), response), state: response.head.state)
+      let served = try await driver.call(.read, ClientRequest("get")) { response throws(NodeError) in
+        try response.reading()
       }
-      if response.head.state != .unready { return reading }
+      if served.head.state != .unready { return served.value }
       if .now >= deadline {
-        logger.warning("the value may be stale: \(response.node.name) is not ready; unum status says why")
-        return reading
+        logger.warning("the value may be stale: \(served.node.name) is not ready; unum status says why")
+        return served.value
       }
       try? await Task.sleep(for: Self.retryPause)
     }
@@ -301,15 +270,11 @@ public final class ClusterClient: ValueStore, Service {
     try Write.validate(timeout: timeout)
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
+    request.timeout = transport.timeout + (timeout ?? .zero)
     let seen = seen.withLockedValue { $0.requiredStamp }
-    let totalTimeout = self.timeout + (timeout ?? .zero)
-    return try await selector.askBestNode { node throws(NodeError) in
-      let response = try await ask(node, request, within: totalTimeout)
-      let reading: Reading = try response.decoded()
-      recordStamp(reading.stamp, fromCluster: response.head.cluster, after: seen)
-      // The stamp comes from the voters, so the state of the node that asked them does not matter.
-      return (reading, .ready)
-    }
+    let served = try await driver.call(.slowRead, request) { response throws(NodeError) in try response.reading() }
+    recordStamp(served.value.stamp, fromCluster: served.head.cluster, after: seen)
+    return served.value
   }
 
   /// Sends a write to one node, preferably one that is connected to its cluster.
@@ -317,6 +282,11 @@ public final class ClusterClient: ValueStore, Service {
   /// The client tries the next node only if the first has certainly not applied the write. The write's timeout is
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    try await writeReportingState(write).result
+  }
+
+  /// Writes as ``write(_:)`` does, and also returns the state of the node that took the write.
+  package func writeReportingState(_ write: Write) async throws(StoreError) -> (result: WriteResult, state: Readiness) {
     try write.validate()
     // A forced write takes its generation from the clock. Unless it uses the current value, it does not matter whether
     // the node is behind.
@@ -326,270 +296,21 @@ public final class ClusterClient: ValueStore, Service {
     }
   }
 
-  private func send(_ write: Write, seen: Stamp?) async throws(StoreError) -> WriteResult {
-    try await selector.probeThenAskBestNode(with: probe, isWrite: true) { node throws(NodeError) in
-      var request = ClientRequest(write.change)
-      request.query["seen"] = seen?.text
-      request.condition = write.condition
-      request.query["wait"] = write.copies?.text
-      request.query["timeout"] = write.timeLimit?.asParameter
-      // A node refuses `force` for an addition. Writes that need voters gain nothing from it, because the voters order
-      // them.
-      if write.isForced, !write.needsVoters { request.query["force"] = "" }
-      let totalTimeout = timeout + (write.timeLimit ?? .zero)
-      let response = try await askResendingAfterStall(node, request, within: totalTimeout)
-      let result = try response.result(of: write)
-      recordStamp(result.stamp, fromCluster: response.head.cluster, after: seen)
-      return (result, response.head.state)
-    } finalError: { failure in
+  private func send(_ write: Write, seen: Stamp?) async throws(StoreError) -> (result: WriteResult, state: Readiness) {
+    var request = ClientRequest(write)
+    request.query["seen"] = seen?.text
+    request.timeout = transport.timeout + (write.timeLimit ?? .zero)
+    do throws(StoreError) {
+      let served = try await driver.call(write.isForced ? .forcedWrite : .write, request) {
+        response throws(NodeError) in try response.result(of: write)
+      }
+      recordStamp(served.value.stamp, fromCluster: served.head.cluster, after: seen)
+      return (served.value, served.head.state)
+    } catch {
       // An error response may carry a stamp too (see `NodeHeaders.tag`).
-      if let head = failure.refusal?.head, let stamp = head.tag { recordStamp(stamp, fromCluster: head.cluster) }
-      guard let error = StoreError(endingWrite: failure, needsVoters: write.needsVoters) else { return nil }
-      if error.code.wasWritten == true, failure.state == .cutOff { selector.warn(ofCutOff: failure.address) }
-      return error
+      if let head = error.refusal?.head, let stamp = head.tag { recordStamp(stamp, fromCluster: head.cluster) }
+      throw error
     }
-  }
-
-  /// Sends a write, and again if the node refuses it after a stall, because the node cannot know that we still wait.
-  /// No resend begins once `time` has passed.
-  private func askResendingAfterStall(_ node: Endpoint, _ request: ClientRequest, within time: Duration)
-    async throws(NodeError) -> ClientResponse
-  {
-    let deadline = ContinuousClock.now + time
-    for _ in 0..<Self.maximumResends {
-      do {
-        return try await ask(node, request, within: time)
-      } catch {
-        guard error.isStalled, .now < deadline else { throw error }
-      }
-    }
-    return try await ask(node, request, within: time)
-  }
-
-  // MARK: What the client has seen
-
-  /// Adopts the first cluster name that a node reports, and remembers a node that reports another.
-  func learnCluster(named name: String?, of node: Endpoint) {
-    guard let name else { return }
-    identity.withLockedValue { identity in
-      if identity.name == nil { identity.name = name }
-      if identity.name != name { identity.addressInOtherCluster = node.name }
-    }
-  }
-
-  /// Makes a request that requires the node to hold at least the greatest stamp that this client has seen. Repeats the
-  /// request while connected nodes are behind that stamp.
-  /// - Parameter isForced: whether to drop the requirement as soon as any node is behind, even one that is cut off.
-  private func withSeenStamp<Value>(
-    isForced: Bool = false, _ request: (Stamp?) async throws(StoreError) -> Value
-  ) async throws(StoreError) -> Value {
-    while let stamp = seen.withLockedValue({ $0.requiredStamp }) {
-      do {
-        return try await request(stamp)
-      } catch {
-        guard error.code.isRetryable else { throw error }
-        if isForced, error.failures.contains(where: \.isBehind) { return try await request(nil) }
-        let isBehind = error.failures.contains(where: \.isConnectedButBehind)
-        let isLost = seen.withLockedValue { $0.record(isBehind: isBehind, at: .now) }
-        guard isBehind else { throw error }
-        if isLost {
-          forget(stamp)
-        } else {
-          try? await Task.sleep(for: Self.retryPause)
-        }
-      }
-    }
-    // No stamp is required: we have seen none, or the cluster has lost it.
-    return try await request(nil)
-  }
-
-  /// Records a stamp that a node has sent, unless the node belongs to another cluster.
-  /// - Parameter earlier: the stamp that we had seen before. If `stamp` is lower, the cluster has lost `earlier`.
-  func recordStamp(_ stamp: Stamp, fromCluster name: String?, after earlier: Stamp? = nil) {
-    identity.withLockedValue { identity in
-      if identity.name == nil { identity.name = name }
-    }
-    guard name == cluster else { return }
-    if let earlier, stamp < earlier { forget(earlier) }
-    seen.withLockedValue { $0.record(stamp) }
-  }
-
-  /// Continues from the cluster and the stamp of a client that this one replaces.
-  package func takeOver(from other: ClusterClient) {
-    if let stamp = other.seen.withLockedValue({ $0.stamp }) { recordStamp(stamp, fromCluster: other.cluster) }
-  }
-
-  private func forget(_ stamp: Stamp) {
-    let didForget = seen.withLockedValue { $0.markLost(stamp) }
-    guard didForget else { return }
-    logger.warning(
-      "the cluster has lost \(stamp.description), or has started over; going back to the value that it holds")
-  }
-
-  // MARK: Requests
-
-  /// Sends a request, and returns the node's whole response.
-  func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeError)
-    -> ClientResponse
-  {
-    let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
-    // The caller's task wakes only once, when the response is complete.
-    let (completions, sink) = AsyncStream.makeStream(of: Result<Void, NodeError>.self)
-    let cancel = start(node, request, within: time ?? timeout) { part in
-      switch part {
-      case .head(let head): collected.withLockedValue { $0.head = head }
-      case .line(let line): collected.withLockedValue { $0.lines.append(line) }
-      }
-    } onEnd: { failure in
-      if let failure {
-        sink.yield(.failure(failure))
-      } else {
-        sink.yield(.success(()))
-      }
-    }
-    var iterator = completions.makeAsyncIterator()
-    let completion = await iterator.next(isolation: #isolation)
-    let isCancelled = completion == nil
-    if isCancelled { cancel() }
-    let (head, lines) = collected.withLockedValue { $0 }
-    if let head { learnClusterAndState(from: head, of: node) }
-    if case .failure(let failure) = completion {
-      learnCluster(named: failure.refusal?.head.cluster, of: node)
-      if failure.isTimeout { selector.recordTimeout(of: node) }
-      // If we withheld the token and the node demands it, ask again with the token. That is safe: only nodes of our
-      // cluster refuse with 401 and `Unum-State`. A node of another cluster would send 409.
-      let isTokenDemanded = failure.refusal?.status == 401
-      guard isTokenDemanded, node.withholdsToken, hasToken else { throw failure }
-      var verifiedNode = node
-      verifiedNode.withholdsToken = false
-      return try await ask(verifiedNode, request, within: time)
-    }
-    guard !isCancelled, let head else { throw NodeError(node, CancellationError()) }
-    return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
-  }
-
-  /// Sends a request, and returns the response's head and a stream of its lines. Releasing the stream closes the
-  /// connection.
-  func open(
-    _ node: Endpoint, _ request: ClientRequest, within time: Duration
-  ) async throws(NodeError) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
-    let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
-    let cancel = start(node, request, within: time, onPart: { sink.yield($0) }, onEnd: { sink.finish(throwing: $0) })
-    sink.onTermination = { termination in
-      if case .cancelled = termination { cancel() }
-    }
-    do {
-      // Read only the head, and leave the lines for the caller.
-      for try await case .head(let head) in parts {
-        learnClusterAndState(from: head, of: node)
-        return (head, parts)
-      }
-      throw CancellationError()
-    } catch {
-      throw NodeError(node, error)
-    }
-  }
-
-  /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
-  func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
-    do {
-      let state = try await state(of: node, at: "readyz")
-      try await checkAnonymousAccess(to: node)
-      return state
-    } catch {
-      // An application may have mounted only some of the routes. If `/readyz` is missing, use `/get`.
-      guard error.cause == .notANode(status: 404) else { throw error }
-      return try await state(of: node, at: "get")
-    }
-  }
-
-  /// Throws if a node whose `/readyz` has left the client anonymous denies it access. That route denies nobody, so
-  /// without this check the client could pass the node over, and adopt the cluster of a later address.
-  func checkAnonymousAccess(to node: Endpoint) async throws(NodeError) {
-    guard isAnonymous else { return }
-    do {
-      _ = try await ask(node, ClientRequest("get"))
-    } catch {
-      if error.isAnonymousDenial { throw error }
-    }
-  }
-
-  private func state(of node: Endpoint, at path: String) async throws(NodeError) -> Readiness {
-    let head: NodeHeaders
-    do {
-      head = try await ask(node, ClientRequest(path)).head
-    } catch {
-      guard let refusal = error.refusal, !error.isInOtherCluster, !error.isAnonymousDenial else { throw error }
-      head = refusal.head
-    }
-    selector.recordProbe(of: node, hasDegradedDisk: head.hasDegradedDisk)
-    return head.state
-  }
-
-  /// Probes in the background, and calls back if a node that is connected to its cluster responds. The connection is
-  /// closed, so that a load balancer chooses anew each time.
-  func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
-    var request = ClientRequest("get")
-    request.closesConnection = true
-    _ = start(node, request, within: timeout) { part in
-      if case .head(let head) = part, head.state == .ready { ifReady() }
-    } onEnd: { failure in
-      if failure?.state == .ready { ifReady() }
-    }
-  }
-
-  private func learnClusterAndState(from head: NodeHeaders, of node: Endpoint) {
-    learnCluster(named: head.cluster, of: node)
-    selector.recordState(head.state, of: node)
-  }
-
-  private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }
-
-  /// Opens a plain TCP connection, and returns an error only if that times out. Other failures are left for the request
-  /// that follows to report.
-  func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
-    guard let probe = connectionProbe(of: node) else { return loop.makeSucceededFuture(nil) }
-    return probe.checkTCP().map { nil }.recover { [isAnonymous] error in
-      guard case ChannelError.connectTimeout = error else { return nil }
-      var failure = NodeError(node, .silence(probe.timeout))
-      failure.wasSent = false
-      failure.wasAnonymous = isAnonymous
-      failure.step = .connection
-      failure.addHint(about: node)
-      return failure
-    }
-  }
-
-  private func connectionProbe(of node: Endpoint) -> ConnectionProbe? {
-    pool(of: node).probe(of: node, timeout: connectTime, on: loop)
-  }
-
-  /// Begins an exchange, and returns a function that cancels it.
-  func start(
-    _ node: Endpoint, _ request: ClientRequest, within time: Duration,
-    onPart: @escaping @Sendable (Exchange.Part) throws -> Void,
-    onEnd: @escaping @Sendable (NodeError?) -> Void
-  ) -> @Sendable () -> Void {
-    if let failure = node.lookupFailure {
-      onEnd(failure)
-      return {}
-    }
-    var request = request
-    request.query["cluster"] = request.query["cluster"] ?? cluster
-    let credentials = credentials.withLockedValue { $0 }
-    request.hasSharedToken = credentials.isTokenShared
-    let connectTime = request.handshakeTime ?? self.connectTime
-    let probe = connectionProbe(of: node)
-    let exchange = Exchange(node, request, connectTime: connectTime, timeout: time, probe: probe, onPart: onPart) {
-      [identity, isAnonymous] failure in
-      var failure = failure
-      failure?.wasAnonymous = isAnonymous
-      if failure?.isInOtherCluster == true { identity.withLockedValue { $0.addressInOtherCluster = node.name } }
-      onEnd(failure)
-    }
-    let client = pool(of: node).client(trusting: credentials.authorities, connectTime: connectTime)
-    let token = node.withholdsToken ? nil : credentials.token
-    return exchange.start(token: token, with: client, on: loop)
   }
 }
 
@@ -604,7 +325,18 @@ extension Write.Change {
 }
 
 extension ClientRequest {
-  fileprivate init(_ change: Write.Change) {
+  fileprivate init(_ write: Write) {
+    self.init(write.change)
+    condition = write.condition
+    needsVoters = write.needsVoters
+    query["wait"] = write.copies?.text
+    query["timeout"] = write.timeLimit?.asParameter
+    // A node refuses `force` for an addition. Writes that need voters gain nothing from it, because the voters order
+    // them.
+    if write.isForced, !write.needsVoters { query["force"] = "" }
+  }
+
+  private init(_ change: Write.Change) {
     switch change {
     case .set(let value): self.init("set/\(value)", isWrite: true)
     case .add(let amount): self.init("add/\(amount)", isWrite: true)
@@ -620,17 +352,11 @@ extension ClientRequest {
   }
 }
 
-/// A node's complete response with status 200.
-struct ClientResponse {
-  var node: Endpoint
-  var head: NodeHeaders
-  var text: String
-
-  func decoded<Value: Decodable>() throws(NodeError) -> Value {
-    guard let value = Value(json: text) else {
-      throw NodeError(node, .broken("the answer is not the JSON of a node"))
-    }
-    return value
+extension ClientResponse {
+  fileprivate func reading() throws(NodeError) -> Reading {
+    var reading: Reading = try decoded()
+    reading.state = head.state
+    return reading
   }
 
   /// Decodes the response to this write.

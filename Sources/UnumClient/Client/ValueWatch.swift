@@ -140,28 +140,28 @@ public struct ValueWatch: AsyncSequence, Sendable {
 private final class WatchConnections: Sendable {
   private struct State {
     var machine: WatchStateMachine
-    /// The function that cancels each stream, by the node's name.
-    var cancels: [String: @Sendable () -> Void] = [:]
+    /// The function that cancels each stream.
+    var cancels: [Endpoint.ID: @Sendable () -> Void] = [:]
     var isClosed = false
-    /// The failure report that each established stream was opened with, by the node's name.
-    var reports: [String: (node: Endpoint, report: String?)] = [:]
+    /// The failure report that each established stream was opened with.
+    var reports: [Endpoint.ID: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
     var heartbeats = HeartbeatSchedule()
 
     func needsStream(to node: Endpoint) -> Bool {
       guard !isClosed else { return false }
-      let hasStream = cancels[node.name] != nil
+      let hasStream = cancels[node.id] != nil
       return machine.has(node) && !hasStream
     }
 
     mutating func streamOpened(to node: Endpoint, report: String?) {
-      reports[node.name] = (node, report)
+      reports[node.id] = (node, report)
       heartbeats.streamOpened(to: node, at: .now)
     }
 
     mutating func addStream(to node: Endpoint, cancel: @escaping @Sendable () -> Void) {
       guard !isClosed else { return }
-      cancels[node.name] = cancel
+      cancels[node.id] = cancel
     }
   }
 
@@ -225,13 +225,17 @@ private final class WatchConnections: Sendable {
     if tracksSeenStamp, let seen = client.seen.withLockedValue({ $0.stamp }) {
       state.withLockedValue { $0.machine.resume(from: seen) }
     }
+    let clientCluster = client.cluster
     let (previousStamp, result, cluster) = state.withLockedValue { state in
+      if let clientCluster { state.machine.keep(to: clientCluster) }
       let previousStamp = state.machine.lastStamp
       let result = Result { () throws(StoreError) in try state.machine.nextEvent(at: .now) }
       return (previousStamp, result, state.machine.cluster)
     }
     guard let event = try result.get() else { return nil }
-    if case .value(let stamp) = event { client.recordStamp(stamp, fromCluster: cluster, after: previousStamp) }
+    if case .value(let stamp) = event, let cluster {
+      client.recordStamp(stamp, fromCluster: cluster, after: previousStamp)
+    }
     // Another event may be due already.
     wake.yield()
     return event
@@ -246,11 +250,12 @@ private final class WatchConnections: Sendable {
   }
 
   private func sendHeartbeat(to node: Endpoint, as name: String) {
-    var request = ClientRequest("watch", query: ["alive": name])
+    var request = ClientRequest("watch", query: ["alive": name], cluster: client.cluster)
+    request.timeout = client.tuning.watchTimeout
     // An idle connection would count against the node's limit, and might be dead when the next stream takes it.
     request.closesConnection = true
     if node.isSecure { request.handshakeTime = state.withLockedValue { $0.machine.backoff(of: node).handshakeTime } }
-    _ = client.start(node, request, within: client.tuning.watchTimeout) { _ in
+    _ = client.transport.start(request, to: node) { _ in
       // The response is empty.
     } onEnd: { failure in
       guard failure != nil else { return }
@@ -272,8 +277,17 @@ private final class WatchConnections: Sendable {
   private func seekBetterNodes() {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.machine.lacksNodes, $0.machine.lastResorts) }
     if lacksNodes { client.resolver.refresh(afterTrouble: true) }
-    for node in lastResorts {
-      client.probe(node, ifReady: { self.switchToBetterNode(at: node) })
+    for node in lastResorts { seekConnectedNode(at: node) }
+  }
+
+  /// Asks the address once more. The connection is closed, so that a load balancer chooses anew each time.
+  private func seekConnectedNode(at node: Endpoint) {
+    var request = ClientRequest("get", cluster: client.cluster)
+    request.closesConnection = true
+    _ = client.transport.start(request, to: node) { part in
+      if case .head(let head) = part, head.state == .ready { self.switchToBetterNode(at: node) }
+    } onEnd: { failure in
+      if failure?.state == .ready { self.switchToBetterNode(at: node) }
     }
   }
 
@@ -281,7 +295,7 @@ private final class WatchConnections: Sendable {
   private func switchToBetterNode(at node: Endpoint) {
     let cancel = state.withLockedValue { state in
       let shouldEndStream = state.machine.betterNodeFound(at: node)
-      return shouldEndStream ? state.cancels[node.name] : nil
+      return shouldEndStream ? state.cancels[node.id] : nil
     }
     cancel?()
   }
@@ -293,9 +307,9 @@ private final class WatchConnections: Sendable {
     let streams = state.withLockedValue { $0.reports.values }
     for (node, report) in streams where report != currentReport {
       let cancel = state.withLockedValue { state in
-        state.reports[node.name] = nil
+        state.reports[node.id] = nil
         state.machine.willReopen(node)
-        return state.cancels[node.name]
+        return state.cancels[node.id]
       }
       cancel?()
     }
@@ -315,14 +329,15 @@ private final class WatchConnections: Sendable {
     state.withLockedValue { $0.addStream(to: node, cancel: {}) }
     // Try TCP alone first, with a short timeout. The HTTP client would apply the long TLS timeout to TCP too. The
     // kernel would then resend its SYN ever more rarely, and we would be slow to notice that a host is back.
-    client.probeTCP(of: node).whenSuccess { [self] failure in
+    client.transport.probeTCP(of: node).whenSuccess { [self] failure in
       guard failure == nil, isOpen else { return scheduleReconnect(to: node, after: failure) }
       openStream(to: node, handshakeTime: backoff.handshakeTime)
     }
   }
 
   private func openStream(to node: Endpoint, handshakeTime: Duration?) {
-    var request = ClientRequest("watch", query: ["state": ""])
+    var request = ClientRequest("watch", query: ["state": ""], cluster: client.cluster)
+    request.timeout = client.tuning.watchTimeout
     request.accept = "text/event-stream, application/json"
     request.isStream = true
     request.handshakeTime = handshakeTime
@@ -330,7 +345,7 @@ private final class WatchConnections: Sendable {
     if name != nil { request.query["heartbeats"] = "" }
     let report = failureReport()
     request.query["failing"] = report
-    let cancel = client.start(node, request, within: client.tuning.watchTimeout) { part in
+    let cancel = client.transport.start(request, to: node) { part in
       try self.state.withLockedValue { try $0.machine.partReceived(part, from: node) }
       if case .head = part { self.state.withLockedValue { $0.streamOpened(to: node, report: report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
@@ -346,14 +361,15 @@ private final class WatchConnections: Sendable {
 
   private func streamEnded(from node: Endpoint, with failure: NodeError?) {
     guard let failure else { return scheduleReconnect(to: node, after: nil) }
+    client.table.withLockedValue { $0.recordOtherClusters(among: [failure]) }
     failure.diagnosed(on: client.loop).whenSuccess { self.scheduleReconnect(to: node, after: $0) }
   }
 
   /// Forgets the node's stream, and tries the node again unless the watch is closed.
   private func scheduleReconnect(to node: Endpoint, after failure: NodeError?) {
     let reconnectsAtOnce = state.withLockedValue { state in
-      state.cancels[node.name] = nil
-      state.reports[node.name] = nil
+      state.cancels[node.id] = nil
+      state.reports[node.id] = nil
       state.heartbeats.streamEnded(from: node)
       return state.machine.streamEnded(from: node, with: failure)
     }

@@ -10,8 +10,6 @@ struct WatchStateMachine {
     var stamp: Stamp?
     /// Why the last stream ended.
     var failure: NodeError?
-    /// See `NodeError.isAnonymousDenial`.
-    var deniesAnonymousWatch = false
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var reconnectsAtOnce = false
@@ -23,6 +21,8 @@ struct WatchStateMachine {
     var hasSentSinceLoss = false
 
     var isOpen: Bool { head != nil }
+    /// The headers of the stream, or of the node's refusal.
+    var lastHead: NodeHeaders? { head ?? failure?.head }
     /// Whether the first attempt to open a stream is still under way.
     var isConnecting: Bool { head == nil && failure == nil }
     /// Whether this stands for a name that has not been resolved.
@@ -34,7 +34,7 @@ struct WatchStateMachine {
     var warning: ValueWatch.Warning
     var since: ContinuousClock.Instant
     /// The causes that have been reported; nil before the first warning.
-    var reportedCauses: Set<String>?
+    var reportedCauses: Set<NodeError.Signature>?
   }
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
@@ -48,10 +48,13 @@ struct WatchStateMachine {
 
   private var sources: [Source] = []
   private(set) var cluster: String?
+  /// Whether the cluster is final. Until the first value, a watch that was given no name chooses it anew each time.
+  private var isClusterFinal: Bool
   /// The last stamp that was reported, or else the one that the client has seen.
   private(set) var lastStamp: Stamp?
   private var hasReportedStamp = false
-  private var hasHadResponse = false
+  /// The clusters whose nodes have ever opened a stream.
+  private var servingClusters: Set<String> = []
   private var problem: Problem?
   private var hasWarned = false
   /// When `lastStamp` began to look lost: connected nodes respond, but no node holds it.
@@ -64,6 +67,7 @@ struct WatchStateMachine {
   /// Makes a machine that has no nodes until `update` names them.
   init(cluster: String?, last lastStamp: Stamp?, retriesAtStart: Bool, at now: ContinuousClock.Instant) {
     self.cluster = cluster
+    isClusterFinal = cluster != nil
     self.lastStamp = lastStamp
     self.retriesAtStart = retriesAtStart
     startedAt = now
@@ -76,12 +80,12 @@ struct WatchStateMachine {
     sources.removeAll { source in
       if source.isPlaceholder { return true }
       if source.isOpen || source.isConnecting { return false }
-      let isStillListed = nodes.contains { $0.name == source.node.name }
+      let isStillListed = nodes.contains { $0.id == source.node.id }
       return !isStillListed
     }
     let newNodes = nodes.filter { !has($0) }
     sources += newNodes.map { Source(node: $0, failure: $0.lookupFailure) }
-    // Keep the sources in the order of the configured addresses, because `chooseCluster` prefers the earliest.
+    // Keep the sources in the order of the configured addresses, because the earliest chooses the cluster.
     let addresses = nodes.map(\.given)
     func position(of source: Source) -> Int { addresses.firstIndex(of: source.node.given) ?? 0 }
     sources.sort { position(of: $0) < position(of: $1) }
@@ -98,7 +102,7 @@ struct WatchStateMachine {
   /// Whether this node needs no stream, because we follow enough other nodes behind the same DNS name.
   func isSpare(_ node: Endpoint) -> Bool {
     let connectedSiblings = sources.count { source in
-      let isSibling = source.node.given == node.given && source.node.name != node.name
+      let isSibling = source.node.given == node.given && source.node.id != node.id
       return isSibling && isConnected(source)
     }
     return connectedSiblings >= Self.streamsPerName
@@ -118,7 +122,7 @@ struct WatchStateMachine {
   /// Whether a connected node has sent its stamp, which may come later than the stream's headers.
   private var hasConnectedStamp: Bool { sources.contains { isConnected($0) && $0.stamp != nil } }
 
-  private func index(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
+  private func index(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.id == node.id } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
   mutating func partReceived(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
@@ -134,7 +138,7 @@ struct WatchStateMachine {
       let isReopened = sources[index].head == head
       if isReopened { source.stamp = sources[index].stamp }
       sources[index] = source
-      hasHadResponse = true
+      servingClusters.insert(head.cluster)
     case .line(let line):
       sources[index].hasSentSinceLoss = true
       guard let event = sources[index].event.add(line) else { return }
@@ -145,7 +149,7 @@ struct WatchStateMachine {
       let wasUnready = sources[index].head?.state == .unready
       if wasUnready, state != .unready {
         sources[index].reconnectsAtOnce = true
-        throw NodeError(node, .unready)
+        throw NodeError(node, .unready, head: sources[index].head)
       }
       sources[index].head?.state = state
     }
@@ -153,7 +157,7 @@ struct WatchStateMachine {
 
   /// Records that a better node has responded at this address, and returns whether to end the present stream.
   mutating func betterNodeFound(at node: Endpoint) -> Bool {
-    guard lastResorts.contains(where: { $0.name == node.name }), let index = index(of: node) else { return false }
+    guard lastResorts.contains(where: { $0.id == node.id }), let index = index(of: node) else { return false }
     sources[index].reconnectsAtOnce = true
     return true
   }
@@ -174,10 +178,6 @@ struct WatchStateMachine {
     let reconnectsAtOnce = sources[index].reconnectsAtOnce
     var next = Source(node: node, backoff: sources[index].backoff)
     next.failure = failure ?? NodeError(node, .broken("it ended the stream"))
-    // A denial stands while the node is down. Otherwise a restart would send the watch on to the next address.
-    if let failure, failure.wasAnonymous {
-      next.deniesAnonymousWatch = failure.isAnonymousDenial || sources[index].deniesAnonymousWatch
-    }
     next.backoff.record(failure)
     sources[index] = next
     return reconnectsAtOnce
@@ -196,8 +196,8 @@ struct WatchStateMachine {
   }
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
-    if hasFailedAtStart, !retriesAtStart { throw startError }
-    if cluster == nil { try chooseCluster(at: now) }
+    if !isClusterFinal { cluster = sources.map { evidence(of: $0, at: now) }.chosenCluster }
+    if hasFailedAtStart, !retriesAtStart { throw StoreError(afterAll: sources.compactMap(failure)) }
     let ourSources = sources.filter { $0.isOpen && $0.head?.cluster == cluster }
     trackLoss(among: ourSources, at: now)
     if firstStreamAt == nil, !ourSources.isEmpty { firstStreamAt = now }
@@ -207,36 +207,29 @@ struct WatchStateMachine {
     }
     lastStamp = stamp
     hasReportedStamp = true
+    isClusterFinal = true
     lostSince = nil
     return .value(stamp)
   }
 
-  /// The error of a watch that no node has accepted: the first refusal with a 4xx status, or else `unavailable`.
-  private var startError: StoreError {
-    let failures = sources.compactMap(\.failure)
-    for failure in failures {
-      if let refusal = failure.refusal, refusal.status < 500 { return .refused(failure) }
-    }
-    return .unavailable(failures)
+  /// Follows the cluster that the client has chosen meanwhile.
+  mutating func keep(to cluster: String) {
+    self.cluster = cluster
+    isClusterFinal = true
   }
 
-  /// Adopts the cluster of the first address with an open stream, unless an earlier address may still respond, or has
-  /// denied access to an anonymous watch.
-  private mutating func chooseCluster(at now: ContinuousClock.Instant) throws(StoreError) {
-    for source in sources {
-      if source.isConnecting, waitsForEarlierAddresses(at: now) { return }
-      if source.deniesAnonymousWatch {
-        if retriesAtStart { return }
-        throw startError
-      }
-      guard let head = source.head else { continue }
-      cluster = head.cluster
-      return
-    }
+  private func evidence(of source: Source, at now: ContinuousClock.Instant) -> ClusterEvidence {
+    ClusterEvidence(source.lastHead, isAwaited: source.isConnecting && waitsForEarlierAddresses(at: now))
+  }
+
+  /// Why the address does not serve the watch; nil if it does, or may still do so.
+  private func failure(of source: Source) -> NodeError? {
+    guard let cluster, let head = source.lastHead, head.cluster != cluster else { return source.failure }
+    return NodeError(source.node, head: head, expecting: cluster)
   }
 
   private func waitsForEarlierAddresses(at now: ContinuousClock.Instant) -> Bool {
-    now - startedAt < EndpointResolver.precedenceTimeout
+    now - startedAt < ClusterEvidence.timeout
   }
 
   /// Updates `lostSince`, and keeps `hasSentSinceLoss` false until the loss has lasted `warningDelay`.
@@ -325,34 +318,26 @@ struct WatchStateMachine {
     return now - firstStreamAt >= Self.unreadyStartDelay
   }
 
-  /// Whether all addresses have failed before any has responded, as with a mistyped one.
+  /// Whether all addresses have failed before a node of the cluster has opened a stream, as with a mistyped one.
   private var hasFailedAtStart: Bool {
-    if hasHadResponse || sources.isEmpty { return false }
-    return sources.allSatisfy { $0.failure != nil }
-  }
-
-  private func isInOtherCluster(_ source: Source) -> Bool {
-    if let head = source.head { return head.cluster != cluster }
-    return source.failure?.isInOtherCluster == true
+    let wasServed = servingClusters.contains { $0 == cluster || cluster == nil }
+    if wasServed || sources.isEmpty { return false }
+    return sources.allSatisfy { failure(of: $0) != nil }
   }
 
   /// The most serious current problem.
   private func warning(among ourSources: [Source]) -> ValueWatch.Warning? {
     if ourSources.isEmpty {
-      guard hasHadResponse || hasFailedAtStart else { return nil }
-      let failures = sources.compactMap { source -> NodeError? in
-        guard source.isOpen, cluster != nil else { return source.failure }
-        // The stream is open but is not one of `ourSources`.
-        return NodeError(source.node, .broken("it is in another cluster"))
-      }
-      let wasRefused = failures.contains { $0.refusal != nil }
+      guard !servingClusters.isEmpty || hasFailedAtStart else { return nil }
+      let failures = sources.compactMap(failure)
+      let wasRefused = failures.contains(where: \.isFromNode)
       return wasRefused ? .refused(failures) : .noResponse(failures)
     }
     let connected = ourSources.filter(isConnected)
     if connected.isEmpty { return .cutOff }
     if let greatest = connected.compactMap(\.stamp).max(), areBehind(connected) { return .behind(greatest) }
-    if let source = sources.first(where: isInOtherCluster) { return .otherCluster(address: source.node.name) }
-    return nil
+    let stranger = sources.compactMap(failure).first { $0.verdict == .otherCluster }
+    return stranger.map { .otherCluster(address: $0.address) }
   }
 
   /// Records the current problem or its end, and returns an event if there is something new to report.
@@ -384,12 +369,9 @@ struct WatchStateMachine {
 }
 
 extension ValueWatch.Warning {
-  /// The descriptions of the causes, without their numbers, which may change while the cause stays the same.
-  fileprivate var causes: Set<String> {
+  fileprivate var causes: Set<NodeError.Signature> {
     switch self {
-    case .noResponse(let failures), .refused(let failures):
-      let descriptions = failures.map { failure in failure.description.filter { !$0.isNumber } }
-      return Set(descriptions)
+    case .noResponse(let failures), .refused(let failures): return Set(failures.map(\.signature))
     case .behind, .cutOff, .otherCluster: return []
     }
   }

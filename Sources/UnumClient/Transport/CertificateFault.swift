@@ -14,7 +14,7 @@ import NIOSSL
 
 extension NodeError {
   /// Why the client rejected a certificate.
-  @nonexhaustive public enum CertificateFault: Equatable, Sendable {
+  @nonexhaustive public enum CertificateFault: Hashable, Sendable {
     /// The certificate, or an intermediate one, has expired.
     case expired
     /// The certificate, or an intermediate one, is not valid yet.

@@ -8,13 +8,15 @@ import UnumTypes
 #endif
 
 /// The base URL of a node's routes.
-struct Endpoint: Sendable {
+struct Endpoint: Identifiable, Sendable {
   /// Why a DNS name has no IP address yet.
   enum Lookup: Equatable {
     case pending
     case failed(String)
   }
 
+  /// The address, followed by the IP address once a host name is resolved.
+  private(set) var id: String
   /// The name that messages show.
   private(set) var name: String
   /// The address that the client was given. It differs from `name` once a host name is resolved.
@@ -53,8 +55,9 @@ struct Endpoint: Sendable {
     if !isURL { base.port = base.port ?? Endpoint.defaultPort }
     self.base = base
     baseText = base.string ?? url
-    name = isURL ? text : String(baseText.dropFirst("http://".count))
-    given = name
+    given = isURL ? text : String(baseText.dropFirst("http://".count))
+    id = given
+    name = given
     if Self.isIPLiteral(host) {
       isLoopback = host.hasPrefix("127.") || Self.localIPLiterals.contains(host)
     } else {
@@ -108,7 +111,8 @@ struct Endpoint: Sendable {
   /// The endpoint for one of the host's IP addresses.
   func pinned(to ip: String, with connections: ConnectionPool) -> Endpoint {
     var node = self
-    node.name = "\(given) (\(ip))"
+    node.id = "\(given) (\(ip))"
+    node.name = node.id
     node.hostToResolve = nil
     node.lookup = nil
     node.pin = (ip, connections)
@@ -158,8 +162,10 @@ struct Endpoint: Sendable {
 
   func url(of request: ClientRequest) -> String {
     var url = baseText + "/" + request.path
-    if request.query.isEmpty { return url }
-    let parameters = request.query.sorted { $0.key < $1.key }
+    var query = request.query
+    query["cluster"] = request.cluster
+    if query.isEmpty { return url }
+    let parameters = query.sorted { $0.key < $1.key }
     let pairs = parameters.map { name, value in name + "=" + Self.percentEncoded(value) }
     url += "?"
     url += pairs.joined(separator: "&")

@@ -19,7 +19,13 @@ import NIOSSL
 struct ClientRequest: Sendable {
   var path: String
   var query: [String: String]
+  /// The cluster that the node must belong to.
+  var cluster: String?
+  /// How long the node may take; nil for the client's timeout.
+  var timeout: Duration?
   var isWrite: Bool
+  /// Whether the request is a write that only voters can make.
+  var needsVoters = false
   /// The stamp for `If-Match`.
   var condition: Stamp?
   var accept = "application/json"
@@ -35,22 +41,25 @@ struct ClientRequest: Sendable {
   /// The maximum size of a response, in bytes: enough for 10,000 members with the longest names and all alarms.
   var limit = 16 * 1024 * 1024
 
-  init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
+  init(_ path: String, query: [String: String] = [:], cluster: String? = nil, isWrite: Bool = false) {
     self.path = path
     self.query = query
+    self.cluster = cluster
     self.isWrite = isWrite
   }
 }
 
 /// The response headers that only a node sends.
-struct NodeHeaders: Equatable, Sendable {
+struct NodeHeaders: Hashable, Sendable {
   var state: Readiness
-  var cluster: String?
+  var cluster: String
   /// The stamp in the ETag. In an error response, it is the stamp that was written despite the error, or the stamp that
   /// caused the error.
   var tag: Stamp?
   /// Whether the node's disk fails or hangs. Only `/readyz` says so.
   var hasDegradedDisk = false
+  /// Whether the node cannot force a write. Only `/readyz` says so.
+  var cannotForce = false
   /// Whether the node asks for a token, and got none (RFC 6750, section 3.1).
   var lacksToken = false
 }
@@ -58,10 +67,12 @@ struct NodeHeaders: Equatable, Sendable {
 extension NodeHeaders {
   init?(_ fields: HTTPHeaders) {
     guard let state = fields.first(name: "Unum-State").flatMap(Readiness.init(rawValue:)) else { return nil }
+    guard let cluster = fields.first(name: "Unum-Cluster").flatMap(Self.percentDecoded) else { return nil }
     self.state = state
-    cluster = fields.first(name: "Unum-Cluster").flatMap(Self.percentDecoded)
+    self.cluster = cluster
     tag = fields.first(name: "ETag").flatMap(Stamp.init(text:))
     hasDegradedDisk = fields.first(name: "Unum-Disk") == "degraded"
+    cannotForce = fields.first(name: "Unum-Force") == "unavailable"
     lacksToken = fields.first(name: "WWW-Authenticate")?.contains("error=") == false
   }
 
@@ -283,7 +294,9 @@ final class Exchange: HTTPClientResponseDelegate {
     if let (status, head) = refusal {
       var body = text
       if body.hasSuffix("\n") { body.removeLast() }
-      throw NodeError(node, .refused(NodeRefusal(status: status, body: body, head: head)))
+      let refusal = NodeRefusal(status: status, body: body, head: head)
+      guard refusal.reason == .otherCluster else { throw NodeError(node, .refused(refusal)) }
+      throw NodeError(node, head: head, expecting: request.cluster ?? "")
     }
     if !text.isEmpty { try onPart(.line(text)) }
     finish(nil)

@@ -6,6 +6,9 @@ public struct Reading: Equatable, Sendable {
   /// How long the timer had left when the node responded; nil without a timer. It is zero if the timer has expired,
   /// and the voters have not yet agreed on the value that follows.
   public var timeLeft: Duration?
+  /// The state of the node that responded; nil if it is not known. Unless it is `ready`, the stamp of a plain read may
+  /// be stale. It is not encoded.
+  public var state: Readiness?
 
   /// Makes a reading from its parts.
   public init(stamp: Stamp, timeLeft: Duration? = nil) {

@@ -109,7 +109,7 @@ struct HealthCommand: AsyncParsableCommand {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
       let response = try await live ? client.requireAlive() : client.requireReady()
-      Self.printEscaped(response)
+      Self.printEscaped(response.text)
       await printAlarms(of: client, node: node, until: deadline)
       return true
     } catch {

@@ -85,7 +85,7 @@ struct HistoryCommand: AsyncParsableCommand {
     init(of member: Member, errors: [any Error], hasToken: Bool) {
       let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
       let foundNoServer = failures.count { $0.cause == .nobodyListens } == errors.count
-      let isDenied = failures.contains { $0.isAccessDenied && $0.refusal?.reason != "tls_needed" }
+      let isDenied = failures.contains { $0.verdict == .denied && $0.reason != .tlsNeeded }
       if member.httpPort == nil, foundNoServer {
         self = .noHTTP
       } else if isDenied {

@@ -131,7 +131,7 @@ extension ValueWatch.Event {
   func warningText(trust: TrustOptions, hasToken: Bool, origin: String? = nil) async -> String? {
     guard case .warning(let warning) = self else { return nil }
     var remedy: String?
-    if case .noResponse(let failures) = warning { remedy = failures.remedy }
+    if case .noResponse(let failures) = warning { remedy = failures.first?.remedy }
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
       remedy = await trust.adviceOnToken(hasToken: hasToken)
     }

@@ -19,7 +19,7 @@ struct HedgeSchedule {
   static let maximumOpenAttempts = 13
 
   let interval: Duration
-  private var attempts: [String: Attempts] = [:]
+  private var attempts: [Endpoint.ID: Attempts] = [:]
 
   init(interval: Duration) { self.interval = interval }
 
@@ -36,12 +36,12 @@ struct HedgeSchedule {
   /// Returns nil if no node is due.
   mutating func beginAttempt(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
-    let unasked = usable.first { attempts[$0.name] == nil }
+    let unasked = usable.first { attempts[$0.id] == nil }
     guard let node = unasked ?? earliestDue(among: usable, at: now) else { return nil }
-    var nodeAttempts = attempts[node.name] ?? Attempts(lastStartedAt: now)
+    var nodeAttempts = attempts[node.id] ?? Attempts(lastStartedAt: now)
     nodeAttempts.lastStartedAt = now
     nodeAttempts.openCount += 1
-    attempts[node.name] = nodeAttempts
+    attempts[node.id] = nodeAttempts
     return node
   }
 
@@ -55,31 +55,25 @@ struct HedgeSchedule {
 
   /// When to ask a node again; nil if one of its attempts must end first.
   private func nextAttemptTime(of node: Endpoint) -> ContinuousClock.Instant? {
-    guard let earlier = attempts[node.name], earlier.openCount < Self.maximumOpenAttempts else { return nil }
+    guard let earlier = attempts[node.id], earlier.openCount < Self.maximumOpenAttempts else { return nil }
     let isAwaitingResponse = earlier.openCount > 0
     let pause = isAwaitingResponse ? interval : min(interval, Self.maximumPause)
     return earlier.lastStartedAt + pause
   }
 
   mutating func record(_ error: StoreError, of node: Endpoint) {
-    attempts[node.name]?.error = error
-    attempts[node.name]?.openCount -= 1
+    attempts[node.id]?.error = error
+    attempts[node.id]?.openCount -= 1
   }
 
   func lastFailures(of nodes: [Endpoint]) -> [NodeError] {
-    nodes.compactMap { attempts[$0.name]?.error?.failures.last }
+    nodes.compactMap { attempts[$0.id]?.error?.failures.last }
   }
 
-  /// The last errors of these nodes, combined into one; nil if there is none. The result is a refusal only if all of
-  /// the cluster's nodes that responded refuse permanently. One node's refusal is not enough, because nodes get new
-  /// tokens at different times.
+  /// The last errors of these nodes, combined into one; nil if there is none.
   func failure(among nodes: [Endpoint]) -> (error: StoreError, haveAllFailed: Bool)? {
     let failures = lastFailures(of: nodes)
     guard !failures.isEmpty else { return nil }
-    let haveAllFailed = failures.count == nodes.count
-    let refusalsFromOurCluster = failures.filter { $0.refusal != nil && !$0.isInOtherCluster }
-    let areAllFinal = refusalsFromOurCluster.allSatisfy(\.isFinalRefusal)
-    if areAllFinal, let refusal = refusalsFromOurCluster.first { return (.refused(refusal), haveAllFailed) }
-    return (StoreError(afterAll: failures), haveAllFailed)
+    return (StoreError(afterAll: failures), failures.count == nodes.count)
   }
 }

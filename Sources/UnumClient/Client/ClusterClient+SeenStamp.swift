@@ -1,0 +1,62 @@
+// Monotonic reads: each request carries the greatest stamp that the client has seen, and a node must have reached that
+// stamp to serve it. If connected nodes stay behind, the cluster has lost the stamp, and the client goes back.
+
+import Logging
+
+extension ClusterClient {
+  /// The pause before nodes that were behind or unready are asked again. They may respond at once, and we must not retry
+  /// in a tight loop.
+  static let retryPause: Duration = .milliseconds(250)
+
+  /// Makes a request that requires the node to hold at least the greatest stamp that this client has seen. Repeats the
+  /// request while connected nodes are behind that stamp.
+  /// - Parameter isForced: whether to drop the requirement as soon as any node is behind, even one that is cut off.
+  func withSeenStamp<Value>(
+    isForced: Bool = false, _ request: (Stamp?) async throws(StoreError) -> Value
+  ) async throws(StoreError) -> Value {
+    while let stamp = seen.withLockedValue({ $0.requiredStamp }) {
+      do {
+        return try await request(stamp)
+      } catch {
+        guard error.code.isRetryable else { throw error }
+        let laggards = error.failures.filter { $0.verdict == .behind }
+        if isForced, !laggards.isEmpty { return try await request(nil) }
+        let isBehind = laggards.contains { $0.state == .ready }
+        let isLost = seen.withLockedValue { $0.record(isBehind: isBehind, at: .now) }
+        guard isBehind else { throw error }
+        if isLost {
+          forget(stamp)
+        } else {
+          try? await Task.sleep(for: Self.retryPause)
+        }
+      }
+    }
+    // No stamp is required: we have seen none, or the cluster has lost it.
+    return try await request(nil)
+  }
+
+  /// Records a stamp that a node has sent, unless the node belongs to another cluster.
+  /// - Parameter earlier: the stamp that we had seen before. If `stamp` is lower, the cluster has lost `earlier`.
+  func recordStamp(_ stamp: Stamp, fromCluster name: String, after earlier: Stamp? = nil) {
+    let isOurCluster = table.withLockedValue { table in
+      table.adopt(name)
+      return table.cluster == name
+    }
+    guard isOurCluster else { return }
+    if let earlier, stamp < earlier { forget(earlier) }
+    seen.withLockedValue { $0.record(stamp) }
+  }
+
+  /// Continues from the cluster and the stamp of a client that this one replaces.
+  package func takeOver(from other: ClusterClient) {
+    guard let stamp = other.seen.withLockedValue({ $0.stamp }), let cluster = other.cluster else { return }
+    recordStamp(stamp, fromCluster: cluster)
+  }
+
+  private func forget(_ stamp: Stamp) {
+    let didForget = seen.withLockedValue { $0.markLost(stamp) }
+    guard didForget else { return }
+    logger.warning(
+      "the cluster has lost \(stamp.description), or has started over; going back to the value that it holds")
+  }
+}

@@ -1,0 +1,294 @@
+// Decides which node gets a call, and when the call gives up. It has no I/O and no clock; `FailoverDriver` has both.
+//
+// A call finds its node as Happy Eyeballs (RFC 8305) finds an address. It probes the addresses in order, and after a
+// short silence it probes the next one beside the first. Every response reports its node's state and cluster. So a plain
+// read is its own probe. Any other request follows a probe of `/readyz`, and is open at one node at a time.
+//
+// `FailoverLawTests` checks these laws for all answers of three nodes:
+// 1. After an unknown outcome, a write goes nowhere else.
+// 2. No call takes a value from one cluster, or writes to it, after it has chosen another.
+// 3. Otherwise a sound node serves, wherever it stands in the list, unless a connected node refuses the request itself.
+// 4. If none serves, the error names each address with its cause.
+// 5. With the cluster's name, no read or forced write waits for a timeout once a sound node has answered.
+
+/// What a call does, as far as that matters for the choice of its node.
+enum CallKind: CaseIterable {
+  /// A read that a node answers at once, and that several nodes may get at the same time.
+  case read
+  /// A read that takes time or effort: a linearizable one, or a trace.
+  case slowRead
+  case write
+  case forcedWrite
+
+  var isWrite: Bool { self == .write || self == .forcedWrite }
+}
+
+struct Failover {
+  typealias Instant = ContinuousClock.Instant
+
+  enum Step {
+    /// Probe the node, beside the probes that are open.
+    case probe(Endpoint)
+    /// Send the request to the node, and record the result before the next step.
+    case send(Endpoint)
+    /// Wait for a probe, a look-up, or this time.
+    case wait(until: Instant?)
+    /// The call ends with this node's response.
+    case serve(Endpoint)
+    /// The call ends with this failure, which no other node can mend.
+    case fail(Endpoint, NodeError)
+    /// The call ends, because no node is left. These are the failures of all addresses.
+    case giveUp([NodeError])
+  }
+
+  private enum Progress {
+    /// A probe is open, or the address is a name whose look-up is pending.
+    case silent(since: Instant)
+    case answered(NodeHeaders)
+    case sending
+    case served(NodeHeaders)
+    case failed(NodeError)
+  }
+
+  /// The limit of open probes. A name may stand for a thousand nodes.
+  static let maximumOpenProbes = 8
+
+  let kind: CallKind
+  /// The cluster that the call has chosen. Each request must name it.
+  private(set) var cluster: String?
+  private let probeDelay: Duration
+  /// In the order in which to try them.
+  private var nodes: [Endpoint] = []
+  /// A node that is untried has no entry.
+  private var progress: [Endpoint.ID: Progress] = [:]
+  private var expectsMoreNodes = false
+
+  /// - Parameter probeDelay: how long an address may be silent before the next one is probed.
+  init(_ kind: CallKind, probeDelay: Duration) {
+    self.kind = kind
+    self.probeDelay = probeDelay
+  }
+
+  var failures: [NodeError] { nodes.compactMap(failure) }
+
+  // MARK: Events
+
+  /// Sets the nodes, in the order in which to try them. A node that a name no longer stands for stays if it was tried.
+  /// - Parameter expectsMore: whether a look-up has just begun, and is worth waiting for if no known node is sound.
+  mutating func update(_ currentNodes: [Endpoint], expectsMore: Bool) {
+    let triedNodes = nodes.filter { !$0.isPlaceholder && !isUntried($0) }
+    var ids: Set<Endpoint.ID> = []
+    nodes = (currentNodes + triedNodes).filter { ids.insert($0.id).inserted }
+    expectsMoreNodes = expectsMore
+    for node in nodes {
+      if let failure = node.lookupFailure { progress[node.id] = .failed(failure) }
+    }
+  }
+
+  /// Records the end of a probe, or of the request.
+  mutating func record(
+    _ result: Result<NodeHeaders, NodeError>, of node: Endpoint, at now: Instant, in table: inout NodeTable
+  ) {
+    let isRequest = if case .sending = progress[node.id] { true } else { false }
+    switch result {
+    case .success(let head) where isRequest:
+      progress[node.id] = .served(head)
+      if head.state != .ready { table.forgetProbe(of: node) }
+    case .success(let head):
+      progress[node.id] = .answered(head)
+      if kind != .read { table.recordProbe(head, of: node, at: now) }
+    case .failure(var failure):
+      failure.isWrite = isRequest && kind.isWrite
+      progress[node.id] = .failed(failure)
+      table.forgetProbe(of: node)
+    }
+  }
+
+  // MARK: Decisions
+
+  mutating func nextStep(at now: Instant, with table: inout NodeTable) -> Step {
+    reuseRecentProbe(from: table, at: now)
+    chooseCluster(known: table.cluster, at: now)
+    let step = decide(at: now)
+    switch step {
+    case .probe(let node):
+      progress[node.id] = .silent(since: now)
+      if node.isPlaceholder { return nextStep(at: now, with: &table) }
+    case .send(let node): progress[node.id] = .sending
+    case .serve(let node), .fail(let node, _): recordEnd(at: node, in: &table, at: now)
+    case .giveUp: table.recordOtherClusters(among: failures)
+    case .wait: break
+    }
+    return step
+  }
+
+  private func decide(at now: Instant) -> Step {
+    if let ending { return ending }
+    // A probe could not lead to another node.
+    if nodes.count == 1, isUntried(nodes[0]), !nodes[0].isPlaceholder { return .send(nodes[0]) }
+    let sound = nodes.first(where: isSound)
+    let earlierNodes = nodes.prefix { $0.id != sound?.id }
+    if let sound, mayUse(before: earlierNodes, at: now) { return use(sound) }
+    if let next = earlierNodes.first(where: isUntried), mayProbe(at: now) { return .probe(next) }
+    if sound != nil || mayFindSoundNode(at: now) { return .wait(until: nextDeadline(after: now)) }
+    if let lastResort { return use(lastResort) }
+    return .giveUp(nodes.compactMap { failure(of: $0) ?? refusalToUse($0) })
+  }
+
+  /// The step that ends the call, if a node has served it or has decided that it fails.
+  private var ending: Step? {
+    for node in nodes {
+      if case .served = progress[node.id] { return .serve(node) }
+      if let failure = failure(of: node), isDecisive(failure) { return .fail(node, failure) }
+    }
+    return nil
+  }
+
+  private func isDecisive(_ failure: NodeError) -> Bool {
+    switch failure.verdict {
+    case .written, .unknownOutcome: true
+    // A node that is cut off may have old settings, and until the cluster is chosen, the node may be of another.
+    case .wrongRequest: failure.state == .ready && cluster != nil
+    case .unreachable, .otherCluster, .denied, .behind, .notReady, .busy: false
+    }
+  }
+
+  private func use(_ node: Endpoint) -> Step { kind == .read ? .serve(node) : .send(node) }
+
+  /// Whether to use a sound node, although the nodes before it have not all failed. A plain write waits for them: if it
+  /// overtook a slow node, it could reach that node late, and undo the user's next write there.
+  private func mayUse(before earlierNodes: ArraySlice<Endpoint>, at now: Instant) -> Bool {
+    guard cluster != nil else { return false }
+    return kind != .write || !earlierNodes.contains { isAwaited($0, at: now) }
+  }
+
+  private func mayProbe(at now: Instant) -> Bool {
+    let isDue = nodes.compactMap(silenceStart).allSatisfy { now - $0 >= probeDelay }
+    return isDue && nodes.count(where: hasOpenProbe) < Self.maximumOpenProbes
+  }
+
+  /// Whether to wait for a sound node. A look-up can take half a minute, so a call with a last resort cuts it short.
+  private func mayFindSoundNode(at now: Instant) -> Bool {
+    if expectsMoreNodes || nodes.contains(where: hasOpenProbe) { return true }
+    if nodes.contains(where: { isAwaited($0, at: now) }) { return true }
+    return lastResort == nil && nodes.contains { $0.lookup == .pending }
+  }
+
+  private func nextDeadline(after now: Instant) -> Instant? {
+    let deadlines = nodes.compactMap(silenceStart).flatMap { [$0 + probeDelay, $0 + ClusterEvidence.timeout] }
+    return deadlines.filter { $0 > now }.min()
+  }
+
+  /// The best of the nodes that have answered; nil if there is none, or if the caller should retry instead.
+  private var lastResort: Endpoint? {
+    let candidates = nodes.compactMap { node in answer(of: node).map { (node: node, head: $0) } }
+    let best = candidates.min { flaws(of: $0.head).lexicographicallyPrecedes(flaws(of: $1.head)) }
+    guard let best else { return nil }
+    if best.head.state != .ready, failures.contains(where: isWorthRetrying) { return nil }
+    return best.node
+  }
+
+  /// Whether a connected node will probably serve the call soon. That is better than a node that is not connected,
+  /// which may lose a write, or keep the client on a stamp that only a minority has.
+  private func isWorthRetrying(_ failure: NodeError) -> Bool {
+    guard failure.state == .ready else { return false }
+    return failure.verdict == .behind || (failure.verdict == .busy && kind.isWrite)
+  }
+
+  /// What speaks against a node, the worst first. A node without any of it is sound.
+  private func flaws(of head: NodeHeaders) -> [Int] {
+    let isUnready = head.state != .ready && head.state != .cutOff
+    let isCutOff = head.state == .cutOff
+    let mayFailOnDisk = kind.isWrite && head.hasDegradedDisk
+    let cannotForce = kind == .forcedWrite && head.cannotForce
+    return [isUnready, isCutOff, mayFailOnDisk, cannotForce].map { $0 ? 1 : 0 }
+  }
+
+  private func refusalToUse(_ node: Endpoint) -> NodeError? {
+    answer(of: node).map { NodeError(node, $0.state == .cutOff ? .cutOff : .unready, head: $0) }
+  }
+
+  // MARK: The cluster, and what the client learns
+
+  /// Chooses the cluster if that is possible now, and fails the nodes that have answered for another.
+  private mutating func chooseCluster(known: String?, at now: Instant) {
+    cluster = known ?? cluster ?? nodes.map { evidence(of: $0, at: now) }.chosenCluster
+    guard let cluster else { return }
+    for node in nodes {
+      guard let head = head(of: node), head.cluster != cluster else { continue }
+      // The result of a write stands, because it cannot be taken back.
+      if kind.isWrite, hasEndedCall(node) { continue }
+      progress[node.id] = .failed(NodeError(node, head: head, expecting: cluster))
+    }
+  }
+
+  private func evidence(of node: Endpoint, at now: Instant) -> ClusterEvidence {
+    ClusterEvidence(head(of: node), isAwaited: isAwaited(node, at: now))
+  }
+
+  /// Takes the first node's recent probe for a new one, if that lets the call begin there.
+  private mutating func reuseRecentProbe(from table: NodeTable, at now: Instant) {
+    let hasBegun = nodes.contains { !isUntried($0) && !$0.isPlaceholder }
+    guard kind != .read, !hasBegun, let first = nodes.first else { return }
+    guard let head = table.recentProbe(of: first, at: now), !flaws(of: head).contains(1) else { return }
+    progress[first.id] = .answered(head)
+  }
+
+  private func recordEnd(at node: Endpoint, in table: inout NodeTable, at now: Instant) {
+    if let cluster { table.adopt(cluster) }
+    table.recordOtherClusters(among: failures)
+    let earlierNodes = nodes.prefix { $0.id != node.id }
+    guard head(of: node)?.state == .ready, !earlierNodes.isEmpty else { return }
+    let hasOvertaken = earlierNodes.contains { isAwaited($0, at: now) || isSound($0) }
+    if hasOvertaken {
+      table.recordOvertaking(by: node, at: now)
+    } else {
+      table.prefer(node)
+    }
+  }
+
+  // MARK: One address
+
+  private func isUntried(_ node: Endpoint) -> Bool { progress[node.id] == nil }
+
+  private func silenceStart(of node: Endpoint) -> Instant? {
+    guard case .silent(let start) = progress[node.id] else { return nil }
+    return start
+  }
+
+  private func hasOpenProbe(_ node: Endpoint) -> Bool { silenceStart(of: node) != nil && !node.isPlaceholder }
+
+  /// Whether the address still has its precedence over later ones.
+  private func isAwaited(_ node: Endpoint, at now: Instant) -> Bool {
+    guard let start = silenceStart(of: node) else { return isUntried(node) }
+    return now - start < ClusterEvidence.timeout
+  }
+
+  private func answer(of node: Endpoint) -> NodeHeaders? {
+    guard case .answered(let head) = progress[node.id] else { return nil }
+    return head
+  }
+
+  private func isSound(_ node: Endpoint) -> Bool {
+    guard let head = answer(of: node) else { return false }
+    return !flaws(of: head).contains(1)
+  }
+
+  private func failure(of node: Endpoint) -> NodeError? {
+    guard case .failed(let failure) = progress[node.id] else { return nil }
+    return failure
+  }
+
+  private func hasEndedCall(_ node: Endpoint) -> Bool {
+    if case .served = progress[node.id] { return true }
+    return [.written, .unknownOutcome].contains(failure(of: node)?.verdict)
+  }
+
+  private func head(of node: Endpoint) -> NodeHeaders? {
+    switch progress[node.id] {
+    case .answered(let head), .served(let head): head
+    case .failed(let failure): failure.head
+    case .silent, .sending, nil: nil
+    }
+  }
+}

@@ -1,0 +1,99 @@
+// The laws of `Failover`, for all answers of three nodes, for each kind of call, with and without the cluster's name.
+
+import Testing
+
+@testable import UnumClient
+
+struct FailoverLawTests {
+  private typealias Behaviour = SimulatedNode.Behaviour
+
+  private static let names: [String?] = ["shop", nil]
+
+  private static func triples<Element>(of elements: [Element]) -> [[Element]] {
+    elements.flatMap { first in elements.flatMap { second in elements.map { third in [first, second, third] } } }
+  }
+
+  @Test(arguments: CallKind.allCases, names)
+  func `the laws hold for all answers`(kind: CallKind, name: String?) throws {
+    for behaviours in Self.triples(of: Behaviour.allCases) {
+      try checkLaws(kind, behaviours.map { SimulatedNode(behaviour: $0) }, name: name)
+    }
+  }
+
+  /// The latencies are below the delay of the next probe, above it, and above an address's precedence.
+  @Test(arguments: CallKind.allCases, names)
+  func `the laws hold for answers that come late and in any order`(kind: CallKind, name: String?) throws {
+    let latencies: [Duration] = [.milliseconds(1), .milliseconds(350), .seconds(3)]
+    let orders = Self.triples(of: latencies).filter { Set($0).count == 3 }
+    for behaviours in Self.triples(of: [Behaviour.sound, .cutOff, .otherCluster, .busy, .losesResponse, .hung]) {
+      for order in orders { try checkLaws(kind, zip(behaviours, order).map(SimulatedNode.init), name: name) }
+    }
+  }
+
+  private func checkLaws(_ kind: CallKind, _ nodes: [SimulatedNode], name: String?) throws {
+    let call = SimulatedCall(kind, nodes, cluster: name)
+    let cluster = name ?? call.expectedCluster
+    let laws = [
+      call.sendsNothingAfterUnknownOutcome, call.keeps(to: cluster), call.usesSoundNode(of: cluster),
+      call.namesEachAddress, name == nil || call.waitsForNoTimeout,
+    ]
+    guard let broken = laws.firstIndex(of: false) else { return }
+    try #require(Bool(false), "law \(broken + 1) is broken by \(nodes): \(call.error?.description ?? "served")")
+  }
+}
+
+extension SimulatedCall {
+  /// The cluster of the first address that answers within its two seconds; if none does, that of the quickest.
+  fileprivate var expectedCluster: String? {
+    // A plain read is its own probe, so a node that loses its response has not answered.
+    let answering = nodes.filter { $0.head != nil && (kind != .read || $0.behaviour != .losesResponse) }
+    let punctual = answering.first { $0.latency < .seconds(2) }
+    return (punctual ?? answering.first)?.head?.cluster
+  }
+
+  fileprivate var sendsNothingAfterUnknownOutcome: Bool {
+    guard kind.isWrite else { return error?.code != .unknown }
+    let lost = requests.firstIndex { nodes[$0.index].behaviour == .losesResponse }
+    guard let lost else { return error?.code != .unknown }
+    return lost == requests.count - 1 && error?.code == .unknown
+  }
+
+  fileprivate func keeps(to cluster: String?) -> Bool {
+    let areRequestsNamed = requests.allSatisfy { $0.cluster == cluster && nodes[$0.index].head?.cluster == cluster }
+    guard let last = server ?? decider else { return areRequestsNamed }
+    return areRequestsNamed && nodes[last].head?.cluster == cluster && table.cluster == cluster
+  }
+
+  fileprivate func usesSoundNode(of cluster: String?) -> Bool {
+    if let decider {
+      let behaviour = nodes[decider].behaviour
+      return behaviour == .refusesRequest || (behaviour == .losesResponse && kind.isWrite)
+    }
+    let soundIndices = nodes.indices.filter { isSound(nodes[$0]) && nodes[$0].head?.cluster == cluster }
+    return soundIndices.isEmpty || soundIndices.contains { $0 == server }
+  }
+
+  private func isSound(_ node: SimulatedNode) -> Bool {
+    switch node.behaviour {
+    case .sound, .otherCluster: true
+    case .degradedDisk: !kind.isWrite
+    case .cannotForce: kind != .forcedWrite
+    default: false
+    }
+  }
+
+  fileprivate var namesEachAddress: Bool {
+    guard let error, decider == nil else { return true }
+    let addresses = Self.endpoints.prefix(nodes.count).map(\.name)
+    return error.failures.map(\.address).sorted() == addresses && addresses.allSatisfy(error.description.contains)
+  }
+
+  /// Each address may cost the delay of one probe, and each node that gets the request may cost two responses.
+  fileprivate var waitsForNoTimeout: Bool {
+    guard kind != .write, let quickest = nodes.filter({ $0.behaviour == .sound }).map(\.latency).min() else {
+      return true
+    }
+    let requestTime = requests.map { nodes[$0.index].latency }.reduce(.zero, +)
+    return elapsed - requestTime <= Self.probeDelay * nodes.count + quickest
+  }
+}

@@ -1,0 +1,165 @@
+// When a call probes which address, which node it prefers, and what the next call learns from it. The time is virtual.
+
+import Testing
+
+@testable import UnumClient
+
+struct FailoverTests {
+  private let sound = SimulatedNode(behaviour: .sound)
+  private let hung = SimulatedNode(behaviour: .hung)
+  private let slow = SimulatedNode(behaviour: .sound, latency: .milliseconds(500))
+
+  private func nodes(_ behaviours: [SimulatedNode.Behaviour]) -> [SimulatedNode] {
+    behaviours.map { SimulatedNode(behaviour: $0) }
+  }
+
+  @Test(arguments: CallKind.allCases) func `a sound first address is the only one that is asked`(kind: CallKind) {
+    let call = SimulatedCall(kind, [sound, sound, sound], cluster: nil)
+
+    #expect(call.probes.map(\.index) == [0])
+    #expect(call.requests.map(\.index) == (kind == .read ? [] : [0]))
+  }
+
+  @Test(arguments: CallKind.allCases) func `a lone address gets no probe, and may be slow`(kind: CallKind) {
+    let call = SimulatedCall(kind, [SimulatedNode(behaviour: .sound, latency: .seconds(4))])
+
+    #expect(call.probes.isEmpty)
+    #expect(call.server == 0)
+  }
+
+  @Test func `the next probe follows 100 ms of silence, and a failure or a flawed answer at once`() {
+    let call = SimulatedCall(.forcedWrite, nodes([.hung, .closed, .cutOff, .hung, .sound, .sound]))
+
+    #expect(call.probes.map(\.at) == [0, 100, 101, 102, 202].map(Duration.milliseconds))
+    #expect(call.server == 4)
+  }
+
+  @Test func `at most eight probes are open`() {
+    let call = SimulatedCall(.read, Array(repeating: hung, count: 8) + [sound])
+
+    #expect(call.probes.suffix(2).map(\.at) == [.milliseconds(700), SimulatedNode.timeout])
+  }
+
+  @Test(arguments: [(CallKind.write, "shop"), (.forcedWrite, nil), (.read, nil)] as [(CallKind, String?)])
+  func `a plain write, and any call without the cluster's name, gives earlier addresses two seconds`(
+    kind: CallKind, cluster: String?
+  ) {
+    #expect(SimulatedCall(kind, [slow, sound], cluster: cluster).server == 0)
+
+    let call = SimulatedCall(kind, [hung, hung, sound], cluster: cluster)
+    #expect(call.server == 2)
+    #expect((.milliseconds(2100) ... .milliseconds(2101)).contains(call.elapsed))
+  }
+
+  @Test func `an overtaken node serves if the winner fails`() {
+    let call = SimulatedCall(.forcedWrite, [slow, SimulatedNode(behaviour: .busy)])
+
+    #expect(call.requests.map(\.index) == [1, 0])
+    #expect(call.server == 0)
+  }
+
+  @Test func `a cut-off node is used after one shared wait`() {
+    let call = SimulatedCall(.forcedWrite, nodes([.cutOff, .hung, .hung]))
+
+    #expect(call.server == 0)
+    #expect(call.elapsed < SimulatedNode.timeout + .milliseconds(200))
+  }
+
+  @Test(
+    arguments: [
+      (CallKind.forcedWrite, [.cutOff, .degradedDisk, .cannotForce], 2),
+      (.forcedWrite, [.cutOff, .degradedDisk], 1),
+      (.write, [.cannotForce, .sound], 0),
+      (.write, [.unready, .cutOff], 1),
+      (.slowRead, [.degradedDisk, .sound], 0),
+      (.read, [.cutOff, .busy], 0),
+      (.read, [.cutOff, .behind], nil),
+      (.write, [.cutOff, .busy], nil),
+      (.write, [.degradedDisk, .busy], 0),
+    ] as [(CallKind, [SimulatedNode.Behaviour], Int?)])
+  func `flaws rank by what they can do to the call`(kind: CallKind, behaviours: [SimulatedNode.Behaviour], server: Int?)
+  {
+    #expect(SimulatedCall(kind, nodes(behaviours)).server == server)
+  }
+
+  // MARK: The next call
+
+  @Test func `an overtaken address regains its place after ten seconds`() {
+    let first = SimulatedCall(.read, [slow, sound])
+    let second = SimulatedCall(.read, [sound, sound], table: first.table, at: .seconds(9))
+    let third = SimulatedCall(.read, [sound, sound], table: second.table, at: .seconds(11))
+
+    #expect([first, second, third].map(\.server) == [1, 1, 0])
+  }
+
+  @Test(arguments: [SimulatedNode.Behaviour.closed, .hung])
+  func `an address that has failed, or used up its two seconds, costs time only once`(fault: SimulatedNode.Behaviour) {
+    let first = SimulatedCall(.write, nodes([fault, .sound]))
+    let second = SimulatedCall(.write, nodes([fault, .sound]), table: first.table, at: .seconds(3600))
+
+    #expect(second.probes.map(\.index) == [1])
+  }
+
+  @Test func `a call that no node serves leaves the choice of the cluster to the next`() {
+    let first = SimulatedCall(.write, nodes([.denies, .otherCluster]), cluster: nil)
+    let second = SimulatedCall(.write, nodes([.closed, .otherCluster]), table: first.table, at: .seconds(9))
+
+    #expect(first.error?.description.contains("does not belong to the cluster shop, but to staging") == true)
+    #expect(second.table.cluster == "staging")
+  }
+
+  @Test(arguments: [SimulatedNode.Behaviour.cutOff, .busy])
+  func `a recent probe is forgotten once its node fails or is cut off`(fault: SimulatedNode.Behaviour) {
+    let first = SimulatedCall(.write, [sound, sound])
+    let second = SimulatedCall(.write, nodes([fault, .closed]), table: first.table, at: .milliseconds(10))
+    let third = SimulatedCall(.write, nodes([.cutOff, .sound]), table: second.table, at: .milliseconds(20))
+
+    #expect(!second.probes.contains { $0.index == 0 })
+    #expect(third.server == 1)
+  }
+
+  // MARK: Names
+
+  private struct CallWithName {
+    var failover = Failover(.read, probeDelay: SimulatedCall.probeDelay)
+    var table = NodeTable(cluster: "shop", probeLifetime: .zero)
+    let known = SimulatedCall.endpoints[0]
+
+    /// A call to a name whose look-up is pending, and then to a known node.
+    init() throws {
+      var name = try Endpoint("nodes")
+      name.lookup = .pending
+      failover.update([name, known], expectsMore: false)
+    }
+
+    mutating func step(atMillisecond time: Int) -> String {
+      switch failover.nextStep(at: SimulatedCall.epoch + .milliseconds(time), with: &table) {
+      case .probe(let node): "probe \(node.host)"
+      case .serve(let node): "serve \(node.host)"
+      case .wait: "wait"
+      case .send, .fail, .giveUp: "other"
+      }
+    }
+
+    mutating func receive(_ behaviour: SimulatedNode.Behaviour) {
+      let result = SimulatedNode(behaviour: behaviour).respond(as: known, toProbe: false, naming: "shop")
+      failover.record(result, of: known, at: SimulatedCall.epoch, in: &table)
+    }
+  }
+
+  @Test(arguments: [
+    (SimulatedNode.Behaviour.sound, "serve 10.0.0.0", "serve 10.0.0.0"),
+    (.cutOff, "wait", "serve 10.0.0.0"),
+    (.closed, "wait", "wait"),
+  ])
+  func `a pending look-up counts as silence`(known: SimulatedNode.Behaviour, atOnce: String, later: String) throws {
+    var call = try CallWithName()
+    #expect(call.step(atMillisecond: 0) == "wait")
+    #expect(call.step(atMillisecond: 100) == "probe 10.0.0.0")
+
+    call.receive(known)
+
+    #expect(call.step(atMillisecond: 101) == atOnce)
+    #expect(call.step(atMillisecond: 2000) == later)
+  }
+}

@@ -1,0 +1,143 @@
+// Runs one call of `Failover` against nodes that are only descriptions, in virtual time and without sockets.
+
+@testable import UnumClient
+
+struct SimulatedNode: CustomStringConvertible {
+  enum Behaviour: CaseIterable {
+    case sound, cutOff, degradedDisk, cannotForce, otherCluster
+    // These answer a probe, and then fail the request.
+    case unready, denies, busy, behind, refusesRequest, cutOffAndRefusesRequest, losesResponse
+    // These answer nothing.
+    case closed, hung
+  }
+
+  static let timeout = Duration.seconds(5)
+
+  var behaviour: Behaviour
+  /// How long each response takes.
+  var latency = Duration.milliseconds(1)
+
+  var description: String { "\(behaviour) after \(latency)" }
+  var responseTime: Duration { behaviour == .hung ? Self.timeout : latency }
+
+  /// Nil if the node answers nothing.
+  var head: NodeHeaders? { Self.head(of: behaviour) }
+
+  private static func head(of behaviour: Behaviour) -> NodeHeaders? {
+    switch behaviour {
+    case .closed, .hung: nil
+    case .cutOff, .cutOffAndRefusesRequest: NodeHeaders(state: .cutOff, cluster: "shop")
+    case .unready: NodeHeaders(state: .unready, cluster: "shop")
+    case .degradedDisk: NodeHeaders(state: .ready, cluster: "shop", hasDegradedDisk: true)
+    case .cannotForce: NodeHeaders(state: .ready, cluster: "shop", cannotForce: true)
+    case .otherCluster: NodeHeaders(state: .ready, cluster: "staging")
+    default: NodeHeaders(state: .ready, cluster: "shop")
+    }
+  }
+
+  private static let requestFaults: [Behaviour: NodeError.Cause] = [
+    .unready: refusal(503, "not_ready", by: .unready),
+    .denies: refusal(401, "token_needed", by: .denies),
+    .busy: refusal(503, "overloaded", by: .busy),
+    .behind: refusal(503, "behind", by: .behind),
+    .refusesRequest: refusal(400, "no_voters", by: .refusesRequest),
+    .cutOffAndRefusesRequest: refusal(400, "no_voters", by: .cutOffAndRefusesRequest),
+    .losesResponse: .broken("the connection ended"),
+  ]
+
+  private static func refusal(_ status: Int, _ reason: String, by behaviour: Behaviour) -> NodeError.Cause {
+    let body = #"{"detail":"\#(reason)","reason":"\#(reason)"}"#
+    return .refused(NodeRefusal(status: status, body: body, head: head(of: behaviour)!))
+  }
+
+  func respond(as node: Endpoint, toProbe isProbe: Bool, naming cluster: String?) -> Result<NodeHeaders, NodeError> {
+    guard let head else {
+      var failure = NodeError(node, behaviour == .hung ? .silence(Self.timeout) : .nobodyListens)
+      failure.wasSent = behaviour == .hung
+      return .failure(failure)
+    }
+    if let cluster, cluster != head.cluster { return .failure(NodeError(node, head: head, expecting: cluster)) }
+    guard !isProbe, let fault = Self.requestFaults[behaviour] else { return .success(head) }
+    return .failure(NodeError(node, fault))
+  }
+}
+
+struct SimulatedCall {
+  static let probeDelay = ClientTuning().probeDelay
+  static let endpoints = (0..<12).map { try! Endpoint("10.0.0.\($0)") }
+  static let epoch = ContinuousClock.now
+
+  let kind: CallKind
+  let nodes: [SimulatedNode]
+  private(set) var table: NodeTable
+  /// The time since the call began.
+  private(set) var elapsed = Duration.zero
+  /// Each probe, with the index of its node.
+  private(set) var probes: [(index: Int, at: Duration)] = []
+  /// Each request that was no probe, with the cluster that it named.
+  private(set) var requests: [(index: Int, cluster: String?)] = []
+  /// The index of the node that has served the call.
+  private(set) var server: Int?
+  /// The index of the node that has made the call fail.
+  private(set) var decider: Int?
+  private(set) var error: StoreError?
+
+  private let start: ContinuousClock.Instant
+  private var failover: Failover
+  private var openProbes: [(index: Int, endsAt: Duration, result: Result<NodeHeaders, NodeError>)] = []
+  private var now: ContinuousClock.Instant { start + elapsed }
+
+  init(_ kind: CallKind, _ nodes: [SimulatedNode], cluster: String? = "shop") {
+    self.init(kind, nodes, table: NodeTable(cluster: cluster, probeLifetime: .seconds(1)), at: .zero)
+  }
+
+  /// Makes the call, with what the client has learnt before.
+  init(_ kind: CallKind, _ nodes: [SimulatedNode], table: NodeTable, at time: Duration) {
+    self.kind = kind
+    self.nodes = nodes
+    self.table = table
+    start = Self.epoch + time
+    failover = Failover(kind, probeDelay: Self.probeDelay)
+    failover.update(table.ordered(Array(Self.endpoints.prefix(nodes.count)), at: start), expectsMore: false)
+    while server == nil, error == nil { take(failover.nextStep(at: now, with: &self.table)) }
+  }
+
+  private mutating func take(_ step: Failover.Step) {
+    switch step {
+    case .probe(let node):
+      let index = index(of: node)
+      let result = nodes[index].respond(as: node, toProbe: kind != .read, naming: failover.cluster)
+      probes.append((index, elapsed))
+      openProbes.append((index, elapsed + nodes[index].responseTime, result))
+    case .send(let node):
+      let index = index(of: node)
+      requests.append((index, failover.cluster))
+      elapsed += nodes[index].responseTime
+      let result = nodes[index].respond(as: node, toProbe: false, naming: failover.cluster)
+      failover.record(result, of: node, at: now, in: &table)
+    case .wait(let deadline): wait(until: deadline.map { $0 - start })
+    case .serve(let node): server = index(of: node)
+    case .fail(let node, let failure):
+      decider = index(of: node)
+      error = StoreError(decidedBy: failure)
+    case .giveUp(let failures): error = StoreError(afterAll: failures, isWrite: kind.isWrite)
+    }
+  }
+
+  private mutating func wait(until deadline: Duration?) {
+    openProbes.sort { $0.endsAt < $1.endsAt }
+    guard let next = openProbes.first else {
+      error = StoreError(.invalid, "the call waits for nothing")
+      return
+    }
+    if let deadline, deadline < next.endsAt {
+      elapsed = deadline
+      return
+    }
+    openProbes.removeFirst()
+    elapsed = max(elapsed, next.endsAt)
+    failover.record(next.result, of: Self.endpoints[next.index], at: now, in: &table)
+  }
+
+  private func index(of node: Endpoint) -> Int { Self.endpoints.firstIndex { $0.id == node.id }! }
+}
