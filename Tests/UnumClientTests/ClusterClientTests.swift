@@ -470,6 +470,12 @@ import UnumClient
     #expect(client.addresses == ["a:8080", "a:1", "[::1]:8080", "[::1]:2", "https://a/b"])
   }
 
+  @Test func `a token in place of an address is shortened`() async throws {
+    let secret = "0123456789abcdef0123456789abcdef"
+
+    #expect(try client("unum_\(secret)", secret).addresses == ["unum_…:8080", "0123…:8080"])
+  }
+
   @Test func `a malformed address or token is refused`() {
     for text in ["", "a b", "a:0", "a:70000", "a:b", "ftp://a", "http://me:secret@a", "http://a?b", "--flag"] {
       #expect(throws: StoreError.self, "\(text)") { try client(text) }

@@ -1,4 +1,5 @@
 import NIOCore
+import UnumText
 import UnumTypes
 
 #if canImport(FoundationEssentials)
@@ -17,7 +18,7 @@ struct Endpoint: Identifiable, Sendable {
 
   /// The address, followed by the IP address once a host name is resolved.
   private(set) var id: String
-  /// The name that messages show.
+  /// The name that messages show. It shortens what looks like a token, unless that has resolved as a host name.
   private(set) var name: String
   /// The address that the client was given. It differs from `name` once a host name is resolved.
   let given: String
@@ -57,7 +58,7 @@ struct Endpoint: Identifiable, Sendable {
     baseText = base.string ?? url
     given = isURL ? text : String(baseText.dropFirst("http://".count))
     id = given
-    name = given
+    name = UntrustedText.withoutSecrets(given)
     if Self.isIPLiteral(host) {
       isLoopback = host.hasPrefix("127.") || Self.localIPLiterals.contains(host)
     } else {
