@@ -128,6 +128,16 @@ import UnumText
     withExtendedLifetime((first, sound)) {}
   }
 
+  @Test func `a member with a quorum gives the report, although another has an alarm`() async throws {
+    let alarm = Alarm(.noQuorum, "n2 reaches no voter")
+    let follower = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1], alarms: [alarm])))
+    let sound = try await soundNode()
+
+    let status = try await client(follower.address, sound.address).status()
+
+    #expect(status.members.first?.name == "n1")
+  }
+
   @Test(arguments: [(members: 3, seconds: 2..<3), (members: 10_000, seconds: 120..<130)])
   func `the time for a report grows with the cluster`(members: Int, seconds: Range<Int>) throws {
     let view = Self.report(of: Self.n1, listing: Array(repeating: Self.n2, count: members - 1))

@@ -18,6 +18,7 @@ struct AddressCheck: Sendable {
     let size: Int?
     let state: Readiness
     let hasAlarms: Bool
+    let lacksQuorum: Bool
     let activeCount: Int
     /// The longest time for which the node has heard nothing from an active member.
     let longestSilence: Duration
@@ -43,6 +44,7 @@ struct AddressCheck: Sendable {
       size = view.size
       self.state = state
       hasAlarms = !view.alarms.isEmpty
+      lacksQuorum = view.hasOwnAlarm(.noQuorum)
       activeCount = active.count
       let silences = active.filter { !$0.isSelf }.map { $0.lastHeard ?? Self.maximumSilence }
       longestSilence = min(silences.max() ?? .zero, Self.maximumSilence)

@@ -42,6 +42,8 @@ struct AddressSurvey {
     // A node that is apart from the others would blame the sound nodes.
     let listingCount = answer.identity.listedForms.compactMap { listings[$0] }.reduce(0, +)
     let membership = [listingCount, answer.activeCount]
+    // A node that cannot reach the voters would say that none of them can vote.
+    let quorum = answer.lacksQuorum ? 0 : 1
     // Only a node's own report has the facts of its alarms.
     let alarms = answer.hasAlarms ? 1 : 0
     // A node that is not ready may lack the value.
@@ -50,7 +52,7 @@ struct AddressSurvey {
     let sameSizeCount = answer.size.flatMap { sizes[$0] } ?? 0
     // Only the two ends of a broken link notice it when they poll.
     let silence = Int(answer.longestSilence / Self.silenceStep)
-    return membership + [alarms, readiness, sameSizeCount, silence]
+    return membership + [quorum, alarms, readiness, sameSizeCount, silence]
   }
 
   /// The report with the problems of the addresses. A node that has answered needs no advice to start it.
