@@ -78,6 +78,15 @@ import UnumClient
     withExtendedLifetime((silent, reader, writer)) {}
   }
 
+  @Test func `a request opens one connection`() async throws {
+    let node = try await FakeNode(.value(5))
+
+    // A spare connection of the first client would arrive before that of the second.
+    for _ in 1...2 { _ = try await client(node.address).read() }
+
+    #expect(node.connectionCount == 2)
+  }
+
   @Test func `a forced write prefers a node that can force it`() async throws {
     let unable = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Force: unavailable\r\n"))
     let good = try await FakeNode(.value(5))

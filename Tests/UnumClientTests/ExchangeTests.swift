@@ -15,7 +15,7 @@ import Testing
   {
     let node = try await FakeNode(.hold(""))
     let endpoint = try Endpoint("https://\(node.address)")
-    let pool = ConnectionPool(HTTPClient.Configuration(certificateVerification: .none), on: FakeNode.loop)
+    let pool = ConnectionPool(HTTPClient.Configuration(certificateVerification: .none), on: FakeNode.loop.next())
     let client = pool.client(trusting: nil, connectTime: httpClientTimeout)
     defer { withExtendedLifetime(node) {} }
     return await withCheckedContinuation { continuation in

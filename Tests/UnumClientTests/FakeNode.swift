@@ -63,11 +63,14 @@ final class FakeNode: Sendable {
   static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
   let address: String
-  /// Has an element for each request whose connection has ended. The client also opens connections that it never uses.
+  /// Has an element for each request whose connection has ended.
   private let closings: AsyncStream<Void>
   private let listener: any Channel
   private let received = NIOLockedValueBox([String]())
+  private let accepted = NIOLockedValueBox(0)
 
+  /// How many connections the node has accepted.
+  var connectionCount: Int { accepted.withLockedValue { $0 } }
   /// The heads of all requests so far.
   var requests: [String] { received.withLockedValue { $0 } }
   /// The path and query of each request so far.
@@ -92,8 +95,9 @@ final class FakeNode: Sendable {
     self.closings = closings
     listener = try await ServerBootstrap(group: FakeNode.loop)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-      .childChannelInitializer { [received] channel in
+      .childChannelInitializer { [received, accepted] channel in
         channel.eventLoop.makeCompletedFuture {
+          accepted.withLockedValue { $0 += 1 }
           let responder = Responder { request in
             channel.closeFuture.whenComplete { _ in closed.yield() }
             received.withLockedValue { $0.append(request) }

@@ -213,7 +213,7 @@ import UnumText
     let report = Self.report(of: Self.n1)
     let answer = try #require(AddressCheck.Answer(report, state: .ready))
     let checks = try addresses.map { ip, behaviour in
-      let node = try Endpoint("nodes").pinned(to: ip, with: ConnectionPool(.init(), on: FakeNode.loop))
+      let node = try Endpoint("nodes").pinned(to: ip, with: ConnectionPool(.init(), on: FakeNode.loop.next()))
       var refused = NodeError(node, .nobodyListens)
       refused.step = .connection
       let outcome: AddressCheck.Outcome =

@@ -107,7 +107,7 @@ public final class ClusterClient: ValueStore, Service {
     let given = try configuration.addresses.map(Endpoint.init)
     tuning = configuration.tuning
     let loop = eventLoopGroup.any()
-    let connections = ConnectionPool(configuration.http, on: eventLoopGroup)
+    let connections = ConnectionPool(configuration.http, on: loop)
     driver = FailoverDriver(
       resolver: EndpointResolver(given, connections: connections, tuning: tuning, on: loop),
       transport: Transport(connections: connections, timeout: configuration.timeout, on: loop),

@@ -15,16 +15,38 @@ final class ConnectionPool: Sendable {
 
   /// An HTTP client that closes its connections when it is released, unless the pool has closed them.
   final class Client: Sendable {
-    let http: HTTPClient
+    private let http: HTTPClient
     private let openClients: OpenClients
+    /// How many connections to one host the HTTP client opens before it makes requests wait.
+    private let connectionLimit: Int
+    private let openRequestCount = NIOLockedValueBox(0)
 
-    init(_ http: HTTPClient, among openClients: OpenClients) {
+    init(_ http: HTTPClient, connectionLimit: Int, among openClients: OpenClients) {
       self.http = http
+      self.connectionLimit = connectionLimit
       self.openClients = openClients
       openClients.withLockedValue { $0[ObjectIdentifier(http)] = http }
     }
 
     var isOpen: Bool { openClients.withLockedValue { $0[ObjectIdentifier(http)] != nil } }
+
+    /// Starts a request, which never waits for another to end: that may be a stream, or go to a hung node.
+    ///
+    /// A request that demands its connection's event loop is exempt from the limit. But it also makes the client open
+    /// a spare connection (findings/http-client-second-connection.sh), so we demand the loop only at the limit.
+    func execute(_ request: HTTPClient.Request, for exchange: Exchange, on loop: any EventLoop) -> HTTPClient.Task<Void>
+    {
+      let isAboveLimit = openRequestCount.withLockedValue { count in
+        count += 1
+        return count > connectionLimit
+      }
+      let preference: HTTPClient.EventLoopPreference =
+        isAboveLimit ? .delegateAndChannel(on: loop) : .delegate(on: loop)
+      let task = http.execute(request: request, delegate: exchange, eventLoop: preference)
+      // This also keeps the client alive: a stream may outlive its `ClusterClient`, or a change of the certificates.
+      task.futureResult.whenComplete { _ in self.openRequestCount.withLockedValue { $0 -= 1 } }
+      return task
+    }
 
     deinit {
       let unclosedClient = openClients.withLockedValue { $0.removeValue(forKey: ObjectIdentifier(http)) }
@@ -40,7 +62,7 @@ final class ConnectionPool: Sendable {
   }
 
   private let configuration: HTTPClient.Configuration
-  private let group: any EventLoopGroup
+  private let loop: any EventLoop
   private let openClients: OpenClients
   private let state = NIOLockedValueBox(State())
 
@@ -50,7 +72,7 @@ final class ConnectionPool: Sendable {
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
   ]
 
-  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup, openClients: OpenClients = OpenClients([:])) {
+  init(_ given: HTTPClient.Configuration, on loop: any EventLoop, openClients: OpenClients = OpenClients([:])) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
     // Each exchange has a deadline of its own.
@@ -59,7 +81,7 @@ final class ConnectionPool: Sendable {
     tls.verifySignatureAlgorithms = tls.verifySignatureAlgorithms ?? Self.signatures
     configuration.tlsConfiguration = tls
     self.configuration = configuration
-    self.group = group
+    self.loop = loop
     self.openClients = openClients
   }
 
@@ -83,7 +105,9 @@ final class ConnectionPool: Sendable {
       // attempt, while the kernel repeats its SYN at growing intervals. The margin lets the exchange's own deadline
       // come first.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
-      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration), among: openClients)
+      let http = HTTPClient(eventLoopGroup: loop, configuration: configuration)
+      let limit = configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit
+      let client = Client(http, connectionLimit: limit, among: openClients)
       state.clients[connectTime] = client
       return client
     }
@@ -102,7 +126,7 @@ final class ConnectionPool: Sendable {
   func pinning(_ host: String, to ip: String) -> ConnectionPool {
     var configuration = configuration
     configuration.dnsOverride[host] = ip
-    return ConnectionPool(configuration, on: group, openClients: openClients)
+    return ConnectionPool(configuration, on: loop, openClients: openClients)
   }
 
   /// Whether we must look this host up ourselves. With a proxy or a `dnsOverride`, we need not.

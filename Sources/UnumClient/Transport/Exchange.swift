@@ -148,11 +148,9 @@ final class Exchange: HTTPClientResponseDelegate {
       // Writes use POST, because proxies may retry a GET or a PUT.
       let method: HTTPMethod = request.isWrite ? .POST : .GET
       let request = try HTTPClient.Request(url: node.url(of: request), method: method, headers: fields, body: nil)
-      // The connection shares the timer's loop, so a request cannot be sent while we report it as not sent.
-      let task = client.http.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
+      // The client has only the timer's loop, so a request cannot be sent while we report it as not sent.
+      let task = client.execute(request, for: self, on: loop)
       task.futureResult.whenFailure { self.finish($0) }
-      // Keep the HTTP client alive: a stream may outlive its `ClusterClient`, or a change of the trusted certificates.
-      task.futureResult.whenComplete { _ in withExtendedLifetime(client) {} }
       loop.execute {
         self.scheduleProbe()
         self.checkTimeout(of: task)
