@@ -120,6 +120,14 @@ struct FailoverTests {
 
   // MARK: Names
 
+  @Test func `a look-up keeps the order of the addresses that are known`() {
+    let known = (1...20).map { "10.0.0.\($0)" }
+
+    let ordered = EndpointResolver.ordered(["::1", "10.0.1.1"] + known.dropFirst().reversed(), known: known)
+
+    #expect(ordered == known.dropFirst() + ["10.0.1.1", "::1"])
+  }
+
   private struct CallWithName {
     var failover = Failover(.read, probeDelay: SimulatedCall.probeDelay)
     var table = NodeTable(cluster: "shop", probeLifetime: .zero)

@@ -111,11 +111,8 @@ final class EndpointResolver: Sendable {
       let previousNodes = entries[index].nodes
       switch result {
       case .success(let addresses):
-        // The random order spreads clients over the nodes. IPv4 goes first, because nodes listen on it by default.
-        let shuffled = addresses.shuffled()
-        let ipv4 = shuffled.filter { !$0.contains(":") }
-        let ipv6 = shuffled.filter { $0.contains(":") }
-        entries[index].nodes = (ipv4 + ipv6).map { ip in
+        let knownAddresses = previousNodes.compactMap(\.pin?.ip)
+        entries[index].nodes = Self.ordered(addresses, known: knownAddresses).map { ip in
           if let node = previousNodes.first(where: { $0.pin?.ip == ip }) { return node }
           return given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
         }
@@ -129,6 +126,14 @@ final class EndpointResolver: Sendable {
       }
     }
     notifyObservers()
+  }
+
+  /// A random order spreads clients over the nodes. Known addresses keep their order, so that a client stays with its
+  /// node. IPv4 goes first, because nodes listen on it by default.
+  static func ordered(_ addresses: [String], known: [String]) -> [String] {
+    let newAddresses = Set(addresses).subtracting(known).shuffled()
+    let all = known.filter(Set(addresses).contains) + newAddresses
+    return all.filter { !$0.contains(":") } + all.filter { $0.contains(":") }
   }
 
   /// Calls back, on any thread, whenever the nodes, ``expectsLookupResult`` or ``pendingNamesHavePrecedence`` may have
