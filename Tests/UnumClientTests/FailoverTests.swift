@@ -128,6 +128,20 @@ struct FailoverTests {
     #expect(ordered == known.dropFirst() + ["10.0.1.1", "::1"])
   }
 
+  @Test func `a read passes a name's silent address once a look-up brings another`() throws {
+    let pool = ConnectionPool(.init(), on: FakeNode.loop.next())
+    let (old, new) = try (
+      Endpoint("a").pinned(to: "10.0.0.1", with: pool), Endpoint("a").pinned(to: "10.0.0.2", with: pool)
+    )
+    var call = try CallWithName()
+    call.failover.update([old], expectsMore: false)
+    #expect(call.step(atMillisecond: 0) == "probe 10.0.0.1")
+
+    call.failover.update([new], expectsMore: false)
+
+    #expect(call.step(atMillisecond: 100) == "probe 10.0.0.2")
+  }
+
   private struct CallWithName {
     var failover = Failover(.read, probeDelay: SimulatedCall.probeDelay)
     var table = NodeTable(cluster: "shop", probeLifetime: .zero)
@@ -142,8 +156,8 @@ struct FailoverTests {
 
     mutating func step(atMillisecond time: Int) -> String {
       switch failover.nextStep(at: SimulatedCall.epoch + .milliseconds(time), with: &table) {
-      case .probe(let node): "probe \(node.host)"
-      case .serve(let node): "serve \(node.host)"
+      case .probe(let node): "probe \(node.ip)"
+      case .serve(let node): "serve \(node.ip)"
       case .wait: "wait"
       case .send, .fail, .giveUp: "other"
       }

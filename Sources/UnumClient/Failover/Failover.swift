@@ -124,8 +124,7 @@ struct Failover {
 
   private func decide(at now: Instant) -> Step {
     if let ending { return ending }
-    // A probe could not lead to another node.
-    if nodes.count == 1, isUntried(nodes[0]), !nodes[0].isPlaceholder { return .send(nodes[0]) }
+    if let node = nodeWithoutAlternative { return .send(node) }
     let sound = nodes.first(where: isSound)
     let earlierNodes = nodes.prefix { $0.id != sound?.id }
     if let sound, mayUse(before: earlierNodes, at: now) { return use(sound) }
@@ -133,6 +132,13 @@ struct Failover {
     if sound != nil || mayFindSoundNode(at: now) { return .wait(until: nextDeadline(after: now)) }
     if let lastResort { return use(lastResort) }
     return .giveUp(nodes.compactMap { failure(of: $0) ?? refusalToUse($0) })
+  }
+
+  /// The only node, unless it is worth a probe. A name's one address gets a read as a probe, which costs no request:
+  /// if the address is silent, a look-up may bring a new one.
+  private var nodeWithoutAlternative: Endpoint? {
+    guard nodes.count == 1, let node = nodes.first, isUntried(node), !node.isPlaceholder else { return nil }
+    return kind == .read && node.pin != nil ? nil : node
   }
 
   /// The step that ends the call, if a node has served it or has decided that it fails.

@@ -73,7 +73,6 @@ private final class Call<Value: Sendable> {
   private var failover: Failover
   private var request: ClientRequest
   private var responses: [Endpoint.ID: Served<Value>] = [:]
-  private var hasProbed = false
 
   init(
     driver: FailoverDriver, failover: Failover, request: ClientRequest,
@@ -117,9 +116,7 @@ private final class Call<Value: Sendable> {
   }
 
   private func probe(of node: Endpoint) -> @Sendable () async -> Void {
-    if hasProbed { driver.resolver.refresh(afterTrouble: true) }
-    hasProbed = true
-    return { [kind = failover.kind, transport = driver.transport, request, attempt, wake] in
+    { [kind = failover.kind, transport = driver.transport, request, attempt, wake] in
       do throws(NodeError) {
         let answer: Served<Value?>
         if kind == .read {
@@ -147,7 +144,10 @@ private final class Call<Value: Sendable> {
 
   private func wait(until deadline: ContinuousClock.Instant?) async {
     let timer = deadline.map { deadline in
-      driver.transport.loop.scheduleTask(in: TimeAmount(deadline - .now)) { [wake] in _ = wake.yield(nil) }
+      driver.transport.loop.scheduleTask(in: TimeAmount(deadline - .now)) { [wake, resolver = driver.resolver] in
+        resolver.refresh(afterTrouble: true)
+        wake.yield(nil)
+      }
     }
     defer { timer?.cancel() }
     var iterator = events.makeAsyncIterator()
@@ -160,7 +160,8 @@ private final class Call<Value: Sendable> {
 
   private func record(_ result: Result<NodeHeaders, NodeError>, of node: Endpoint) {
     driver.table.withLockedValue { failover.record(result, of: node, at: .now, in: &$0) }
-    if case .failure = result, !Task.isCancelled { driver.resolver.refresh(afterTrouble: true) }
+    let isConnected = (try? result.get())?.state == .ready
+    if !isConnected, !Task.isCancelled { driver.resolver.refresh(afterTrouble: true) }
   }
 
   private func serve(from node: Endpoint) -> Result<Served<Value>, StoreError> {
