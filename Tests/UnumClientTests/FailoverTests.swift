@@ -92,6 +92,14 @@ struct FailoverTests {
     #expect([first, second, third].map(\.server) == [1, 1, 0])
   }
 
+  @Test func `a plain write goes to the overtaken address, however long the overtaking request took`() {
+    let slower = SimulatedNode(behaviour: .sound, latency: .milliseconds(1900))
+    let forced = SimulatedCall(.forcedWrite, [slower, SimulatedNode(behaviour: .sound, latency: .seconds(1))])
+    let plain = SimulatedCall(.write, [slow, sound], table: forced.table, at: .seconds(3))
+
+    #expect([forced.server, plain.server] == [1, 0])
+  }
+
   @Test(arguments: [SimulatedNode.Behaviour.closed, .hung])
   func `an address that has failed, or used up its two seconds, costs time only once`(fault: SimulatedNode.Behaviour) {
     let first = SimulatedCall(.write, nodes([fault, .sound]))

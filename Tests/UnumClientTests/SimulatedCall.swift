@@ -98,7 +98,8 @@ struct SimulatedCall {
     self.table = table
     start = Self.epoch + time
     failover = Failover(kind, probeDelay: Self.probeDelay)
-    failover.update(table.ordered(Array(Self.endpoints.prefix(nodes.count)), at: start), expectsMore: false)
+    let endpoints = Array(Self.endpoints.prefix(nodes.count))
+    failover.update(table.ordered(endpoints, for: kind, at: start), expectsMore: false)
     while server == nil, error == nil { take(failover.nextStep(at: now, with: &self.table)) }
   }
 

@@ -62,6 +62,8 @@ struct Failover {
   /// A node that is untried has no entry.
   private var progress: [Endpoint.ID: Progress] = [:]
   private var expectsMoreNodes = false
+  /// When the request was last sent. The probes of other nodes are not heard from then on.
+  private var sentAt: Instant?
 
   /// - Parameter probeDelay: how long an address may be silent before the next one is probed.
   init(_ kind: CallKind, probeDelay: Duration) {
@@ -114,7 +116,9 @@ struct Failover {
     case .probe(let node):
       progress[node.id] = .silent(since: now)
       if node.isPlaceholder { return nextStep(at: now, with: &table) }
-    case .send(let node): progress[node.id] = .sending
+    case .send(let node):
+      progress[node.id] = .sending
+      sentAt = now
     case .serve(let node), .fail(let node, _): recordEnd(at: node, in: &table, at: now)
     case .giveUp: table.recordOtherClusters(among: failures)
     case .wait: break
@@ -245,7 +249,7 @@ struct Failover {
     table.recordOtherClusters(among: failures)
     let earlierNodes = nodes.prefix { $0.id != node.id }
     guard head(of: node)?.state == .ready, !earlierNodes.isEmpty else { return }
-    let hasOvertaken = earlierNodes.contains { isAwaited($0, at: now) || isSound($0) }
+    let hasOvertaken = earlierNodes.contains { isAwaited($0, at: sentAt ?? now) || isSound($0) }
     if hasOvertaken {
       table.recordOvertaking(by: node, at: now)
     } else {

@@ -108,7 +108,7 @@ private final class Call<Value: Sendable> {
     let expectsMore = driver.resolver.expectsLookupResult
     let nodes = driver.resolver.nodes
     let step = driver.table.withLockedValue { table in
-      failover.update(table.ordered(nodes, at: startedAt), expectsMore: expectsMore)
+      failover.update(table.ordered(nodes, for: failover.kind, at: startedAt), expectsMore: expectsMore)
       return failover.nextStep(at: .now, with: &table)
     }
     request.cluster = failover.cluster

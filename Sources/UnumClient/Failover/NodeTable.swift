@@ -9,7 +9,7 @@ struct NodeTable {
   private(set) var cluster: String?
   /// The last address at which a node of another cluster has responded.
   private(set) var addressInOtherCluster: String?
-  /// The node that has served a call after all nodes before it had failed.
+  /// The node that has served a call when each node before it had failed, had a flaw, or had been silent for 2 s.
   private var preferred: Endpoint.ID?
   /// The node that has served a call while a node before it was only slow.
   private var overtaker: (id: Endpoint.ID, until: Instant)?
@@ -40,10 +40,10 @@ struct NodeTable {
   // MARK: The order of the nodes
 
   /// The nodes in the order in which to try them. It begins with the last good one, so that a dead address costs time
-  /// only once.
-  func ordered(_ nodes: [Endpoint], at now: Instant) -> [Endpoint] {
+  /// only once. A plain write does not overtake a slow node, even if an earlier call has.
+  func ordered(_ nodes: [Endpoint], for kind: CallKind, at now: Instant) -> [Endpoint] {
     var first = preferred
-    if let overtaker, now < overtaker.until { first = overtaker.id }
+    if kind != .write, let overtaker, now < overtaker.until { first = overtaker.id }
     guard let start = nodes.firstIndex(where: { $0.id == first }) else { return nodes }
     return Array(nodes[start...] + nodes[..<start])
   }
