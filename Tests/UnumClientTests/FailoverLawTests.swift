@@ -25,7 +25,10 @@ struct FailoverLawTests {
   func `the laws hold for answers that come late and in any order`(kind: CallKind, name: String?) throws {
     let latencies: [Duration] = [.milliseconds(1), .milliseconds(350), .seconds(3)]
     let orders = Self.triples(of: latencies).filter { Set($0).count == 3 }
-    for behaviours in Self.triples(of: [Behaviour.sound, .cutOff, .otherCluster, .busy, .losesResponse, .hung]) {
+    let answers: [Behaviour] = [
+      .sound, .cutOff, .otherCluster, .denies, .behind, .refusesRequest, .losesResponse, .hung,
+    ]
+    for behaviours in Self.triples(of: answers) {
       for order in orders { try checkLaws(kind, zip(behaviours, order).map(SimulatedNode.init), name: name) }
     }
   }
@@ -65,7 +68,7 @@ extension SimulatedCall {
   }
 
   fileprivate func usesSoundNode(of cluster: String?) -> Bool {
-    if let decider {
+    if let decider, nodes[decider].head?.state == .ready {
       let behaviour = nodes[decider].behaviour
       return behaviour == .refusesRequest || (behaviour == .losesResponse && kind.isWrite)
     }

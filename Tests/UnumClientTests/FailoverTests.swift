@@ -75,6 +75,8 @@ struct FailoverTests {
       (.read, [.cutOff, .busy], 0),
       (.read, [.cutOff, .behind], nil),
       (.write, [.cutOff, .busy], nil),
+      (.write, [.cutOffAndRefusesRequest, .cutOff], nil),
+      (.read, [.cutOffAndRefusesRequest, .cutOff], 1),
       (.write, [.degradedDisk, .busy], 0),
     ] as [(CallKind, [SimulatedNode.Behaviour], Int?)])
   func `flaws rank by what they can do to the call`(kind: CallKind, behaviours: [SimulatedNode.Behaviour], server: Int?)

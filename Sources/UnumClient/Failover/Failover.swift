@@ -157,8 +157,9 @@ struct Failover {
   private func isDecisive(_ failure: NodeError) -> Bool {
     switch failure.verdict {
     case .written, .unknownOutcome: true
-    // A node that is cut off may have old settings, and until the cluster is chosen, the node may be of another.
-    case .wrongRequest: failure.state == .ready && cluster != nil
+    // A node that is cut off may have old settings, so a read goes on. It gets a write only when no better node is left.
+    // Until the cluster is chosen, the node may be of another.
+    case .wrongRequest: (failure.state == .ready || failure.isWrite) && cluster != nil
     case .unreachable, .otherCluster, .denied, .behind, .notReady, .busy: false
     }
   }
