@@ -105,9 +105,3 @@ extension ClusterClient {
     }
   }
 }
-
-extension ClientRequest {
-  /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
-  /// because nodes need that long to notice a fault.
-  static let probeInterval: Duration = .seconds(2)
-}

@@ -21,8 +21,8 @@ public import ServiceLifecycle
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
-/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds. A silent
-/// address delays a read or a forced write by 100 ms, and another write by two seconds.
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds. Once the
+/// client has its cluster's name, a silent address delays a read or a forced write by 100 ms, and another write by 2 s.
 ///
 /// Run the client as a service, and ``current`` has the value in memory. Single requests also work without ``run()``;
 /// the client then holds its connections open until it is released.
@@ -76,7 +76,7 @@ public final class ClusterClient: ValueStore, Service {
     return seen.withLockedValue { $0.stamp }
   }
 
-  /// The name of the client's cluster: the one that it was given, or else that of the first call that a node has served.
+  /// The name of the client's cluster: the one that it was given, or else that of the first call that has ended at a node.
   public var cluster: String? { table.withLockedValue { $0.cluster } }
   /// An address at which a node of another cluster has responded, if there was one.
   package var addressInOtherCluster: String? { table.withLockedValue { $0.addressInOtherCluster } }

@@ -168,6 +168,10 @@ private final class WatchConnections: Sendable {
   /// How often to check for warnings, which depend on time alone, and for a new failure report.
   private static let tick: TimeAmount = .milliseconds(250)
 
+  /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
+  /// because nodes need that long to notice a fault.
+  private static let probeInterval: TimeAmount = .seconds(2)
+
   /// Yields whenever there may be an event.
   let wakeups: AsyncStream<Void>
   private let wake: AsyncStream<Void>.Continuation
@@ -193,7 +197,7 @@ private final class WatchConnections: Sendable {
   }
 
   func open() {
-    let interval = TimeAmount(ClientRequest.probeInterval)
+    let interval = Self.probeInterval
     let timers = [
       client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in
         self.reopenOutdatedStreams()

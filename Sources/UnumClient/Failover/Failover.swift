@@ -8,7 +8,7 @@
 // 1. After an unknown outcome, a write goes nowhere else.
 // 2. No call takes a value from one cluster, or writes to it, after it has chosen another.
 // 3. Otherwise a sound node serves, wherever it stands in the list, unless a connected node refuses the request itself.
-// 4. If none serves, the error names each address with its cause.
+// 4. If no node serves or decides the call, the error names each address with its cause.
 // 5. With the cluster's name, no read or forced write waits for a timeout once a sound node has answered.
 
 /// What a call does, as far as that matters for the choice of its node.
@@ -48,6 +48,16 @@ struct Failover {
     case sending
     case served(NodeHeaders)
     case failed(NodeError)
+  }
+
+  /// What speaks against a node for this call. A greater value is worse, and a node without flaws is sound.
+  private struct Flaws: OptionSet {
+    let rawValue: Int
+
+    static let cannotForce = Flaws(rawValue: 1)
+    static let degradedDisk = Flaws(rawValue: 2)
+    static let cutOff = Flaws(rawValue: 4)
+    static let unready = Flaws(rawValue: 8)
   }
 
   /// The limit of open probes. A name may stand for a thousand nodes.
@@ -193,7 +203,7 @@ struct Failover {
   /// The best of the nodes that have answered; nil if there is none, or if the caller should retry instead.
   private var lastResort: Endpoint? {
     let candidates = nodes.compactMap { node in answer(of: node).map { (node: node, head: $0) } }
-    let best = candidates.min { flaws(of: $0.head).lexicographicallyPrecedes(flaws(of: $1.head)) }
+    let best = candidates.min { flaws(of: $0.head).rawValue < flaws(of: $1.head).rawValue }
     guard let best else { return nil }
     if best.head.state != .ready, failures.contains(where: isWorthRetrying) { return nil }
     return best.node
@@ -206,13 +216,12 @@ struct Failover {
     return failure.verdict == .behind || (failure.verdict == .busy && kind.isWrite)
   }
 
-  /// What speaks against a node, the worst first. A node without any of it is sound.
-  private func flaws(of head: NodeHeaders) -> [Int] {
-    let isUnready = head.state != .ready && head.state != .cutOff
-    let isCutOff = head.state == .cutOff
-    let mayFailOnDisk = kind.isWrite && head.hasDegradedDisk
-    let cannotForce = kind == .forcedWrite && head.cannotForce
-    return [isUnready, isCutOff, mayFailOnDisk, cannotForce].map { $0 ? 1 : 0 }
+  private func flaws(of head: NodeHeaders) -> Flaws {
+    var flaws: Flaws = []
+    if head.state != .ready { flaws.insert(head.state == .cutOff ? .cutOff : .unready) }
+    if kind.isWrite, head.hasDegradedDisk { flaws.insert(.degradedDisk) }
+    if kind == .forcedWrite, head.cannotForce { flaws.insert(.cannotForce) }
+    return flaws
   }
 
   private func refusalToUse(_ node: Endpoint) -> NodeError? {
@@ -241,7 +250,7 @@ struct Failover {
   private mutating func reuseRecentProbe(from table: NodeTable, at now: Instant) {
     let hasBegun = nodes.contains { !isUntried($0) && !$0.isPlaceholder }
     guard kind != .read, !hasBegun, let first = nodes.first else { return }
-    guard let head = table.recentProbe(of: first, at: now), !flaws(of: head).contains(1) else { return }
+    guard let head = table.recentProbe(of: first, at: now), flaws(of: head).isEmpty else { return }
     progress[first.id] = .answered(head)
   }
 
@@ -282,7 +291,7 @@ struct Failover {
 
   private func isSound(_ node: Endpoint) -> Bool {
     guard let head = answer(of: node) else { return false }
-    return !flaws(of: head).contains(1)
+    return flaws(of: head).isEmpty
   }
 
   private func failure(of node: Endpoint) -> NodeError? {

@@ -2,8 +2,8 @@
 struct HedgeSchedule {
   private struct Attempts {
     var lastStartedAt: ContinuousClock.Instant
-    /// The error of the last attempt that has ended.
-    var error: StoreError?
+    /// The failure of the last attempt that has ended.
+    var failure: NodeError?
     var openCount = 0
   }
 
@@ -62,12 +62,12 @@ struct HedgeSchedule {
   }
 
   mutating func record(_ error: StoreError, of node: Endpoint) {
-    attempts[node.id]?.error = error
+    attempts[node.id]?.failure = error.failures.last
     attempts[node.id]?.openCount -= 1
   }
 
   func lastFailures(of nodes: [Endpoint]) -> [NodeError] {
-    nodes.compactMap { attempts[$0.id]?.error?.failures.last }
+    nodes.compactMap { attempts[$0.id]?.failure }
   }
 
   /// The last errors of these nodes, combined into one; nil if there is none.

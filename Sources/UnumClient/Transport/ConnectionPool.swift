@@ -103,7 +103,7 @@ final class ConnectionPool: Sendable {
       if let authorities { configuration.tlsConfiguration?.trustRoots = .certificates(authorities) }
       // A connection attempt must time out when its request does. Otherwise the next request would wait for that
       // attempt, while the kernel repeats its SYN at growing intervals. The margin lets the exchange's own deadline
-      // come first.
+      // come first. The attempt of a cancelled probe also runs until then, because it cannot be cancelled.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
       let http = HTTPClient(eventLoopGroup: loop, configuration: configuration)
       let limit = configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit

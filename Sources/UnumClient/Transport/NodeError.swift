@@ -23,7 +23,7 @@ public struct NodeError: Error, Equatable {
     case certificate(CertificateFault)
     /// The node sent nothing for this long.
     case silence(Duration)
-    /// The response has no `Unum-State`, so it comes from a proxy or some other server.
+    /// The response lacks `Unum-State` or `Unum-Cluster`, so it comes from a proxy or some other server.
     case notANode(status: Int)
     /// The node belongs to another cluster than the one that the client was given, or that an earlier address named.
     case otherCluster(expected: String, actual: String)
