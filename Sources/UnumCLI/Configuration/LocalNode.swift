@@ -1,4 +1,4 @@
-// The node that a client command runs beside: its port, its cluster's name and its secrets. In a container, the node's
+// A node that a client command runs beside: its port, its cluster's name and its secrets. In a container, the node's
 // own variables describe it. On a host, the systemd units' environment files in /etc/default describe it.
 
 import FoundationEssentials
@@ -7,7 +7,7 @@ import Unum
 import UnumHTTP
 import UnumSystem
 
-struct LocalNode {
+struct LocalNode: Sendable {
   static let directory = "/etc/default"
   /// The size limit of a file in bytes, which is far more than all of a node's variables take.
   private static let maximumFileSize = 65_536
@@ -17,71 +17,41 @@ struct LocalNode {
   /// The unit's file; nil for the node that this process's variables describe.
   private let path: String?
   private var options = OptionSources()
-  /// Why the file could not be read. That matters only to a command that asks for this node.
-  private var problem: FileProblem?
+  /// Why the file could not be read.
+  private(set) var problem: FileProblem?
 
-  /// The node of `unum.service`, and then those of the instances `unum@NAME`.
-  static var all: [LocalNode] {
+  /// Reads the units' files: that of `unum.service`, and then those of the instances `unum@NAME`.
+  static func readUnitFiles() -> [LocalNode] {
     guard let files = try? FileManager.default.contentsOfDirectory(atPath: directory) else { return [] }
-    return files.sorted().compactMap(Self.init(file:))
+    return files.sorted().compactMap { LocalNode(unitFile: $0, read: text) }
   }
 
-  /// Finds the node to ask when the user gives no address; nil if no variable or file describes such a node.
-  /// - Parameter cluster: the name that `--cluster` gives.
-  static func find(cluster: String?) -> LocalNode? {
-    let units = all
-    let described = LocalNode(variables: .ofProcess([:]))
-    if let cluster {
-      if let named = units.first(where: { $0.knownCluster == cluster }) { return named }
-      return described?.cluster == cluster ? described : nil
-    }
-    if let described { return described }
-    // Without `--cluster`, a unit is chosen only if all units belong to one cluster.
-    guard Set(units.map(\.cluster)).count == 1 else { return nil }
-    return units.first { $0.knownCluster != nil }
-  }
-
-  /// Finds the node of a cluster whose name came from a response. Variables that name no cluster count too, because
-  /// they may have led to that response.
-  static func find(learntCluster: String) -> LocalNode? {
-    if let named = find(cluster: learntCluster) { return named }
-    guard let described = LocalNode(variables: .ofProcess([:])), described.knownCluster == nil else { return nil }
-    return described
-  }
-
-  /// Why ``find(cluster:)`` has found no node; nil if this host's clusters are unknown.
-  static func problem(finding cluster: String?) -> String? {
-    guard unitFileProblem == nil else { return nil }
-    var nodes = all
-    if let described = LocalNode(variables: .ofProcess([:])) { nodes.append(described) }
-    let names = Set(nodes.compactMap(\.knownCluster)).sorted()
-    guard !names.isEmpty else { return nil }
-    let choice = names.map { "--cluster \($0)" }.joined(separator: " or ")
-    if let cluster { return "this host has no cluster \"\(cluster)\". Use \(choice)" }
-    return names.count > 1 ? "this host has \(names.count) clusters. Add \(choice)" : nil
+  private static func text(at path: String) throws -> String {
+    let descriptor = try FileDescriptor.reading(path)
+    let bytes = try descriptor.closeAfter { try descriptor.content(limit: maximumFileSize) }
+    return String(decoding: bytes, as: UTF8.self)
   }
 
   /// Nil if the variables say nothing that a client needs.
-  private init?(variables: OptionSources) {
-    guard Self.clientSettings.contains(where: { variables.given($0) != nil }) else { return nil }
+  init?(variables: [String: String]) {
+    let options = OptionSources(environment: variables)
+    guard Self.clientSettings.contains(where: { options.given($0) != nil }) else { return nil }
     path = nil
-    options = variables
+    self.options = options
   }
 
   /// Nil for a file that no unit reads, such as the backup `unum@rollout.bak`.
-  private init?(file: String) {
+  /// - Parameter read: returns the text at a path.
+  init?(unitFile file: String, read: (String) throws -> String) {
     let instance = file.dropFirst("unum@".count)
     let isValidName = !instance.isEmpty && instance.allSatisfy { $0.isLetter || $0.isNumber || "-_".contains($0) }
     let isInstance = file.hasPrefix("unum@") && isValidName
     guard file == "unum" || isInstance else { return nil }
     let path = "\(Self.directory)/\(file)"
     self.path = path
-    if isInstance { options.environment["CLUSTER_NAME"] = String(instance) }
+    if isInstance { options.environment[Setting.clusterName.variable] = String(instance) }
     do {
-      let descriptor = try FileDescriptor.reading(path)
-      let bytes = try descriptor.closeAfter { try descriptor.content(limit: Self.maximumFileSize) }
-      let text = String(decoding: bytes, as: UTF8.self)
-      options.environment.merge(Self.variables(in: text)) { _, later in later }
+      options.environment.merge(Self.variables(in: try read(path))) { _, later in later }
     } catch {
       problem = FilePath(path).explanation(of: error)
     }
@@ -109,12 +79,6 @@ struct LocalNode {
     return isConfiguredUnit ? cluster : explicitCluster
   }
 
-  /// Why the file of `unum.service` is unreadable, which leaves its cluster's name unknown; nil if it is readable.
-  static var unitFileProblem: String? {
-    let mainUnit = all.first { $0.path == "\(directory)/unum" }
-    return mainUnit?.problem?.cause
-  }
-
   func address() throws -> Address {
     guard let path else { return try options.localHTTPAddress() }
     if let problem {
@@ -131,12 +95,6 @@ struct LocalNode {
   var tokens: SecretFile? {
     if let file = try? options.given(.tokenFile)?.file(of: .tokens) { return file }
     return secrets?.file(.tokens)
-  }
-
-  /// The file of tokens, unless this user may not read it.
-  var accessibleTokens: SecretFile? {
-    guard let tokens, !tokens.isAccessDenied else { return nil }
-    return tokens
   }
 
   /// The certificates by which to trust the other members; nil if the node does not serve TLS.

@@ -1,69 +1,37 @@
-// Finds a command's nodes and secrets in its options, its variables and the systemd units' files (`LocalNode`).
+// Makes the client for a command's target, and runs the command with it.
 
 import ArgumentParser
-import Unum
+import Logging
+import NIOPosix
 import UnumClient
 
 /// A client, and the files that its token and its certificates come from.
 struct ClientSetup: Sendable {
+  let target: Target
   let client: ClusterClient
-  /// The cluster's name, if it is known before a node responds.
-  let cluster: String?
-  /// Where the addresses and the name came from; nil if the user typed them.
-  let origin: String?
-  /// The addresses in the command's arguments.
-  let givenAddresses: [String]
-  /// The systemd unit whose node the client asks, if a unit's file has chosen it.
-  let unit: String?
-  /// Why none of this host's clusters was chosen, if the client falls back to the default port.
-  let clusterProblem: String?
-  private let reloaders: [FileReloader]
-  /// Why the client may ask the wrong node.
-  private(set) var warning: String?
+  private var reloaders: [FileReloader] = []
 
-  /// - Parameter learntCluster: the cluster that an earlier client has reached, and that this one must keep to.
-  init(_ given: [String], trust: TrustOptions, learntCluster: String? = nil) throws {
-    // An address that the user names might belong to another cluster, so it must not get the local node's secrets.
-    let isLocal = ClusterClient.explicitAddresses(given).isEmpty
-    let node = isLocal ? Self.localNode(trust: trust, learntCluster: learntCluster) : nil
-    cluster = trust.cluster ?? learntCluster ?? node?.knownCluster
-    origin = Self.origin(of: given, node: node)
-    givenAddresses = given
-    unit = node?.unit
-    let usesDefaultPort = isLocal && node == nil
-    clusterProblem = usesDefaultPort ? LocalNode.problem(finding: cluster) : nil
-    var addresses = given
-    if let node { addresses = ["\(try node.address())"] }
-    client = try Self.client(of: addresses, cluster: cluster)
-    reloaders = try trust.load(into: client, defaultsOf: node)
-    if usesDefaultPort, let cause = LocalNode.unitFileProblem {
-      warning = "warning: \(cause), so the default port is asked, without that node's token"
-    }
-  }
-
-  private static func origin(of given: [String], node: LocalNode?) -> String? {
-    if let node { return node.origin }
-    guard given.isEmpty else { return nil }
-    return ClusterClient.addressesInEnvironment.isEmpty ? "The address is the default" : "The address is from UNUM_ADDR"
-  }
-
-  private static func localNode(trust: TrustOptions, learntCluster: String?) -> LocalNode? {
-    guard trust.cluster == nil, let learntCluster else { return trust.localNode }
-    return LocalNode.find(learntCluster: learntCluster)
-  }
-
-  /// Makes a client without secrets. It uses the addresses that the user has given, or else the default port.
-  static func client(of given: [String], cluster: String?, timeout: Duration? = nil) throws -> ClusterClient {
-    var addresses = ClusterClient.explicitAddresses(given)
-    let command = given.isEmpty ? nil : CurrentProcess.arguments.dropFirst().first
-    try StrayWords.refuse(among: addresses, of: command)
-    if addresses.isEmpty { addresses = ["127.0.0.1"] }
-    var configuration = ClusterClient.Configuration(addresses: addresses, cluster: cluster)
+  init(_ target: Target, timeout: Duration? = nil, loadsSecrets: Bool = true) throws {
+    self.target = target
+    var configuration = ClusterClient.Configuration(addresses: try target.addresses(), cluster: target.cluster)
     if let timeout { configuration.timeout = timeout }
+    client = try Self.makeClient(configuration, origin: target.origin)
+    if loadsSecrets { reloaders = try target.loadSecrets(into: client) }
+  }
+
+  /// Makes a client whose warnings are printed with `Terminal.printError`.
+  private static func makeClient(_ configuration: ClusterClient.Configuration, origin: Target.Origin) throws
+    -> ClusterClient
+  {
+    var command: String?
+    if case .arguments = origin { command = CurrentProcess.arguments.dropFirst().first }
+    try StrayWords.refuse(among: configuration.addresses, of: command)
     do {
-      return try ClusterClient(configuration)
+      return try ClusterClient(
+        configuration: configuration, eventLoopGroup: eventLoopGroup.get(),
+        logger: Logger(label: "unum") { _ in TerminalLogHandler() })
     } catch let error as StoreError {
-      let source = given.isEmpty ? "UNUM_ADDR" : "address"
+      let source = command == nil ? Setting.Client.addressVariable : "address"
       throw ConfigurationError(given: source, problem: error.description, remedy: "give host, host:port or a URL")
     } catch let error as OpenFileLimit.TooLowError {
       Terminal.printError("No node was asked: \(error)")
@@ -71,8 +39,45 @@ struct ClientSetup: Sendable {
     }
   }
 
+  /// The event loop of all clients. It is never shut down, because exiting the process is quicker.
+  private static let eventLoopGroup = Result {
+    try OpenFileLimit.raiseForClient()
+    // NIO's shared group has a loop for each processor, and each loop takes three file descriptors.
+    return MultiThreadedEventLoopGroup(numberOfThreads: 1)
+  }
+
   /// The addresses and the files' paths, for comparing two setups.
   var sources: [String] { client.addresses + reloaders.flatMap(\.paths) }
+
+  /// Runs a command as `run` does, and turns its errors into a line and an exit status.
+  func runCommand(_ command: (ClusterClient) async throws -> Void) async throws {
+    if let warning = target.warning { Terminal.printError(warning) }
+    var failure: (any Error)?
+    do {
+      try await run(command)
+    } catch let error as StoreError {
+      await report(error)
+      failure = error.exitCode
+    } catch let error as NodeError {
+      Terminal.printError(error.description.adding(sentence: target.originDescription))
+      failure = ExitCode.noResponse
+    } catch {
+      failure = error
+    }
+    await UnresolvedNames.warnAfterWork(of: client)
+    if let failure { throw failure }
+  }
+
+  /// Prints the node's own JSON, or else a one-line message.
+  func report(_ error: StoreError) async {
+    if CurrentProcess.arguments.prefix(while: { $0 != "--" }).contains("--json"), let refusal = error.refusal {
+      return Terminal.printLine(refusal.body)
+    }
+    let message = await message(for: error)
+    Terminal.printError(message)
+    let namedFailures = error.failures.filter { message.lowercased().contains($0.description.lowercased()) }
+    UnresolvedNames.markReported(namedFailures.map(\.address))
+  }
 
   /// Runs a command, and meanwhile reloads the client's token and certificates when their files change.
   func run(_ command: (ClusterClient) async throws -> Void) async throws {

@@ -23,7 +23,8 @@ enum StrayWords {
     guard let word = words.first(where: { isNumber($0) || isDuration($0) }) else { return }
     let kind = isNumber(word) ? "a number" : "a duration"
     throw ConfigurationError(
-      given: command == nil ? "\(word) in UNUM_ADDR" : word, problem: "\(kind) is not an address",
+      given: command == nil ? "\(word) in \(Setting.Client.addressVariable)" : word,
+      problem: "\(kind) is not an address",
       remedy: remedy(for: word, of: command))
   }
 

@@ -6,6 +6,8 @@ import SystemPackage
 import UnumSystem
 
 enum CurrentProcess {
+  static var variables: [String: String] { ProcessInfo.processInfo.environment }
+
   static func variable(_ name: String) -> String? {
     unsafe getenv(name).map { unsafe String(cString: $0) }
   }

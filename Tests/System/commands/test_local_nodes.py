@@ -1,6 +1,7 @@
 """How a command without an address finds the local node, the cluster's name and the secrets.
 
 It reads the node's environment variables, or the config files /etc/default/unum and /etc/default/unum@<cluster>.
+These tests use real files and nodes. `TargetTests.swift` has the table of which source wins.
 
 The node's variables are those such as HTTP_ADDR and CLUSTER_NAME. Variables that begin with UNUM_ are for clients.
 Hosts and their nodes are named h1, h2 and so on. A new node holds the value 42.
@@ -32,8 +33,7 @@ def host(host):
 def two_clusters(host):
     """Runs two clusters with tokens: "shop" holds 0 on port 8080, and "rollout" holds 10 on port 8081."""
     host.run("/run/unum keygen /run/shop")
-    # The comment, the repeated variable, the spaces and the quotes exercise the parser.
-    write_config(host, "unum", "#HTTP_ADDR=:1", "CLUSTER_NAME=old", " CLUSTER_NAME = 'shop' ", "SECRETS_DIR=/run/shop")
+    write_config(host, "unum", "CLUSTER_NAME=shop", "SECRETS_DIR=/run/shop")
     shop = host.start("--cluster=shop", "--initial=0", "--secrets-dir=/run/shop")
 
     host.run("/run/unum keygen /run/rollout")
@@ -74,72 +74,13 @@ def test_every_command_needs_only_the_cluster_name(host, two_clusters, spawn):
     assert unum_on(host, "get --cluster shop --etag").stdout == "0.0\n"
 
 
-@pytest.mark.parametrize(
-    "removed_config, variables",
-    [
-        # The only remaining config file describes "rollout".
-        ("unum", {}),
-        # The variables describe "rollout", and win over the config file of "shop".
-        ("unum@rollout", {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"}),
-        ("unum@rollout", {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"}),
-    ],
-)
-def test_a_bare_command_uses_the_variables_or_else_the_only_config_file(host, two_clusters, removed_config, variables):
-    host.run(f"rm /etc/default/{removed_config}")
+def test_a_bare_command_uses_the_variables_or_else_the_only_config_file(host, two_clusters):
+    host.run("rm /etc/default/unum")
 
-    assert unum_on(host, "get", **variables).stdout == "10\n"
-    # `set 0` frees the lock for the next command.
-    for command in ("add 1", "set 0", "lock -- /run/unum get", *READING_COMMANDS):
-        result = unum_on(host, command, **variables)
-        assert result.returncode == 0, result
-
-    # No write has gone to "shop": it still has generation 0 and value 0.
-    assert unum_on(host, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
-
-
-def test_the_config_file_of_a_named_cluster_wins_over_the_variables(host, two_clusters):
-    # The unit unum-watch@rollout has such a mix of two nodes' variables.
-    variables = {"CLUSTER_NAME": "rollout", "HTTP_ADDR": CLOSED_PORT, "SECRETS_DIR": "/run/shop"}
-
-    assert unum_on(host, "get --cluster rollout", **variables).stdout == "10\n"
-    assert unum_on(host, "health --cluster rollout", **variables).returncode == 0
-
-
-def test_a_config_file_without_settings_does_not_hide_the_variables(host):
-    write_config(host, "unum", "#CLUSTER_NAME=unum")  # As the package installs it.
-    host.start("--http", ":8081", port=8081)
-
-    assert unum_on(host, "get --cluster unum", HTTP_ADDR=":8081").stdout == "42\n"
-
-
-def test_the_only_config_file_is_not_used_for_another_cluster(host):
-    host.start("--cluster", "demo")
-    write_config(host, "unum@rollout", f"HTTP_ADDR={CLOSED_PORT}")
-
-    assert unum_on(host, "get --cluster demo").stdout == "42\n"
-
-
-def test_the_cluster_name_comes_from_the_same_source_as_the_address(host):
-    host.start("--cluster", "demo", "--size", "1").await_writable()
-
-    # A file of comments names no cluster, so any cluster is accepted.
-    write_config(host, "unum", "#CLUSTER_NAME=shop", " ; HTTP_ADDR=:1")
-    without_name = unum_on(host, "set 1")
-    assert without_name.stdout == "1\n"
-
-    named_by_variable = unum_on(host, "set 2", CLUSTER_NAME="shop")
-    assert "does not belong to the cluster" in named_by_variable.stderr
-
-    write_config(host, "unum", "CLUSTER_NAME=shop")
-    named_by_file = unum_on(host, "set 3")
-    assert "does not belong to the cluster" in named_by_file.stderr
-
-    # HTTP_ADDR is ignored, because the variables do not describe the cluster "demo".
-    assert unum_on(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=CLOSED_PORT).stdout == "1\n"
-    assert unum_on(host, "get --cluster demo", HTTP_ADDR=CLOSED_PORT).stdout == "1\n"
-
-    # CLUSTER_NAME is ignored, because the address does not come from the node's variables.
-    assert unum_on(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
+    assert unum_on(host, "get", HTTP_ADDR=":8080", SECRETS_DIR="/run/shop").stdout == "0\n"
+    assert unum_on(host, "get").stdout == "10\n"
+    assert unum_on(host, "set 0").stdout == "0\n"
+    assert unum_on(host, "lock -- /run/unum get").returncode == 0
 
 
 def test_with_several_clusters_a_write_must_name_a_cluster_or_an_address(host, two_clusters):
@@ -152,18 +93,6 @@ def test_with_several_clusters_a_write_must_name_a_cluster_or_an_address(host, t
     error = assert_fails(without_token, ExitStatus.FAILURE)
     assert "Nothing was done: this host has 2 clusters. Add --cluster rollout or --cluster shop." in error
     assert unum_on(host, "get --secrets-dir /run/shop").stdout == "0\n"
-
-    address_in_argument = unum_on(host, "set 2 --secrets-dir /run/shop :8080")
-    address_in_variable = unum_on(host, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080")
-    assert address_in_argument.stdout == "2\n"
-    assert address_in_variable.stdout == "3\n"
-
-    # A backup, a watch's config file and a second node of the same cluster do not count as other clusters.
-    host.run("mv /etc/default/unum@rollout /etc/default/unum@rollout.bak")
-    write_config(host, "unum-watch@other", "CLUSTER_NAME=other")
-    host.run("cp /etc/default/unum /etc/default/unum@second")
-    with_one_cluster = unum_on(host, "set 4 --secrets-dir /run/shop")
-    assert with_one_cluster.stdout == "4\n"
 
 
 def test_health_takes_the_usual_addresses_and_needs_no_secrets(host, two_clusters):
@@ -181,7 +110,7 @@ def test_health_takes_the_usual_addresses_and_needs_no_secrets(host, two_cluster
 # Errors
 
 
-def test_an_error_says_where_the_address_came_from_unless_it_was_an_argument(host):
+def test_an_error_says_where_the_address_came_from(host):
     from_default = unum_on(host, "get")
     assert ". The address is the default." in assert_fails(from_default, ExitStatus.NO_RESPONSE)
 
@@ -189,11 +118,7 @@ def test_an_error_says_where_the_address_came_from_unless_it_was_an_argument(hos
     host.start("--cluster", "demo", "--size", "1").await_writable()
     write_config(host, "unum", f"HTTP_ADDR={CLOSED_PORT}")
     from_file = unum_on(host, "get")
-    from_variable = unum_on(host, "get", UNUM_ADDR=CLOSED_PORT)
-    from_argument = unum_on(host, f"get {CLOSED_PORT}", UNUM_ADDR=CLOSED_PORT)
     assert "/etc/default/unum" in assert_fails(from_file, ExitStatus.NO_RESPONSE)
-    assert "from UNUM_ADDR" in assert_fails(from_variable, ExitStatus.NO_RESPONSE)
-    assert "from UNUM_ADDR" not in assert_fails(from_argument, ExitStatus.NO_RESPONSE)
 
     # Errors also say where a wrong cluster name came from.
     for command in ("set 1 --force", "status", "lock -- true", "watch", "health"):
@@ -234,33 +159,6 @@ def test_an_invalid_or_unreadable_config_file_is_named_and_affects_only_its_clus
 
 
 # Tokens
-
-
-def test_a_bare_command_uses_token_file_even_if_no_other_variable_is_set(host):
-    node = host.start(tokens=f"read {'r' * 24}")
-
-    assert unum_on(host, "get", TOKEN_FILE=node.directory / "tokens").stdout == "42\n"
-
-
-def test_an_explicit_token_or_address_wins_over_the_config_file(host, two_clusters):
-    def error_of_get(options="", status=ExitStatus.FAILURE, **variables):
-        result = unum_on(host, f"get --cluster rollout {options}", **variables)
-        return assert_fails(result, status)
-
-    # "rollout" refuses the token of "shop", which shows that the command has sent that token.
-    assert "refused the token" in error_of_get("--secrets-dir /run/shop")
-    assert "refused the token" in error_of_get("--token-file /run/shop/tokens")
-    assert "refused the token" in error_of_get(UNUM_SECRETS_DIR="/run/shop")
-    assert "refused the token" in error_of_get(UNUM_TOKEN_FILE="/run/shop/tokens")
-
-    # An explicit address is used, but does not get the local node's token.
-    assert "wants a token" in error_of_get(":8081")
-    assert "wants a token" in error_of_get(UNUM_ADDR=":8081")
-    assert CLOSED_PORT in error_of_get(UNUM_ADDR=CLOSED_PORT, status=ExitStatus.NO_RESPONSE)
-
-    # Within a config file, TOKEN_FILE wins over SECRETS_DIR.
-    host.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
-    assert "refused the token" in error_of_get()
 
 
 def test_unreadable_tokens_are_an_error_only_if_the_node_wants_a_token(host, two_clusters):

@@ -30,7 +30,7 @@ struct GetCommand: AsyncParsableCommand {
         given: "--timeout \(timeout)", problem: "applies only to a linearizable read", remedy: "add --linearizable")
     }
     let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.consensusTimeoutRange) }
-    try await options.withClient(addresses) { client in
+    try await options.trust.withClient(addresses) { client in
       let reading =
         if linearizable {
           try await client.readLinearizableWithTimeLeft(timeout: time)

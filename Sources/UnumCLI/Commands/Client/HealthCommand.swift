@@ -66,7 +66,7 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   private func checkSeat(of name: String, at targets: [String]) async throws {
-    try await ClusterClient.run(targets, trust: trust) { client in
+    try await trust.withClient(targets) { client in
       if let problem = try await VoterHealthCheck(name: name, client: client).problem() {
         Self.printEscaped("not voting: \(problem)")
         throw ExitCode.failure
@@ -75,29 +75,30 @@ struct HealthCommand: AsyncParsableCommand {
     }
   }
 
+  /// The variables that apply. UNUM_ADDR leads away from the local node, and the secrets beside it are meant for others.
+  private var environment: [String: String] {
+    let variables = CurrentProcess.variables
+    guard addresses.isEmpty, CurrentProcess.nonEmptyVariable(Setting.Client.addressVariable) != nil else {
+      return variables
+    }
+    return variables.filter { !Setting.Client.variables.contains($0.key) }
+  }
+
   private func checkNode(at targets: [String]) async throws {
-    let node = targets.isEmpty ? trust.localNode : nil
-    let localAddress = try node?.address() ?? OptionSources().localHTTPAddress()
-    let nodeAddresses = targets.isEmpty ? ["\(localAddress)"] : targets
-    let cluster = trust.cluster ?? node?.knownCluster
+    let target = Target(targets, flags: trust, environment: environment)
+    // The local node reports its readiness without secrets, so only a file that a flag names can fail the check.
+    let loadsSecrets = !addresses.isEmpty || !trust.secretFlags.isEmpty
     do {
-      let client = try ClientSetup.client(of: nodeAddresses, cluster: cluster, timeout: HealthCommand.timeLimit)
-      let asksLocalNode = addresses.isEmpty
-      if asksLocalNode {
-        // The local node reports its readiness without secrets, so a broken secret file must not fail the check.
-        try trust.loadIfNamedByFlag(into: client)
-      } else {
-        _ = try trust.load(into: client)
-      }
-      let hasPassed = try await printResult(of: client, node: node)
-      if hasPassed { return await UnresolvedNames.warnAfterWork(of: client) }
+      let setup = try ClientSetup(target, timeout: Self.timeLimit, loadsSecrets: loadsSecrets)
+      let hasPassed = try await printResult(of: setup)
+      if hasPassed { return await UnresolvedNames.warnAfterWork(of: setup.client) }
     } catch is ExitCode {
       // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
       throw ExitCode.failure
     } catch let error as ConfigurationError {
       throw error
     } catch {
-      Self.printEscaped("\(failureLabel): \(error)".adding(sentence: node?.origin))
+      Self.printEscaped("\(failureLabel): \(error)".adding(sentence: target.askedNode?.origin))
     }
     throw ExitCode.failure
   }
@@ -105,12 +106,14 @@ struct HealthCommand: AsyncParsableCommand {
   private var failureLabel: String { live ? "not alive" : "not ready" }
 
   /// Prints the node's response and its alarms, and returns whether it has passed the check.
-  private func printResult(of client: ClusterClient, node: LocalNode?) async throws -> Bool {
+  private func printResult(of setup: ClientSetup) async throws -> Bool {
+    let client = setup.client
+    let node = setup.target.askedNode
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
       let response = try await live ? client.requireAlive() : client.requireReady()
       Self.printEscaped(response.text)
-      await printAlarms(of: client, node: node, until: deadline)
+      await printAlarms(of: setup, until: deadline)
       return true
     } catch {
       guard error.code.isRetryable else { throw error }
@@ -118,24 +121,19 @@ struct HealthCommand: AsyncParsableCommand {
       for failure in error.failures {
         Self.printEscaped(failure.refusal?.detail ?? "\(failureLabel): \(failure)".adding(sentence: node?.origin))
       }
-      if error.hasNodeResponse { await printAlarms(of: client, node: node, until: deadline) }
+      if error.hasNodeResponse { await printAlarms(of: setup, until: deadline) }
       return false
     }
   }
 
   /// Prints the alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.
-  private func printAlarms(of client: ClusterClient, node: LocalNode?, until deadline: ContinuousClock.Instant) async {
-    // If UNUM_ADDR is set, the token in the environment is meant for other nodes.
-    let hasAddressVariable = !ClusterClient.addressesInEnvironment.isEmpty
-    let mayLoadToken = !client.hasToken && !hasAddressVariable
-    if mayLoadToken {
+  private func printAlarms(of setup: ClientSetup, until deadline: ContinuousClock.Instant) async {
+    if !setup.client.hasToken {
       // Half of the time is kept for the request, which may need no token.
       let timeLeft = deadline - .now
-      await BlockingWorker().run(within: timeLeft / 2) { [trust] in
-        _ = try? trust.load(into: client, defaultsOf: node)
-      }
+      await BlockingWorker().run(within: timeLeft / 2) { _ = try? setup.target.loadSecrets(into: setup.client) }
     }
-    guard let status = try? await client.localStatus(within: deadline - .now) else { return }
+    guard let status = try? await setup.client.localStatus(within: deadline - .now) else { return }
     for alarm in status.alarms {
       Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
     }

@@ -27,7 +27,7 @@ struct HistoryCommand: AsyncParsableCommand {
   private static let batchSize = 32
 
   func run() async throws {
-    try await ClusterClient.run(addresses, trust: trust, json: json) { client in
+    try await trust.withClient(addresses) { client in
       let members = try await client.members()
       var responses = try await askNamedNodes(of: client)
       let missing = await askMembers(members.filter(\.isActive), like: client, into: &responses)

@@ -14,7 +14,7 @@ struct MembersCommand: AsyncParsableCommand {
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
-    try await options.withClient(addresses) { client in
+    try await options.trust.withClient(addresses) { client in
       let list = try await client.members(as: options.json ? .json : .text, showsAll: all)
       try Terminal.printResult(list)
     }

@@ -23,7 +23,7 @@ struct StatusCommand: AsyncParsableCommand {
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    try await ClusterClient.run(addresses, trust: trust, json: json) { client in
+    try await trust.withClient(addresses) { client in
       // The status names each address that fails.
       UnresolvedNames.markReported(client.addresses)
       let status = try await client.status()

@@ -24,7 +24,7 @@ struct TraceCommand: AsyncParsableCommand {
 
   func run() async throws {
     let time = try OptionValue(last, of: "--last").time(in: WaitTime.traceRange)
-    try await ClusterClient.run(addresses, trust: trust) { client in
+    try await trust.withClient(addresses) { client in
       let lines = try await client.trace(last: time, about: about, as: json ? .json : .text)
       for try await line in lines {
         let isOutputOpen = try Terminal.printResult(line)

@@ -38,9 +38,9 @@ struct WriteOptions: ParsableArguments {
     try options.refuseJSON(withETag: etag)
     let write = try Write(
       change, ifCurrent: parsedCondition(), waitFor: parsedGoal(), timeout: parsedTimeout(), isForced: isForced)
-    let addresses = Array(words.dropFirst())
-    try options.trust.requireOneCluster(given: addresses)
-    try await options.withClient(addresses) { client in
+    let target = Target(Array(words.dropFirst()), flags: options.trust)
+    try target.requireOneCluster()
+    try await ClientSetup(target).runCommand { client in
       let result = try await client.write(write)
       warn(about: result, of: write)
       let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result)

@@ -66,9 +66,10 @@ struct LockCommand: AsyncParsableCommand {
     let duration = try OptionValue(self.duration, of: "--for").time(in: allowedDurations)
     let limit = try waitLimit()
     let holdTime = try minimumHoldTime()
-    try trust.requireOneCluster(given: addresses)
-    let setup = try ClientSetup(addresses, trust: trust)
-    try await ClusterClient.run(setup, trust: trust) { client in
+    let target = Target(addresses, flags: trust)
+    try target.requireOneCluster()
+    let setup = try ClientSetup(target)
+    try await setup.runCommand { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
       let outcome = await runUnderLock(command, lease: lease, with: setup, within: limit, atLeast: holdTime)
       // After Ctrl-C a shell continues its script, unless its child dies of SIGINT. So we do not just exit.
@@ -199,7 +200,7 @@ struct LockCommand: AsyncParsableCommand {
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("the command has not run: a lock needs voters, and this cluster has none; see --voters")
-    case let error as StoreError: await error.report(asJSON: false, trust: trust, setup: setup)
+    case let error as StoreError: await setup.report(error)
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)

@@ -64,7 +64,7 @@ final class PersistentWatch: Sendable {
       guard problem != nil, let found = try await findSetup() else { continue }
       let hasReceivedValue = followedCluster.withLockedValue { $0 != nil }
       if found.sources != setup?.sources { return found }
-      if !hasReceivedValue, found.cluster != setup?.cluster { return found }
+      if !hasReceivedValue, found.target.cluster != setup?.target.cluster { return found }
     }
   }
 
@@ -72,7 +72,7 @@ final class PersistentWatch: Sendable {
     let learntCluster = followedCluster.withLockedValue { $0 }
     let wasFailing = problem != nil
     let result = await searchWorker.run(within: BlockingWorker.hangTimeout) { [addresses, trust] in
-      Result { try ClientSetup(addresses, trust: trust, learntCluster: learntCluster) }
+      Result { try ClientSetup(Target(addresses, flags: trust, learntCluster: learntCluster)) }
     }
     try Task.checkCancellation()
     let hasRecovered = wasFailing && problem == nil
@@ -85,7 +85,7 @@ final class PersistentWatch: Sendable {
     }
     do {
       let setup = try result.get()
-      updateSetupProblem(setup.warning)
+      updateSetupProblem(setup.target.warning)
       return setup
     } catch {
       updateSetupProblem("\(error); still trying")
@@ -107,7 +107,7 @@ final class PersistentWatch: Sendable {
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     for try await event in watch {
-      let warning = await event.warningText(trust: trust, hasToken: client.hasToken, origin: setup.origin)
+      let warning = await setup.warning(in: event)
       if let warning { Terminal.printError(warning) }
       if event == .warning(.cutOff), followedCluster.withLockedValue({ $0 }) == nil {
         Terminal.printError("no value yet: the watch waits a minute before it takes one from a node that is not ready")
@@ -126,18 +126,18 @@ final class PersistentWatch: Sendable {
   }
 }
 
-extension ValueWatch.Event {
-  /// The warning with its remedy; nil for other events.
-  func warningText(trust: TrustOptions, hasToken: Bool, origin: String? = nil) async -> String? {
-    guard case .warning(let warning) = self else { return nil }
+extension ClientSetup {
+  /// A watch's warning with its remedy; nil for other events.
+  func warning(in event: ValueWatch.Event) async -> String? {
+    guard case .warning(let warning) = event else { return nil }
     var remedy: String?
     if case .noResponse(let failures) = warning { remedy = failures.first?.remedy }
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
-      remedy = await trust.adviceOnToken(hasToken: hasToken)
+      remedy = await adviceOnToken()
     }
     let line = "\(warning)".adding(sentence: remedy)
     switch warning {
-    case .noResponse, .refused: return line.adding(sentence: origin)
+    case .noResponse, .refused: return line.adding(sentence: target.originDescription)
     default: return line
     }
   }

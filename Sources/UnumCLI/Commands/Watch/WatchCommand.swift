@@ -55,14 +55,17 @@ struct WatchCommand: AsyncParsableCommand {
     let bit = try bit.map(BitNotation.number)
     try checkName()
     try Self.refuseSeparator()
-    // Check only the options here. Secret files and nodes may still be missing, and appear a moment later.
-    let client = try ClientSetup.client(of: addresses, cluster: nil)
-    try options.trust.checkFileOptions(for: client)
+    // Check only the options here. Secret files and the local node may still be missing, and appear a moment later.
+    let clientVariables = CurrentProcess.variables.filter { Setting.Client.variables.contains($0.key) }
+    let givenTarget = Target(addresses, flags: options.trust, environment: clientVariables, unitFiles: [])
+    let client = try ClientSetup(givenTarget, loadsSecrets: false).client
+    try givenTarget.checkFileOptions(for: client)
     let supervisor = Supervisor(on: client.loop)
     let command = try makeRunner(under: supervisor)
     let file = try file.map(ValueFile.init)
     if command == nil, file == nil {
-      return try await options.withClient(addresses) { try await printValues(of: $0, bit: bit) }
+      let setup = try ClientSetup(Target(addresses, flags: options.trust))
+      return try await setup.runCommand { _ in try await printValues(of: setup, bit: bit) }
     }
     guard !options.json else {
       throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
@@ -105,7 +108,7 @@ struct WatchCommand: AsyncParsableCommand {
     return ExecRunner(command, timeout: limit, hasFile: file != nil, supervisor: supervisor)
   }
 
-  private func printValues(of client: ClusterClient, bit: Int?) async throws {
+  private func printValues(of setup: ClientSetup, bit: Int?) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       if FileDescriptor.standardOutput.isPipe { tasks.addTask { try await Self.waitForBrokenPipe() } }
       // PID 1 of a container ignores the signals that it does not trap.
@@ -116,21 +119,20 @@ struct WatchCommand: AsyncParsableCommand {
           for await _ in signals { return }
         }
       }
-      tasks.addTask { try await printEachEvent(of: client, bit: bit) }
+      tasks.addTask { try await printEachEvent(of: setup, bit: bit) }
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
   }
 
-  private func printEachEvent(of client: ClusterClient, bit: Int?) async throws {
+  private func printEachEvent(of setup: ClientSetup, bit: Int?) async throws {
     var previous: Int64?
-    var watch = client.watchWithWarnings()
+    var watch = setup.client.watchWithWarnings()
     watch.name = name
     let pipeMonitor = NIOLockedValueBox(PipeMonitor(of: .standardOutput, at: .now))
     watch.isOutputStalled = { pipeMonitor.withLockedValue { $0.checkForStall(at: .now) } }
     for try await event in watch {
-      let warning = await event.warningText(trust: options.trust, hasToken: client.hasToken)
-      if let warning { Terminal.printError(warning) }
+      if let warning = await setup.warning(in: event) { Terminal.printError(warning) }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       guard case .value(let wholeStamp) = event else { continue }
       let stamp = wholeStamp.narrowed(to: bit)
