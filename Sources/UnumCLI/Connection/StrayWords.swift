@@ -1,4 +1,4 @@
-// Refuses numbers and durations among the addresses.
+// Refuses numbers, durations and clock times among the addresses.
 //
 // A command needs only one address that works. So `unum set 1 30m node1` would succeed, and set the value for good.
 
@@ -36,11 +36,20 @@ enum StrayWords {
   }
 
   private static func isDuration(_ word: String) -> Bool {
+    if isClockTime(word) { return true }
     let text = word.lowercased()
     if Duration(text: text, in: plausibleTimes) != nil { return true }
     let number = text.prefix { !$0.isLetter }
     let unit = String(text[number.endIndex...])
     return isNumber(String(number)) && otherUnits.contains(unit)
+  }
+
+  /// Whether the word is like `1:30` or `00:30:00`. An IPv6 address has eight groups, or an empty one.
+  private static func isClockTime(_ word: String) -> Bool {
+    let groups = word.split(separator: ":", omittingEmptySubsequences: false)
+    guard (2...4).contains(groups.count) else { return false }
+    let areNumbers = groups.allSatisfy { !$0.isEmpty && $0.allSatisfy(\.isNumber) }
+    return areNumbers && groups.dropFirst().allSatisfy { $0.count <= 2 }
   }
 
   private static func remedy(for word: String, of command: String?) -> String {

@@ -72,6 +72,7 @@ def test_the_commands_that_a_local_cluster_suggests_work(host, options, port, ge
         ("--voices a", "Unknown option '--voices' (see"),
         ("set 1 30m :1", "30m: a duration is not an address; give a time with --for"),
         ("set 1 :1 2hours", "2hours: a duration is not an address"),
+        ("set 1 :1 00:30:00", "00:30:00: a duration is not an address; give a time with --for"),
         ("add 1 0x10 :1", "0x10: a number is not an address"),
         ("watch :1 -- true", "write --exec in its place"),
         ("get https://me:pass/word@a:1/b?token=c", "'https://…@a:1/…' is not the address"),
