@@ -31,29 +31,3 @@ struct ClientOptions: ParsableArguments {
     json ? JSON.text(response) : "\(stamp.value)"
   }
 }
-
-extension ExitCode {
-  /// No node has responded.
-  static let noResponse = ExitCode(2)
-  /// The write may or may not have been applied.
-  static let unknownOutcome = ExitCode(3)
-  /// The current value does not allow the write.
-  static let conflict = ExitCode(4)
-  /// The value was written, but it could not be forced, or too few members have confirmed it.
-  static let notAsAsked = ExitCode(5)
-}
-
-extension StoreError {
-  /// Whether any node has responded, if only to refuse or to say that it is not ready.
-  var hasNodeResponse: Bool { failures.contains(where: \.isFromNode) }
-
-  var exitCode: ExitCode {
-    switch code {
-    case .unavailable where !hasNodeResponse: .noResponse
-    case .unknown: .unknownOutcome
-    case .conditionFailed, .overflow, .timerRunning: .conflict
-    case .tooFewCopies: .notAsAsked
-    default: .failure
-    }
-  }
-}

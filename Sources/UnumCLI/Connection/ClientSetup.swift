@@ -34,8 +34,7 @@ struct ClientSetup: Sendable {
       let source = command == nil ? Setting.Client.addressVariable : "address"
       throw ConfigurationError(given: source, problem: error.description, remedy: "give host, host:port or a URL")
     } catch let error as OpenFileLimit.TooLowError {
-      Terminal.printError("No node was asked: \(error)")
-      throw ExitCode.noResponse
+      throw CommandFailure(exitCode: .noResponse, reason: "failed", detail: "No node was asked: \(error)")
     }
   }
 
@@ -49,18 +48,18 @@ struct ClientSetup: Sendable {
   /// The addresses and the files' paths, for comparing two setups.
   var sources: [String] { client.addresses + reloaders.flatMap(\.paths) }
 
-  /// Runs a command as `run` does, and turns its errors into a line and an exit status.
+  /// Runs a command as `run` does, and turns the client's errors into a `CommandFailure`.
   func runCommand(_ command: (ClusterClient) async throws -> Void) async throws {
     if let warning = target.warning { Terminal.printError(warning) }
     var failure: (any Error)?
     do {
       try await run(command)
     } catch let error as StoreError {
-      await report(error)
-      failure = error.exitCode
+      failure = await self.failure(for: error)
     } catch let error as NodeError {
-      Terminal.printError(error.description.adding(sentence: target.originDescription))
-      failure = ExitCode.noResponse
+      let detail = error.description.adding(sentence: target.originDescription)
+      let reason = StoreError.Code.unavailable.rawValue
+      failure = CommandFailure(exitCode: .noResponse, reason: reason, detail: detail, failures: [error])
     } catch {
       failure = error
     }
@@ -68,15 +67,11 @@ struct ClientSetup: Sendable {
     if let failure { throw failure }
   }
 
-  /// Prints the node's own JSON, or else a one-line message.
-  func report(_ error: StoreError) async {
-    if CurrentProcess.arguments.prefix(while: { $0 != "--" }).contains("--json"), let refusal = error.refusal {
-      return Terminal.printLine(refusal.body)
-    }
+  func failure(for error: StoreError) async -> CommandFailure {
     let message = await message(for: error)
-    Terminal.printError(message)
     let namedFailures = error.failures.filter { message.lowercased().contains($0.description.lowercased()) }
     UnresolvedNames.markReported(namedFailures.map(\.address))
+    return CommandFailure(error, detail: message)
   }
 
   /// Runs a command, and meanwhile reloads the client's token and certificates when their files change.

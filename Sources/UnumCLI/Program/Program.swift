@@ -5,6 +5,7 @@
 
 import ArgumentParser
 import Unum
+import UnumText
 
 @main
 enum Program {
@@ -85,40 +86,54 @@ enum Program {
 
   /// Prints the error, and returns its exit status.
   private static func report(_ error: any Error) -> Int32 {
-    switch error {
-    case let error as ConfigurationError:
-      Terminal.printError(error.description)
-      return usageStatus
-    case let error as StartError:
-      Terminal.printError(error.description { Setting.of($0).fullName })
-      return error.cause == .data ? dataStatus : failureStatus
-    case is LocalPortInUseError, is OutputError, is UnusableSecretError:
-      Terminal.printError(String(describing: error))
-      return failureStatus
-    case let code as ExitCode:
-      // Code that throws a bare status has already printed the reason.
-      return code.rawValue
-    default:
-      return reportParserError(error)
+    // Code that throws a bare status has already printed the outcome.
+    if let code = error as? ExitCode { return code.rawValue }
+    // ArgumentParser also throws for `--help` and `--version`.
+    if RootCommand.exitCode(for: error) == .success {
+      Terminal.printLine(Completions.amended(RootCommand.message(for: error)))
+      return 0
+    }
+    let failure = failure(for: error)
+    Terminal.printError(failure.detail)
+    // The arguments may be the fault, so we cannot rely on the parser for this flag.
+    if ownArguments.contains("--json") { Terminal.printLine(JSON.text(merging: failure, failedVerdict)) }
+    return failure.exitCode.rawValue
+  }
+
+  /// The field that a script tests. It must be there after any failure.
+  private static var failedVerdict: [String: Bool] {
+    switch ownArguments.first {
+    case "status": ["healthy": false]
+    case "health": ["passed": false]
+    default: [:]
     }
   }
 
-  /// Prints ArgumentParser's error and returns its status. ArgumentParser also throws for `--help` and `--version`,
-  /// whose texts go to standard output.
-  private static func reportParserError(_ error: any Error) -> Int32 {
-    let code = RootCommand.exitCode(for: error)
-    let message = RootCommand.message(for: error)
-    if code == .success {
-      Terminal.printLine(Completions.amended(message))
-    } else {
-      let firstLine = message.split(separator: "\n").first.map(String.init)
-      var line = firstLine ?? String(describing: error)
-      if code == .validationFailure {
-        line = UsageAdvice.line(for: line, arguments: CurrentProcess.arguments.dropFirst())
-      }
-      Terminal.printError(line)
+  private static func failure(for error: any Error) -> CommandFailure {
+    switch error {
+    case let failure as CommandFailure: return failure
+    case let error as ConfigurationError: return failure(error.description, status: usageStatus)
+    case let error as StartError:
+      let detail = error.description { Setting.of($0).fullName }
+      return failure(detail, status: error.cause == .data ? dataStatus : failureStatus)
+    case is LocalPortInUseError, is OutputError, is UnusableSecretError:
+      return failure(String(describing: error), status: failureStatus)
+    default: return parserFailure(error)
     }
-    return code.rawValue
+  }
+
+  private static func parserFailure(_ error: any Error) -> CommandFailure {
+    let code = RootCommand.exitCode(for: error)
+    let firstLine = RootCommand.message(for: error).split(separator: "\n").first.map(String.init)
+    var line = firstLine ?? String(describing: error)
+    if code == .validationFailure {
+      line = UsageAdvice.line(for: line, arguments: CurrentProcess.arguments.dropFirst())
+    }
+    return failure(line, status: code.rawValue)
+  }
+
+  private static func failure(_ detail: String, status: Int32) -> CommandFailure {
+    CommandFailure(exitCode: ExitCode(status), reason: status == usageStatus ? "usage" : "failed", detail: detail)
   }
 }
 

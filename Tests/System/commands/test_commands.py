@@ -68,6 +68,14 @@ def test_get_and_watch_fail_if_no_node_responds():
     assert watch.returncode == ExitStatus.NO_RESPONSE
 
 
+@pytest.mark.parametrize("arguments, reason", [(CLOSED_ADDRESS, "unavailable"), ("30m", "usage")])
+def test_the_json_of_a_failed_status_is_not_healthy(arguments, reason):
+    failure = json.loads(unum(f"status --json {arguments}").stdout)
+
+    assert failure["healthy"] is False
+    assert failure["reason"] == reason
+
+
 def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
     with fake_node(409, {"reason": "other_cluster", "detail": "Not ours."}) as address:
         result = unum(f"get {address} {CLOSED_ADDRESS}")
@@ -86,6 +94,16 @@ def test_a_write_with_too_few_copies_is_applied_and_has_its_own_exit_status(star
     assert result.returncode == ExitStatus.NOT_AS_ASKED
     assert result.stderr.startswith("unum: Written: 1 of the ")
     assert unum(f"get {node.url} --json").stdout == '{"generation":1,"text":"-5","value":-5}\n'
+
+
+def test_the_json_of_a_write_with_too_few_copies_has_its_receipt(start):
+    node = start()
+
+    failure = json.loads(unum(f"set 5 {node.url} --wait 2 --timeout 1ms --json").stdout)
+
+    assert failure["reason"] == "too_few_copies"
+    assert failure["shortfalls"] == ["too_few_copies"]
+    assert (failure["value"], failure["copies"], failure["wanted"]) == (5, 1, 2)
 
 
 def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(start, spawn):
@@ -175,8 +193,8 @@ def test_the_exit_status_of_an_agreed_write_says_whether_it_was_applied(start):
     expect_output("add 1 --etag --timeout 1m", "11.3\n")
     expect_output("set 5 --if 11.3 --etag --wait all --timeout 1m", "12.5\n")
 
-    conflict = unum(f"set 1 --if 7.10 --json {node.url}")
-    assert '"condition_failed"' in conflict.stdout
+    conflict = json.loads(unum(f"set 1 --if 7.10 --json {node.url}").stdout)
+    assert (conflict["reason"], conflict["generation"], conflict["value"]) == ("condition_failed", 12, 5)
 
     # Both of these additions are applied, although the commands fail.
     too_few_copies = unum(f"add 1 --wait 2 --timeout 1s {node.url}")

@@ -57,9 +57,9 @@ def test_an_invalid_value_is_a_usage_error(arguments):
         ("--alone --alone", f"--alone: {GIVEN_TWICE}"),
         ("--log-level info --name a --log-level=debug", GIVEN_TWICE),
         ("local --nodes 2 --nodes=3", GIVEN_TWICE),
-        ("get --json --json", GIVEN_TWICE),
+        ("get --etag --etag", GIVEN_TWICE),
         ("set -5 --wait all --wait 1", GIVEN_TWICE),
-        ("watch --json --json", GIVEN_TWICE),
+        ("watch --bit 1 --bit 2", GIVEN_TWICE),
         ("health --http=:1 --http=:2", GIVEN_TWICE),
         ("--join none --join a", "'none' cannot be used with hosts"),
         ("--notify=a,None", "'none' cannot be used with hosts"),
@@ -71,8 +71,6 @@ def test_an_invalid_value_is_a_usage_error(arguments):
         ("watch --bit=-1", "not a bit"),
         ("add x", "as in unum add 5"),
         ("set 5 --if 5", "--if 5: not a stamp"),
-        ("get --etag --json", "--etag: cannot be used with --json"),
-        ("add 1 --etag --json", "--etag: cannot be used with --json"),
         ("add 1 --timeout 3m", "from 1ms to 2m"),
         ("set 1 --timeout 0", "--timeout 0: "),
         ("get --timeout 1s", "add --linearizable"),
@@ -89,6 +87,34 @@ def test_a_usage_error_says_what_to_do(arguments, advice):
     result = unum(shlex.split(arguments))
 
     assert advice in assert_fails(result, ExitStatus.USAGE)
+
+
+@pytest.mark.parametrize(
+    "arguments, advice",
+    [
+        ("get --etag --json", "--etag: cannot be used with --json"),
+        ("add 1 --etag --json", "--etag: cannot be used with --json"),
+        ("get --hex --json", "--hex: cannot be used with --json"),
+        ("watch --json --file value", "--json: --exec and --file print nothing"),
+        ("watch --json --json", GIVEN_TWICE),
+        ("members --json --al", "Unknown option '--al'"),
+        ("set --json", "Missing expected argument"),
+    ],
+)
+def test_a_usage_error_with_json_is_also_an_object(arguments, advice):
+    result = unum(arguments)
+
+    failure = json.loads(result.stdout)
+    assert result.returncode == ExitStatus.USAGE
+    assert failure["reason"] == "usage"
+    assert advice in failure["detail"]
+    assert result.stderr == f"unum: {failure['detail']}\n"
+
+
+def test_json_among_the_words_of_a_users_command_is_not_an_option():
+    result = unum("lock --for 0 -- echo --json")
+
+    assert_fails(result, ExitStatus.USAGE)
 
 
 def test_a_wrong_variable_is_named_with_its_value():

@@ -533,7 +533,6 @@ def test_all_arguments_after_exec_belong_to_the_command(start_watch):
         (["--token-file", "", "--file", "value"], "names no file"),
         (["--timeout", "5s"], "--timeout 5s: there is no command"),
         (["--timeout", "0", "--exec", "true"], "--timeout 0: "),
-        (["--json", "--file", "value"], "--json: "),
         (["--file", "fifo"], "--file fifo: is not a regular file"),
         (["--file", "."], "--file .: is not a regular file"),
         (["--file", "a", "--file", "b"], "--file: given more than once"),

@@ -240,9 +240,7 @@ def test_a_duration_in_the_request_body_is_refused(node):
     assert node.stamp() == before
 
 
-@pytest.mark.parametrize(
-    "arguments", ["set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on", "get --hex --json"]
-)
+@pytest.mark.parametrize("arguments", ["set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on"])
 def test_an_invalid_command_writes_nothing(node, arguments):
     before = post(node, "/set/5")
 

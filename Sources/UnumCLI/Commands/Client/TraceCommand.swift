@@ -26,6 +26,12 @@ struct TraceCommand: AsyncParsableCommand {
     let time = try OptionValue(last, of: "--last").time(in: WaitTime.traceRange)
     try await trust.withClient(addresses) { client in
       let lines = try await client.trace(last: time, about: about, as: json ? .json : .text)
+      if json {
+        // The lines are one object, so a trace that breaks off must print only its failure.
+        let allLines: [String] = try await lines.reduce(into: []) { $0.append($1) }
+        try Terminal.printResult(allLines.joined(separator: "\n"))
+        return
+      }
       for try await line in lines {
         let isOutputOpen = try Terminal.printResult(line)
         guard isOutputOpen else { return }

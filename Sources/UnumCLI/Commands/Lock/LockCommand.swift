@@ -200,7 +200,7 @@ struct LockCommand: AsyncParsableCommand {
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("the command has not run: a lock needs voters, and this cluster has none; see --voters")
-    case let error as StoreError: await setup.report(error)
+    case let error as StoreError: Terminal.printError(await setup.failure(for: error).detail)
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)

@@ -1,0 +1,70 @@
+// How a command has failed: its exit status, its line for people, and its facts for `--json`. `Program` prints it.
+
+import ArgumentParser
+import UnumClient
+
+struct CommandFailure: Error {
+  var exitCode: ExitCode
+  /// A stable code for scripts: the reason of an HTTP error, the code of a `StoreError`, or one of the command line's.
+  var reason: String
+  /// The message, with its remedy.
+  var detail: String
+  var failures: [NodeError] = []
+  /// The error whose stamp, receipt and shortfalls the JSON has.
+  var storeError: StoreError?
+}
+
+extension CommandFailure {
+  init(_ error: StoreError, detail: String) {
+    var reason = error.code.rawValue
+    // A node's own reason says more than `refused`.
+    if error.code == .refused, let nodeReason = error.refusal?.reason { reason = nodeReason.rawValue }
+    self.init(exitCode: error.exitCode, reason: reason, detail: detail, failures: error.failures, storeError: error)
+  }
+}
+
+extension CommandFailure: Encodable {
+  private enum CodingKeys: CodingKey { case reason, detail, failures, shortfalls }
+
+  /// Encodes one object. A stamp and a receipt have the same fields as after a success.
+  func encode(to encoder: any Encoder) throws {
+    try storeError?.current?.encode(to: encoder)
+    try storeError?.receipt?.encode(to: encoder)
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(reason, forKey: .reason)
+    try fields.encode(SecretRedactor.redacted(detail), forKey: .detail)
+    let addressesAndCauses = failures.map { failure in
+      ["address": failure.address, "cause": failure.description].mapValues(SecretRedactor.redacted)
+    }
+    try fields.encode(addressesAndCauses, forKey: .failures)
+    if let shortfalls = storeError?.shortfalls, !shortfalls.isEmpty {
+      try fields.encode(shortfalls, forKey: .shortfalls)
+    }
+  }
+}
+
+extension ExitCode {
+  /// No node has responded.
+  static let noResponse = ExitCode(2)
+  /// The write may or may not have been applied.
+  static let unknownOutcome = ExitCode(3)
+  /// The current value does not allow the write.
+  static let conflict = ExitCode(4)
+  /// The value was written, but it could not be forced, or too few members have confirmed it.
+  static let notAsAsked = ExitCode(5)
+}
+
+extension StoreError {
+  /// Whether any node has responded, if only to refuse or to say that it is not ready.
+  var hasNodeResponse: Bool { failures.contains(where: \.isFromNode) }
+
+  var exitCode: ExitCode {
+    switch code {
+    case .unavailable where !hasNodeResponse: .noResponse
+    case .unknown: .unknownOutcome
+    case .conditionFailed, .overflow, .timerRunning: .conflict
+    case .tooFewCopies: .notAsAsked
+    default: .failure
+    }
+  }
+}
