@@ -306,6 +306,18 @@ def test_health_prints_one_line_for_a_closed_port():
     assert result.stderr == ""
 
 
+def test_the_json_of_health_says_whether_the_check_has_passed(node):
+    ready = json.loads(unum(f"health --json {node.url}").stdout)
+    closed = json.loads(unum(f"health --json {CLOSED_ADDRESS}").stdout)
+    no_voter = json.loads(unum(f"health --json --voter a {node.url}").stdout)
+    wrong_usage = json.loads(unum("health --json --voter a --live").stdout)
+
+    assert (ready["passed"], ready["alarms"]) == (True, [])
+    assert (closed["passed"], closed["reason"]) == (False, "unavailable")
+    assert (no_voter["passed"], no_voter["reason"]) == (False, "not_voting")
+    assert (wrong_usage["passed"], wrong_usage["reason"]) == (False, "usage")
+
+
 def test_health_times_out_on_a_silent_server(silent_address):
     result = unum(f"health --http {silent_address}")
 

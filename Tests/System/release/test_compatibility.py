@@ -103,7 +103,7 @@ OPTIONS = {
     "trace": "last about json cluster secrets-dir token-file ca-file",
     "keygen": "",
     "status": "json cluster secrets-dir token-file ca-file",
-    "health": "http live voter cluster secrets-dir token-file ca-file",
+    "health": "http live voter json cluster secrets-dir token-file ca-file",
 }
 
 

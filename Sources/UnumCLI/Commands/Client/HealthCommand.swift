@@ -38,11 +38,22 @@ struct HealthCommand: AsyncParsableCommand {
   var live = false
   @Option(help: ArgumentHelp("Check that the voter with this name can vote.", valueName: "name"))
   var voter: String?
+  @Flag(help: "Print JSON.") var json = false
   @Argument(
     help: ArgumentHelp("Nodes to ask, in place of the local one.", valueName: "address"),
     completion: .nothing)
   var addresses: [String] = []
   @OptionGroup var trust: TrustOptions
+
+  /// The time for all requests: below the 3 s after which Docker kills its check. A response takes a millisecond.
+  private static let timeLimit: Duration = .seconds(2)
+
+  /// The result of a check.
+  private struct Report: Encodable {
+    var passed: Bool
+    var detail: String
+    var alarms: [Alarm]?
+  }
 
   func run() async throws {
     var targets = addresses
@@ -67,11 +78,9 @@ struct HealthCommand: AsyncParsableCommand {
 
   private func checkSeat(of name: String, at targets: [String]) async throws {
     try await trust.withClient(targets) { client in
-      if let problem = try await VoterHealthCheck(name: name, client: client).problem() {
-        Self.printEscaped("not voting: \(problem)")
-        throw ExitCode.failure
-      }
-      Self.printEscaped("voting: \(UntrustedText.name(name)) holds its seat")
+      let failure = try await VoterHealthCheck(name: name, client: client).failure()
+      let detail = failure?.detail ?? "voting: \(UntrustedText.name(name)) holds its seat"
+      try finish(with: Report(passed: failure == nil, detail: detail), failure: failure)
     }
   }
 
@@ -85,62 +94,65 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   private func checkNode(at targets: [String]) async throws {
-    let target = Target(targets, flags: trust, environment: environment)
+    let setup = try makeSetup(for: Target(targets, flags: trust, environment: environment))
+    let deadline = ContinuousClock.now + Self.timeLimit
+    var report: Report
+    var failure: CommandFailure?
+    do throws(StoreError) {
+      let response = try await live ? setup.client.requireAlive() : setup.client.requireReady()
+      report = Report(passed: true, detail: response.text)
+      report.alarms = await alarms(of: setup, until: deadline)
+    } catch {
+      report = Report(passed: false, detail: message(for: error, of: setup.target))
+      failure = CommandFailure(error, detail: report.detail)
+      if error.code.isRetryable, error.hasNodeResponse { report.alarms = await alarms(of: setup, until: deadline) }
+    }
+    try finish(with: report, failure: failure)
+    await UnresolvedNames.warnAfterWork(of: setup.client)
+  }
+
+  private func makeSetup(for target: Target) throws -> ClientSetup {
     // The local node reports its readiness without secrets, so only a file that a flag names can fail the check.
     let loadsSecrets = !addresses.isEmpty || !trust.secretFlags.isEmpty
     do {
-      let setup = try ClientSetup(target, timeout: Self.timeLimit, loadsSecrets: loadsSecrets)
-      let hasPassed = try await printResult(of: setup)
-      if hasPassed { return await UnresolvedNames.warnAfterWork(of: setup.client) }
-    } catch is ExitCode {
-      // The reason has been printed. Always exit with 1, because Docker reserves 2, our usual status for "no response".
-      throw ExitCode.failure
-    } catch let error as ConfigurationError {
-      throw error
-    } catch {
-      Self.printEscaped("\(failureLabel): \(error)".adding(sentence: target.askedNode?.origin))
-    }
-    throw ExitCode.failure
-  }
-
-  private var failureLabel: String { live ? "not alive" : "not ready" }
-
-  /// Prints the node's response and its alarms, and returns whether it has passed the check.
-  private func printResult(of setup: ClientSetup) async throws -> Bool {
-    let client = setup.client
-    let node = setup.target.askedNode
-    let deadline = ContinuousClock.now + HealthCommand.timeLimit
-    do {
-      let response = try await live ? client.requireAlive() : client.requireReady()
-      Self.printEscaped(response.text)
-      await printAlarms(of: setup, until: deadline)
-      return true
-    } catch {
-      guard error.code.isRetryable else { throw error }
-      // The node's own message already begins with "not ready".
-      for failure in error.failures {
-        Self.printEscaped(failure.refusal?.detail ?? "\(failureLabel): \(failure)".adding(sentence: node?.origin))
-      }
-      if error.hasNodeResponse { await printAlarms(of: setup, until: deadline) }
-      return false
+      return try ClientSetup(target, timeout: Self.timeLimit, loadsSecrets: loadsSecrets)
+    } catch var failure as CommandFailure {
+      // Docker reserves 2, our usual status for "no response".
+      failure.exitCode = .failure
+      throw failure
     }
   }
 
-  /// Prints the alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.
-  private func printAlarms(of setup: ClientSetup, until deadline: ContinuousClock.Instant) async {
+  private func message(for error: StoreError, of target: Target) -> String {
+    let label = live ? "not alive" : "not ready"
+    // The node's own message already begins with "not ready".
+    let causes = error.failures.map { $0.refusal?.detail ?? "\(label): \($0)" }
+    let origin = error.failures.contains(where: \.mayBeWrongNode) ? target.askedNode?.origin : nil
+    return causes.joined(separator: "; ").adding(sentence: origin)
+  }
+
+  /// The alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.
+  private func alarms(of setup: ClientSetup, until deadline: ContinuousClock.Instant) async -> [Alarm]? {
     if !setup.client.hasToken {
       // Half of the time is kept for the request, which may need no token.
       let timeLeft = deadline - .now
       await BlockingWorker().run(within: timeLeft / 2) { _ = try? setup.target.loadSecrets(into: setup.client) }
     }
-    guard let status = try? await setup.client.localStatus(within: deadline - .now) else { return }
-    for alarm in status.alarms {
-      Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
-    }
+    return try? await setup.client.localStatus(within: deadline - .now).alarms
   }
 
-  private static func printEscaped(_ line: String) { Terminal.printLine(UntrustedText.visible(line, limit: .max)) }
-
-  /// The time for all requests: below the 3 s after which Docker kills its check. A response takes a millisecond.
-  private static let timeLimit: Duration = .seconds(2)
+  /// Prints the report, and throws the exit status 1 after a failure.
+  private func finish(with report: Report, failure: CommandFailure?) throws {
+    if !json {
+      Terminal.printLine(UntrustedText.visible(SecretRedactor.redacted(report.detail), limit: .max))
+      for alarm in report.alarms ?? [] {
+        Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
+      }
+    } else if let failure {
+      Terminal.printLine(JSON.text(merging: report, failure))
+    } else {
+      Terminal.printLine(JSON.text(report))
+    }
+    if failure != nil { throw ExitCode.failure }
+  }
 }

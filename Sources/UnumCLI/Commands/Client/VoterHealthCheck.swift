@@ -4,6 +4,7 @@
 // of the old process. We first make a linearizable read on the voter. A successful read proves that the voter knows the
 // configuration that a quorum has agreed on, so its next report is up to date.
 
+import ArgumentParser
 import Unum
 import UnumClient
 import UnumText
@@ -21,14 +22,15 @@ struct VoterHealthCheck {
 
   /// Why the voter does not hold its seat, or why that is unknown; nil if it holds its seat.
   /// - Throws: a `StoreError` if a node refuses the request itself, for example without a token.
-  func problem() async throws -> String? {
+  func failure() async throws -> CommandFailure? {
     do {
       try await check(at: findVoter())
       return nil
-    } catch let failure as NotVotingError {
-      return failure.reason
+    } catch let error as NotVotingError {
+      return CommandFailure(exitCode: .failure, reason: "not_voting", detail: "not voting: \(error.reason)")
     } catch let error as StoreError where error.code.isRetryable {
-      return error.failures.map(\.description).joined(separator: "; ")
+      let causes = error.failures.map(\.description).joined(separator: "; ")
+      return CommandFailure(error, detail: "not voting: \(causes)")
     }
   }
 
