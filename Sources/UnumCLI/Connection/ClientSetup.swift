@@ -15,6 +15,8 @@ struct ClientSetup: Sendable {
     self.target = target
     var configuration = ClusterClient.Configuration(addresses: try target.addresses(), cluster: target.cluster)
     if let timeout { configuration.timeout = timeout }
+    // The default tracer does nothing, but preparing a span for it takes six searches for conformances.
+    configuration.http.tracing.tracer = nil
     client = try Self.makeClient(configuration, origin: target.origin)
     if loadsSecrets { reloaders = try target.loadSecrets(into: client) }
   }

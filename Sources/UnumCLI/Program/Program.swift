@@ -28,7 +28,7 @@ enum Program {
     }
     do {
       try UsageAdvice.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
-      var command = try parse(ownArguments)
+      let command = try parse(ownArguments)
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { try prepareForChildren() }
       // Commands that run nodes warn in their log, which may be JSON.
@@ -36,18 +36,27 @@ enum Program {
       if !runsNodes {
         for warning in UnknownVariables.clientWarnings { Terminal.printError(warning) }
       }
-      if var command = command as? any AsyncParsableCommand {
-        try await command.run()
-      } else {
-        try command.run()
-      }
-      flushLog()
+      try await runAndExit(command, hasLog: runsNodes || command is WatchCommand)
     } catch {
       // Print the log before the error that ended the process, to keep their order.
       flushLog()
       let status = report(error)
       CurrentProcess.end(status)
     }
+  }
+
+  /// Runs the command, and ends the process unless it throws. Connections that are still opening do not delay the exit.
+  /// A return to the main actor would start one more thread, and so would the flush of a log that was never used.
+  @concurrent
+  private static func runAndExit(_ command: sending any ParsableCommand, hasLog: Bool) async throws {
+    var command = command
+    if var command = command as? any AsyncParsableCommand {
+      try await command.run()
+    } else {
+      try command.run()
+    }
+    if hasLog { flushLog() }
+    CurrentProcess.end(0)
   }
 
   /// Parses the arguments. It tries the named subcommand directly, which is quicker: `RootCommand` would first build
