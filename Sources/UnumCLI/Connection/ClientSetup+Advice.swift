@@ -4,47 +4,63 @@
 import ArgumentParser
 import UnumClient
 import UnumSystem
-import UnumText
 
 extension ClientSetup {
   /// The error in the command line's terms, with its remedy.
-  func message(for error: StoreError) async -> String {
-    if let problem = target.clusterProblem, isWrongCluster(error) { return "Nothing was done: \(problem)." }
-    let origin = target.originDescription
-    if let message = messageForMixedClusters(error) { return message.adding(sentence: origin) }
-    let facts = error.explanation?.text { "--\($0)" } ?? error.description
-    let relevantOrigin = error.failures.contains(where: \.mayBeWrongNode) ? origin : nil
-    let remedy = await remedy(for: error)
-    return facts.adding(sentence: relevantOrigin).adding(sentence: remedy)
+  func failure(for error: StoreError) async -> CommandFailure {
+    UnresolvedNames.markReported(error.failures.map(\.address))
+    if let problem = target.clusterProblem, isWrongCluster(error) {
+      return CommandFailure(error, detail: "Nothing was done: \(problem).")
+    }
+    let remedy = await remedy(for: error.failures)
+    var explanation = error.explanation
+    // A message has one remedy, and ours takes the place of a node's.
+    if remedy != nil {
+      explanation?.remedy = nil
+      explanation?.missingOptions = []
+    }
+    let facts = explanation?.text { "--\($0)" } ?? error.description
+    return CommandFailure(error, detail: facts.adding(sentence: origin(of: error.failures)).adding(sentence: remedy))
   }
 
-  /// Without a cluster's name, the first response has chosen the cluster. The nodes that then refuse may be the right ones.
-  private func messageForMixedClusters(_ error: StoreError) -> String? {
-    guard target.cluster == nil, let chosen = client.cluster, let outcome = error.explanation?.outcome else {
-      return nil
+  /// A watch's warning with its remedy; nil for other events.
+  func warning(in event: ValueWatch.Event) async -> String? {
+    guard case .warning(let warning) = event else { return nil }
+    switch warning {
+    case .noResponse(let failures), .refused(let failures):
+      return await "\(warning)".adding(sentence: origin(of: failures)).adding(sentence: remedy(for: failures))
+    default: return "\(warning)"
     }
-    guard let other = error.failures.first(where: { $0.verdict == .otherCluster }) else { return nil }
-    return "\(outcome.rawValue): the addresses lead to different clusters. "
-      + "The first node to answer is in \(UntrustedText.name(chosen)), and \(other.address) is in another. "
-      + "Add --cluster with the name of the one that you mean."
+  }
+
+  /// Where the addresses came from, if a wrong node could explain the failures.
+  private func origin(of failures: [NodeError]) -> String? {
+    failures.contains(where: \.mayBeWrongNode) ? target.originDescription : nil
   }
 
   /// Whether the failure shows that the default port does not lead to the cluster that the user means.
   private func isWrongCluster(_ error: StoreError) -> Bool {
     guard let failure = error.failures.first else { return false }
     // A node checks the cluster's name before the token, so a denial confirms any name that was sent.
-    if failure.refusal?.status == 401 { return target.cluster == nil }
+    if failure.reason == .tokenNeeded { return target.cluster == nil }
     return failure.verdict == .otherCluster || failure.cause == .nobodyListens
   }
 
-  private func remedy(for error: StoreError) async -> String? {
-    if error.code == .refused, let refusal = error.refusal {
-      if refusal.status == 401 { return await adviceOnToken() }
-      if refusal.reason == .tlsNeeded { return adviceOnTLS }
+  private func remedy(for failures: [NodeError]) async -> String? {
+    // Without a name, the first response has chosen the cluster. The nodes that were passed over may be the right ones.
+    let hasOtherCluster = failures.contains { $0.verdict == .otherCluster }
+    if hasOtherCluster, target.cluster == nil, failures.count > 1 {
+      return "The addresses lead to different clusters; add --cluster with the name of the one that you mean"
     }
-    guard error.exitCode == .noResponse, error.failures.allSatisfy({ $0.hint == nil }) else { return nil }
+    let responses = failures.filter { $0.isFromNode && $0.verdict != .otherCluster }
+    if responses.allSatisfy({ $0.verdict == .denied }), let denial = responses.last {
+      if denial.reason == .tokenNeeded { return await adviceOnToken() }
+      return denial.reason == .tlsNeeded ? adviceOnTLS : nil
+    }
+    // A hint is a remedy already.
+    guard !failures.isEmpty, failures.allSatisfy({ $0.verdict == .unreachable && $0.hint == nil }) else { return nil }
     if let unit = target.askedNode?.unit { return "See systemctl status \(unit)" }
-    return error.failures.first?.remedy
+    return failures.remedy
   }
 
   private static let adviceWorker = BlockingWorker()
@@ -53,7 +69,7 @@ extension ClientSetup {
   private static let generalAdviceOnToken = "Name a file with one in --token-file"
 
   /// The remedy for a 401 response, which means that the token is missing or unknown.
-  func adviceOnToken() async -> String {
+  private func adviceOnToken() async -> String {
     if client.hasToken { return "Use one from the node's own token file" }
     let advice = await Self.adviceWorker.run(within: Self.adviceTimeout) { adviceOnLocalTokens() }
     return advice ?? Self.generalAdviceOnToken
@@ -90,7 +106,8 @@ extension ClientSetup {
       }
     }
     let isPlain = words.joined().allSatisfy { $0.isLetter || $0.isNumber || "-_./:=@".contains($0) }
-    guard isPlain, !words.contains("--") else { return nil }
+    let hasOtherCommand = words.contains { $0 == "--" || $0.hasPrefix("--exec") }
+    guard isPlain, !hasOtherCommand else { return nil }
     return words
   }
 }

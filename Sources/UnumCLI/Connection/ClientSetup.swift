@@ -69,13 +69,6 @@ struct ClientSetup: Sendable {
     if let failure { throw failure }
   }
 
-  func failure(for error: StoreError) async -> CommandFailure {
-    let message = await message(for: error)
-    let namedFailures = error.failures.filter { message.lowercased().contains($0.description.lowercased()) }
-    UnresolvedNames.markReported(namedFailures.map(\.address))
-    return CommandFailure(error, detail: message)
-  }
-
   /// Runs a command, and meanwhile reloads the client's token and certificates when their files change.
   func run(_ command: (ClusterClient) async throws -> Void) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in

@@ -21,7 +21,7 @@ extension StoreError {
   }
 
   /// The error after every address has failed. Its message names each of them with its cause.
-  init(afterAll failures: [NodeError], isWrite: Bool = false) {
+  package init(afterAll failures: [NodeError], isWrite: Bool = false) {
     if failures.count == 1, failures[0].verdict == .wrongRequest {
       self.init(decidedBy: failures[0])
       return

@@ -87,6 +87,12 @@ extension [NodeError] {
     return sentences.joined(separator: ". ")
   }
 
+  /// The next step if no address serves. A wrong name or certificate says more than a node that may be down.
+  package var remedy: String? {
+    let mostTelling = first { !$0.isTimeout && $0.cause != .nobodyListens } ?? first
+    return mostTelling?.remedy
+  }
+
   /// One outcome, each host's cause, and the first remedy that a node has given. A node's remedy for a 401 is left out,
   /// because it is about HTTP headers, which the client's user does not write.
   func explanation(isWrite: Bool) -> Explanation {

@@ -203,5 +203,7 @@ def test_a_write_that_fails_among_different_clusters_asks_for_the_name(start, no
     unnamed = unum(f"set 3 {stray.url} {node.url}")
 
     assert unnamed.returncode == ExitStatus.FAILURE
-    assert "Not written: the addresses lead to different clusters" in unnamed.stderr
-    assert "Add --cluster" in unnamed.stderr
+    assert unnamed.stderr.startswith("unum: Not written: stray ")
+    assert f"{node.url} does not belong to the cluster shpo, but to unum" in unnamed.stderr
+    assert "add --cluster" in unnamed.stderr
+    assert "--force" not in unnamed.stderr, "that would write to the stray node"

@@ -125,10 +125,8 @@ struct HealthCommand: AsyncParsableCommand {
 
   private func message(for error: StoreError, of target: Target) -> String {
     let label = live ? "not alive" : "not ready"
-    // The node's own message already begins with "not ready".
-    let causes = error.failures.map { $0.refusal?.detail ?? "\(label): \($0)" }
     let origin = error.failures.contains(where: \.mayBeWrongNode) ? target.askedNode?.origin : nil
-    return causes.joined(separator: "; ").adding(sentence: origin)
+    return "\(label): \(error.failures.formatted)".adding(sentence: origin)
   }
 
   /// The alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.

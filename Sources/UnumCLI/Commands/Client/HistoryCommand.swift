@@ -48,8 +48,10 @@ struct HistoryCommand: AsyncParsableCommand {
   private func askNamedNodes(of client: ClusterClient) async throws -> Responses {
     let nodes = await client.clientsOfEachNode()
     let responses = await ask(nodes)
-    if responses.histories.isEmpty, let error = responses.errors(of: nodes).first { throw error }
-    return responses
+    let errors = responses.errors(of: nodes)
+    guard responses.histories.isEmpty, let firstError = errors.first else { return responses }
+    let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
+    throw failures.isEmpty ? firstError : StoreError(afterAll: failures)
   }
 
   /// A member, and the clients that may reach it, the most likely first.

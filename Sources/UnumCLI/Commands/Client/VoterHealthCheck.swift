@@ -29,8 +29,7 @@ struct VoterHealthCheck {
     } catch let error as NotVotingError {
       return CommandFailure(exitCode: .failure, reason: "not_voting", detail: "not voting: \(error.reason)")
     } catch let error as StoreError where error.code.isRetryable {
-      let causes = error.failures.map(\.description).joined(separator: "; ")
-      return CommandFailure(error, detail: "not voting: \(causes)")
+      return CommandFailure(error, detail: "not voting: \(error.failures.formatted)")
     }
   }
 

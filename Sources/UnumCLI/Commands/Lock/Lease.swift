@@ -190,8 +190,9 @@ final class Lease: Sendable {
         return "this machine slept, or this process was stopped, for \(roundedSuspension.formatted)"
       }
       if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
-      let cause = state.lastFailure?.briefCause ?? "no node answered"
-      return "it was not renewed in time, because \(cause); check the cluster with unum status"
+      var causes = "no node answered"
+      if let failures = state.lastFailure?.failures, !failures.isEmpty { causes = failures.formatted }
+      return "it was not renewed in time, because \(causes). Check the cluster with unum status"
     }
   }
 
@@ -318,24 +319,18 @@ final class Lease: Sendable {
 
 /// The causes that have been reported with "still trying", so that each is reported only once.
 struct ReportedCauses {
-  private var texts: Set<String> = []
+  private struct Cause: Hashable {
+    let code: StoreError.Code
+    let failures: Set<NodeError.Signature>
+  }
+
+  private var reported: Set<Cause> = []
 
   /// Reports the error, and in a second line what it means for the lock.
   mutating func reportIfNew(_ error: StoreError, outcome: String, to report: (String) -> Void) {
-    // Digits are ignored, because they may change from try to try.
-    let cause = error.description.filter { !$0.isNumber }
-    guard texts.insert(cause).inserted else { return }
+    let cause = Cause(code: error.code, failures: Set(error.failures.map(\.signature)))
+    guard reported.insert(cause).inserted else { return }
     report(error.description)
     report("\(outcome); still trying")
-  }
-}
-
-extension StoreError {
-  /// What the node did, as a clause without an outcome or a remedy.
-  fileprivate var briefCause: String {
-    guard let failure = failures.last else { return "the last write failed (\(code.rawValue))" }
-    guard let refusal = failure.refusal else { return "\(failure.address) did not answer" }
-    if [401, 403].contains(refusal.status) { return "\(failure.address) refused the token" }
-    return "\(failure.address) did not confirm the write (\(code.rawValue))"
   }
 }

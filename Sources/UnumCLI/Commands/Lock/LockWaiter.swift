@@ -183,11 +183,10 @@ final class LockWaiter: Sendable {
         delay = min(delay, timeLeft)
       }
       try await Task.sleep(for: max(delay, Self.minimumPollInterval))
-      // Keep trying, because the nodes will come back. Also retry 401 and 403: during a rotation, the nodes may get the
+      // Keep trying, because the nodes will come back. Also retry a denial: during a rotation, the nodes may get the
       // new API token before we do.
       let currentStamp = try await read(retryingIf: { error in
-        let isTokenRefused = [401, 403].contains(error.refusal?.status)
-        return error.code.isRetryable || isTokenRefused
+        error.code.isRetryable || error.failures.contains { $0.verdict == .denied }
       })
       if currentStamp != stamp {
         stamp = currentStamp

@@ -125,20 +125,3 @@ final class PersistentWatch: Sendable {
     }
   }
 }
-
-extension ClientSetup {
-  /// A watch's warning with its remedy; nil for other events.
-  func warning(in event: ValueWatch.Event) async -> String? {
-    guard case .warning(let warning) = event else { return nil }
-    var remedy: String?
-    if case .noResponse(let failures) = warning { remedy = failures.first?.remedy }
-    if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
-      remedy = await adviceOnToken()
-    }
-    let line = "\(warning)".adding(sentence: remedy)
-    switch warning {
-    case .noResponse, .refused: return line.adding(sentence: target.originDescription)
-    default: return line
-    }
-  }
-}
