@@ -1,4 +1,4 @@
-// Options and error handling shared by the client commands, which wrap `UnumClient` for the shell.
+// Options shared by the client commands, which wrap `UnumClient` for the shell.
 
 import ArgumentParser
 import UnumClient
@@ -26,8 +26,10 @@ struct ClientOptions: ParsableArguments {
     throw ConfigurationError(given: "--etag", problem: "cannot be used with --json", remedy: "give only one of them")
   }
 
-  /// The line to print: the value, or with `--json` the node's whole response.
-  func line(valueOf stamp: Stamp, orJSONOf response: some Encodable) -> String {
-    json ? JSON.text(response) : "\(stamp.value)"
+  /// The line to print: the value, or with `--json` the node's whole response and its state.
+  func line(valueOf stamp: Stamp, orJSONOf response: some Encodable, state: Readiness? = nil) -> String {
+    guard json else { return "\(stamp.value)" }
+    guard let state else { return JSON.text(response) }
+    return JSON.text(merging: response, ["state": state])
   }
 }

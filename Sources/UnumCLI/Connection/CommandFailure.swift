@@ -24,7 +24,7 @@ extension CommandFailure {
 }
 
 extension CommandFailure: Encodable {
-  private enum CodingKeys: CodingKey { case reason, detail, failures, shortfalls }
+  private enum CodingKeys: CodingKey { case reason, detail, failures, shortfalls, state }
 
   /// Encodes one object. A stamp and a receipt have the same fields as after a success.
   func encode(to encoder: any Encoder) throws {
@@ -37,6 +37,8 @@ extension CommandFailure: Encodable {
       ["address": failure.address, "cause": failure.description].mapValues(SecretRedactor.redacted)
     }
     try fields.encode(addressesAndCauses, forKey: .failures)
+    // With several failures, a state could be any node's.
+    if failures.count == 1 { try fields.encodeIfPresent(failures[0].state, forKey: .state) }
     if let shortfalls = storeError?.shortfalls, !shortfalls.isEmpty {
       try fields.encode(shortfalls, forKey: .shortfalls)
     }

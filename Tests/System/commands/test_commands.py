@@ -93,7 +93,7 @@ def test_a_write_with_too_few_copies_is_applied_and_has_its_own_exit_status(star
 
     assert result.returncode == ExitStatus.NOT_AS_ASKED
     assert result.stderr.startswith("unum: Written: 1 of the ")
-    assert unum(f"get {node.url} --json").stdout == '{"generation":1,"text":"-5","value":-5}\n'
+    assert unum(f"get {node.url} --json").stdout == '{"generation":1,"state":"ready","text":"-5","value":-5}\n'
 
 
 def test_the_json_of_a_write_with_too_few_copies_has_its_receipt(start):
@@ -102,6 +102,7 @@ def test_the_json_of_a_write_with_too_few_copies_has_its_receipt(start):
     failure = json.loads(unum(f"set 5 {node.url} --wait 2 --timeout 1ms --json").stdout)
 
     assert failure["reason"] == "too_few_copies"
+    assert failure["state"] == "ready"
     assert failure["shortfalls"] == ["too_few_copies"]
     assert (failure["value"], failure["copies"], failure["wanted"]) == (5, 1, 2)
 

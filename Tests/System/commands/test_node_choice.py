@@ -1,6 +1,7 @@
 """Which node a command uses if some are cut off from their cluster, are silent, or have moved."""
 
 import contextlib
+import json
 import socket
 import threading
 
@@ -99,6 +100,11 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
         result = unum_on(client, f"{command} {isolated.address} {client.address}")
         assert result.returncode == 0, result.stderr
         assert f"{isolated.address}:8080 is cut off" in result.stderr
+
+    # A script sees that in the JSON.
+    for command in ("get", f"set {STALE_VALUE}", "health"):
+        result = unum_on(client, f"{command} --json {isolated.address}")
+        assert json.loads(result.stdout)["state"] == "cut_off", command
 
     # The same holds for watches.
     until(lambda: watch_of_all.output().endswith(f"{CURRENT_VALUE}\n"))

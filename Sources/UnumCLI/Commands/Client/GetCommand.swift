@@ -43,7 +43,7 @@ struct GetCommand: AsyncParsableCommand {
       } else if let notation {
         try Terminal.printResult(notation.text(of: stamp.value))
       } else {
-        try Terminal.printResult(options.line(valueOf: stamp, orJSONOf: reading))
+        try Terminal.printResult(options.line(valueOf: stamp, orJSONOf: reading, state: reading.state))
       }
     }
   }

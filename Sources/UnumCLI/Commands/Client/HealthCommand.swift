@@ -52,6 +52,7 @@ struct HealthCommand: AsyncParsableCommand {
   private struct Report: Encodable {
     var passed: Bool
     var detail: String
+    var state: Readiness?
     var alarms: [Alarm]?
   }
 
@@ -100,7 +101,7 @@ struct HealthCommand: AsyncParsableCommand {
     var failure: CommandFailure?
     do throws(StoreError) {
       let response = try await live ? setup.client.requireAlive() : setup.client.requireReady()
-      report = Report(passed: true, detail: response.text)
+      report = Report(passed: true, detail: response.text, state: response.state)
       report.alarms = await alarms(of: setup, until: deadline)
     } catch {
       report = Report(passed: false, detail: message(for: error, of: setup.target))

@@ -41,9 +41,9 @@ struct WriteOptions: ParsableArguments {
     let target = Target(Array(words.dropFirst()), flags: options.trust)
     try target.requireOneCluster()
     try await ClientSetup(target).runCommand { client in
-      let result = try await client.write(write)
+      let (result, state) = try await client.writeReportingState(write)
       warn(about: result, of: write)
-      let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result)
+      let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result, state: state)
       try printResult(line, of: write)
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
