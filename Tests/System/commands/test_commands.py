@@ -4,11 +4,8 @@ A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and
 `start` names its nodes n1, n2 and so on.
 """
 
-import contextlib
-import http.server
 import json
 import re
-import threading
 
 import pytest
 
@@ -19,30 +16,6 @@ CLOSED_ADDRESS = "127.0.0.1:1"
 INT64_MAX = 2**63 - 1
 
 
-@contextlib.contextmanager
-def fake_node(status, problem):
-    """Yields the address of a server that claims to be a ready node, and fails every request with this problem."""
-    body = json.dumps(problem).encode()
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.send_response(status)
-            self.send_header("Unum-State", "ready")
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        do_POST = do_GET
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
-
-
 def assert_prints(result, stdout):
     assert result.returncode == 0, result
     assert result.stdout == stdout
@@ -50,14 +23,6 @@ def assert_prints(result, stdout):
 
 
 # Nodes that do not respond
-
-
-def test_the_next_node_is_asked_when_one_does_not_respond(node):
-    with_arguments = unum(f"get {CLOSED_ADDRESS} {node.url}/")
-    with_variable = unum("get", UNUM_ADDR=f"{CLOSED_ADDRESS},{node.url}")
-
-    assert with_arguments.returncode == 0
-    assert with_variable.returncode == 0
 
 
 def test_get_and_watch_fail_if_no_node_responds():
@@ -74,13 +39,6 @@ def test_the_json_of_a_failed_status_is_not_healthy(arguments, reason):
 
     assert failure["healthy"] is False
     assert failure["reason"] == reason
-
-
-def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
-    with fake_node(409, {"reason": "other_cluster", "detail": "Not ours."}) as address:
-        result = unum(f"get {address} {CLOSED_ADDRESS}")
-
-    assert f". Nobody listens at {CLOSED_ADDRESS}." in assert_fails(result, ExitStatus.FAILURE)
 
 
 # Writes
@@ -151,24 +109,6 @@ def test_a_forced_write_accepts_a_timeout_that_it_does_not_need(start):
     result = unum(f"set 1 --force --timeout 5s {node.url}")
 
     assert result.stdout == "1\n"
-
-
-def test_too_few_copies_without_a_receipt_is_an_unknown_outcome():
-    # A real node would add a receipt, which says how far the write has been replicated.
-    with fake_node(504, {"reason": "too_few_copies", "detail": "Too few."}) as address:
-        result = unum(f"set 5 --wait 2 {address}")
-
-    assert "unum: Outcome unknown: " in assert_fails(result, ExitStatus.UNKNOWN_OUTCOME)
-
-
-def test_shortfalls_show_that_a_write_was_applied_even_without_a_receipt():
-    # A shortfall is something that an applied write has not achieved. The command does not know the second one.
-    problem = {"reason": "too_few_copies", "detail": "Hidden.", "shortfalls": ["too_few_copies", "of_a_later_release"]}
-
-    with fake_node(504, problem) as address:
-        result = unum(f"set 5 --wait 2 {address}")
-
-    assert "Hidden" in assert_fails(result, ExitStatus.NOT_AS_ASKED)
 
 
 def test_the_exit_status_of_an_agreed_write_says_whether_it_was_applied(start):

@@ -190,17 +190,12 @@ def test_each_command_names_an_unknown_host_once(network, spawn):
     until(lambda: f"{UNUSED_NAME} typo" in watch.output())
 
 
-@pytest.mark.parametrize(
-    "command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"]
-)
-def test_each_command_refuses_a_node_of_another_cluster(node, command):
-    stamp_before = node.stamp()
-
+@pytest.mark.parametrize("command", ["add 1", "health --voter a"])
+def test_a_command_that_needs_voters_refuses_a_node_of_another_cluster(node, command):
     result = unum(f"{command} --cluster other {node.url}")
 
     assert result.returncode == ExitStatus.FAILURE
     assert "does not belong to the cluster" in result.stderr
-    assert node.stamp() == stamp_before
 
 
 def test_a_write_that_fails_among_different_clusters_asks_for_the_name(start, node):

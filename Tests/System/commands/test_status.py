@@ -230,6 +230,21 @@ def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
     await_status(first, "on 2 of 3 nodes", "\nweb is down or unreachable. Start it")
 
 
+def test_a_follower_that_cannot_reach_the_voters_does_not_make_the_quorum_seem_lost(network):
+    nodes = network.cluster(5, "--size", 5, "--voters", "h1,h2,h3", disks=True).await_voters()
+    *voters, follower, bridge = nodes
+    # The follower stays a member through the bridge. Commands run on the bridge's host, and reach all nodes.
+    network.partition(voters, [follower])
+    alarms.await_raised(follower, "no_quorum", timeout=60)
+
+    addresses = [node.host.address for node in (follower, *voters, bridge)]
+    result = unum(["status", "--json", *addresses], wrapper=bridge.host.nsenter)
+
+    states = [voter["state"] for voter in json.loads(result.stdout)["voters"]]
+    assert result.returncode == ExitStatus.FAILURE
+    assert states.count("voting") >= 2
+
+
 # Stray nodes: the command gets their addresses, but they have not joined the cluster.
 
 

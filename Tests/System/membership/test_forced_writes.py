@@ -13,6 +13,7 @@ import time
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.commands import ExitStatus, unum
 from unum_harness.tools import clock
 from unum_harness.waiting import until
@@ -115,6 +116,23 @@ def test_a_forced_write_that_loses_to_a_fast_clock_is_reported(network):
     until(lambda: "Overwritten write" in one.log())
     assert accepted_writes(one) == [Write(5, outcome="replaced"), Write(1, forced=True, outcome="overwritten")]
     until(lambda: one.ask("GET /history").text.count(", forced") == 2, description="both forced writes are listed")
+
+
+@pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
+def test_a_forced_write_passes_over_a_node_that_cannot_force(network):
+    nodes = network.cluster(2, "--size", 2)
+    slow, sound = nodes
+    faketime = clock.copy_library(network.directory / "faketime.so")
+    slow.stop()
+    slow.start(**clock.variables(LD_PRELOAD=faketime, FAKETIME="-600s"))
+    nodes.await_formed()
+    assert sound.ask("POST /set/0?force&wait=all&timeout=10s").status == 200
+    alarms.await_raised(slow, "cannot_force")
+
+    result = run_on(slow, f"set 1 --force {slow.host.address} {sound.host.address}")
+
+    assert result.returncode == ExitStatus.SUCCESS, result.stderr
+    assert accepted_writes(sound)[-1] == Write(1, forced=True)
 
 
 def test_a_write_that_cannot_be_forced_is_reported_to_the_client_and_in_the_log(network):
