@@ -63,6 +63,8 @@ extension NodeError: CustomStringConvertible {
     case .certificate: "The --ca-file, or the ca.crt in --secrets-dir, must hold the CA's current root"
     case .broken where step == .handshake: "Check the port against the node's --https"
     case .nobodyListens where whileOthersServe: "Check the port, and that no firewall rejects it"
+    // The connection has opened, so a firewall is only a guess.
+    case .silence where whileOthersServe && step != .connection: "Check that the node runs, and its log"
     case .silence where whileOthersServe, .broken where whileOthersServe: "Check that the node runs, and the firewall"
     case _ where whileOthersServe: "Check the address"
     default: "Check that the node runs, or give another node's address"

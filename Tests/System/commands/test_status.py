@@ -321,7 +321,9 @@ def test_a_stalled_handshake_is_not_blamed_on_a_firewall(start):
         result = unum(f"status https://127.0.0.1:{port} {node.url}")
 
     assert result.returncode == ExitStatus.FAILURE
-    assert f"the TLS handshake with https://127.0.0.1:{port} stalls." in result.stdout
+    assert f"the TLS handshake with https://127.0.0.1:{port} timed out" in result.stdout
+    assert "firewall" not in result.stdout
+    assert "MTU" not in result.stdout
 
 
 # Notes and warnings, which leave the cluster healthy
