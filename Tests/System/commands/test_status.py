@@ -302,15 +302,16 @@ def test_status_names_every_stray_node(start):
 def test_an_address_at_which_nobody_listens_fails_the_status_in_json_too(start):
     node = start().await_writable()
 
-    result = unum(f"status --json {node.url} 127.0.0.1:1")
+    # No member has this IP address.
+    result = unum(f"status --json {node.url} 127.0.0.2:1")
 
     status = json.loads(result.stdout)
     (problem,) = status["problems"]
     assert result.returncode == ExitStatus.FAILURE
     assert not status["healthy"]
     assert problem["kind"] == "address_fails"
-    assert problem["nodes"] == ["127.0.0.1:1"]
-    assert "nobody listens at 127.0.0.1:1." in problem["detail"]
+    assert problem["nodes"] == ["127.0.0.2:1"]
+    assert "nobody listens at 127.0.0.2:1." in problem["detail"]
 
 
 def test_a_stalled_handshake_is_not_blamed_on_a_firewall(start):
