@@ -11,6 +11,8 @@ import Testing
 private let a = try! Endpoint("a")
 private let b = try! Endpoint("b")
 private let nodes = [a, b]
+/// Stands for any warning that no connected node answers, whatever its causes.
+private let cutOffWarning = ValueWatch.Event.warning(.cutOff([]))
 
 struct WatchStateMachineTests {
   /// Drives the state machine of a watch with two nodes, `a` and `b`.
@@ -77,7 +79,10 @@ struct WatchStateMachineTests {
         }
         while let event = try machine.nextEvent(at: now) { events.append(event) }
       }
-      return events
+      return events.map { event in
+        guard case .warning(.cutOff) = event else { return event }
+        return cutOffWarning
+      }
     }
 
     /// The events of a time that outlasts the delays before a watch warns or goes back.
@@ -149,7 +154,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.settledEvents() == [])
 
     watcher.end(a)
-    #expect(try watcher.settledEvents() == [.value(stamp(3)), .warning(.cutOff)])
+    #expect(try watcher.settledEvents() == [.value(stamp(3)), cutOffWarning])
   }
 
   @Test func `a node that is cut off does not win by responding first`() throws {
@@ -167,14 +172,14 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(forSeconds: 100) == [])
 
     try watcher.open(a, generation: 3, state: .unready)
-    #expect(try watcher.events(forSeconds: 59) == [.warning(.cutOff)])
+    #expect(try watcher.events(forSeconds: 59) == [cutOffWarning])
     #expect(try watcher.events(forSeconds: 1) == [.value(stamp(3))])
   }
 
   @Test func `a stream that is interrupted does not restart the minute of waiting`() throws {
     var watcher = Watcher()
     try watcher.open(a, generation: 3, state: .unready)
-    #expect(try watcher.events(forSeconds: 30) == [.warning(.cutOff)])
+    #expect(try watcher.events(forSeconds: 30) == [cutOffWarning])
 
     watcher.end(a)
     #expect(try watcher.events(forSeconds: 1) == [])
@@ -191,11 +196,12 @@ struct WatchStateMachineTests {
     #expect(try watcher.events() == [.value(stamp(0))])
 
     try watcher.open(a, generation: 0, state: .unready, value: 42)
-    #expect(try watcher.events(forSeconds: 100) == [.warning(.cutOff)])
+    #expect(try watcher.events(forSeconds: 100) == [cutOffWarning])
 
     try watcher.open(b, generation: 1, state: .cutOff)
     try watcher.open(a, generation: 2, state: .unready)
-    #expect(try watcher.events() == [.value(stamp(2))])
+    // The warning comes again, because it has a new cause: `b` is cut off.
+    #expect(try watcher.events() == [.value(stamp(2)), cutOffWarning])
   }
 
   @Test func `what a node held before it was ready does not count as a ready node's value`() throws {
@@ -223,7 +229,7 @@ struct WatchStateMachineTests {
   func `a watch never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1, state: state)
-    #expect(try watcher.events(forSeconds: 60) == [.warning(.cutOff)])
+    #expect(try watcher.events(forSeconds: 60) == [cutOffWarning])
   }
 
   @Test(arguments: [Readiness.cutOff, .unready])
@@ -312,10 +318,21 @@ struct WatchStateMachineTests {
     }
   }
 
+  @Test func `the warning that no connected node answers names each address with its cause`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 1, state: .cutOff)
+    watcher.fail(b, with: .nobodyListens)
+    #expect(try watcher.events() == [.value(stamp(1))])
+
+    let event = try watcher.machine.nextEvent(at: watcher.now + WatchStateMachine.warningDelay)
+
+    #expect(String(describing: event).contains("a:8080 is cut off from the majority. Nobody listens at b:8080"))
+  }
+
   @Test func `a new stream ends a warning only after its first value`() throws {
     var watcher = Watcher()
     try watcher.open(a, generation: 1, state: .cutOff)
-    #expect(try watcher.settledEvents() == [.value(stamp(1)), .warning(.cutOff)])
+    #expect(try watcher.settledEvents() == [.value(stamp(1)), cutOffWarning])
 
     try watcher.receiveHead(from: b)
     #expect(try watcher.events() == [])
@@ -329,9 +346,9 @@ struct WatchStateMachineTests {
     try watcher.open(a, generation: 1)
     #expect(try watcher.events() == [.value(stamp(1))])
     let episodes: [(seconds: Int, during: [ValueWatch.Event], after: [ValueWatch.Event])] = [
-      (seconds: 9, during: [.warning(.cutOff)], after: [.recovered]),
+      (seconds: 9, during: [cutOffWarning], after: [.recovered]),
       (seconds: 1, during: [], after: []),
-      (seconds: 9, during: [.warning(.cutOff)], after: [.recovered]),
+      (seconds: 9, during: [cutOffWarning], after: [.recovered]),
     ]
 
     for episode in episodes {

@@ -29,7 +29,7 @@ extension ClientSetup {
     switch warning {
     case .noResponse(let failures), .refused(let failures):
       return await "\(warning)".adding(sentence: origin(of: failures)).adding(sentence: remedy(for: failures))
-    default: return "\(warning)"
+    case .cutOff, .behind, .otherCluster: return "\(warning)"
     }
   }
 

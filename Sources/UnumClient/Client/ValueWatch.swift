@@ -70,8 +70,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
     /// All connected nodes are behind the stamp that the watch last reported. This is the greatest stamp that they
     /// hold.
     case behind(Stamp)
-    /// Each node that responds is cut off from the majority, or is not ready.
-    case cutOff
+    /// Each node that responds is cut off from the majority, or is not ready. The array has an error for each address.
+    case cutOff([NodeError])
     /// This address is ignored, because its node belongs to a cluster with another name.
     case otherCluster(address: String)
 
@@ -82,8 +82,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .refused(let failures): "the nodes refuse this watch, still trying: \(failures.formatted)"
       case .behind(let stamp):
         "every connected node is behind, with \(stamp.description) at most; the cluster may have started over"
-      case .cutOff:
-        "every node that answers is cut off from the majority or not ready, so the value may be stale or unknown"
+      case .cutOff(let failures):
+        "no connected node answers, so the value may be stale or unknown: \(failures.formatted)"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
       }
     }

@@ -228,6 +228,12 @@ struct WatchStateMachine {
     return NodeError(source.node, head: head, expecting: cluster)
   }
 
+  /// Why the address has no connected node, given that none has.
+  private func failureOrState(of source: Source) -> NodeError? {
+    guard let head = source.head, head.cluster == cluster else { return failure(of: source) }
+    return NodeError(source.node, head.state == .cutOff ? .cutOff : .unready, head: head)
+  }
+
   private func waitsForEarlierAddresses(at now: ContinuousClock.Instant) -> Bool {
     now - startedAt < ClusterEvidence.timeout
   }
@@ -334,7 +340,7 @@ struct WatchStateMachine {
       return wasRefused ? .refused(failures) : .noResponse(failures)
     }
     let connected = ourSources.filter(isConnected)
-    if connected.isEmpty { return .cutOff }
+    if connected.isEmpty { return .cutOff(sources.compactMap(failureOrState)) }
     if let greatest = connected.compactMap(\.stamp).max(), areBehind(connected) { return .behind(greatest) }
     let stranger = sources.compactMap(failure).first { $0.verdict == .otherCluster }
     return stranger.map { .otherCluster(address: $0.address) }
@@ -371,14 +377,14 @@ struct WatchStateMachine {
 extension ValueWatch.Warning {
   fileprivate var causes: Set<NodeError.Signature> {
     switch self {
-    case .noResponse(let failures), .refused(let failures): return Set(failures.map(\.signature))
-    case .behind, .cutOff, .otherCluster: return []
+    case .noResponse(let failures), .refused(let failures), .cutOff(let failures): return Set(failures.map(\.signature))
+    case .behind, .otherCluster: return []
     }
   }
 
   fileprivate func isSameKind(as other: Self) -> Bool {
     switch (self, other) {
-    case (.noResponse, .noResponse), (.refused, .refused), (.behind, .behind): true
+    case (.noResponse, .noResponse), (.refused, .refused), (.behind, .behind), (.cutOff, .cutOff): true
     default: self == other
     }
   }

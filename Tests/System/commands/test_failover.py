@@ -164,6 +164,14 @@ def test_a_failure_names_each_address_with_its_cause(arguments, bad_addresses, c
     assert "this node" not in message.lower()
 
 
+def test_a_watch_that_only_an_unready_node_serves_names_each_address(arguments, bad_addresses, spawn):
+    unready_address = bad_addresses["unready node"]
+
+    watch = spawn(arguments("watch {}", unready_address, DEAD_ADDRESS))
+
+    until(lambda: f"{unready_address} is not ready. Nobody listens at {DEAD_ADDRESS}" in watch.output())
+
+
 # Without --cluster
 
 

@@ -109,7 +109,7 @@ final class PersistentWatch: Sendable {
     for try await event in watch {
       let warning = await setup.warning(in: event)
       if let warning { Terminal.printError(warning) }
-      if event == .warning(.cutOff), followedCluster.withLockedValue({ $0 }) == nil {
+      if case .warning(.cutOff) = event, followedCluster.withLockedValue({ $0 }) == nil {
         Terminal.printError("no value yet: the watch waits a minute before it takes one from a node that is not ready")
       }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
