@@ -128,7 +128,7 @@ def assert_response_is_documented(document, operation, node, query="", header=No
         # The default response lists its statuses in its description.
         assert status in documented["description"], (line, response)
 
-    # The document describes Unum-State once, not for each response.
+    # The document describes these two once, not for each response.
     known_headers = document["components"]["headers"].keys() - {"Unum-State", "Unum-Cluster"}
     sent_headers = {name for name in known_headers if name.lower() in response.headers}
     documented_headers = set(documented.get("headers", {}))
