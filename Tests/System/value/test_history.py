@@ -377,7 +377,7 @@ def test_a_command_without_a_sufficient_token_says_what_it_needs(start, tmp_path
     read_token_file = write_secret(tmp_path / "token", f"read {READ_TOKEN}")
     result = unum(["history", node.url], UNUM_TOKEN_FILE=read_token_file)
     assert result.returncode == ExitStatus.FAILURE
-    assert result.stderr.endswith(" refused access. This needs a token with the scope admin.\n")
+    assert result.stderr.endswith(" refused access: this needs a token with the scope admin.\n")
 
 
 def test_a_long_member_table_lists_departed_members_only_on_request(start):
