@@ -7,10 +7,10 @@ import UnumSystem
 
 extension ClientSetup {
   /// The error in the command line's terms, with its remedy.
-  func failure(for error: StoreError) async -> CommandFailure {
+  func failure(for error: StoreError) async -> CommandError {
     UnresolvedNames.markReported(error.failures.map(\.address))
     if let problem = target.clusterProblem, isWrongCluster(error) {
-      return CommandFailure(error, detail: "Nothing was done: \(problem).")
+      return CommandError(error, detail: "Nothing was done: \(problem).")
     }
     let remedy = await remedy(for: error.failures)
     var explanation = error.explanation
@@ -20,7 +20,7 @@ extension ClientSetup {
       explanation?.missingOptions = []
     }
     let facts = explanation?.text { "--\($0)" } ?? error.description
-    return CommandFailure(error, detail: facts.adding(sentence: origin(of: error.failures)).adding(sentence: remedy))
+    return CommandError(error, detail: facts.adding(sentence: origin(of: error.failures)).adding(sentence: remedy))
   }
 
   /// A watch's warning with its remedy; nil for other events.

@@ -36,7 +36,7 @@ struct ClientSetup: Sendable {
       let source = command == nil ? Setting.Client.addressVariable : "address"
       throw ConfigurationError(given: source, problem: error.description, remedy: "give host, host:port or a URL")
     } catch let error as OpenFileLimit.TooLowError {
-      throw CommandFailure(exitCode: .noResponse, reason: "failed", detail: "No node was asked: \(error)")
+      throw CommandError(exitCode: .noResponse, reason: "failed", detail: "No node was asked: \(error)")
     }
   }
 
@@ -50,7 +50,7 @@ struct ClientSetup: Sendable {
   /// The addresses and the files' paths, for comparing two setups.
   var sources: [String] { client.addresses + reloaders.flatMap(\.paths) }
 
-  /// Runs a command as `run` does, and turns the client's errors into a `CommandFailure`.
+  /// Runs a command as `run` does, and turns the client's errors into a `CommandError`.
   func runCommand(_ command: (ClusterClient) async throws -> Void) async throws {
     if let warning = target.warning { Terminal.printError(warning) }
     var failure: (any Error)?
@@ -61,7 +61,7 @@ struct ClientSetup: Sendable {
     } catch let error as NodeError {
       let detail = error.description.adding(sentence: target.originDescription)
       let reason = StoreError.Code.unavailable.rawValue
-      failure = CommandFailure(exitCode: .noResponse, reason: reason, detail: detail, failures: [error])
+      failure = CommandError(exitCode: .noResponse, reason: reason, detail: detail, failures: [error])
     } catch {
       failure = error
     }

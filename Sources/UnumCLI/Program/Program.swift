@@ -118,9 +118,9 @@ enum Program {
     }
   }
 
-  private static func failure(for error: any Error) -> CommandFailure {
+  private static func failure(for error: any Error) -> CommandError {
     switch error {
-    case let failure as CommandFailure: return failure
+    case let failure as CommandError: return failure
     case let error as ConfigurationError: return failure(error.description, status: usageStatus)
     case let error as StartError:
       let detail = error.description { Setting.of($0).fullName }
@@ -131,7 +131,7 @@ enum Program {
     }
   }
 
-  private static func parserFailure(_ error: any Error) -> CommandFailure {
+  private static func parserFailure(_ error: any Error) -> CommandError {
     let code = RootCommand.exitCode(for: error)
     let firstLine = RootCommand.message(for: error).split(separator: "\n").first.map(String.init)
     var line = firstLine ?? String(describing: error)
@@ -141,8 +141,8 @@ enum Program {
     return failure(line, status: code.rawValue)
   }
 
-  private static func failure(_ detail: String, status: Int32) -> CommandFailure {
-    CommandFailure(exitCode: ExitCode(status), reason: status == usageStatus ? "usage" : "failed", detail: detail)
+  private static func failure(_ detail: String, status: Int32) -> CommandError {
+    CommandError(exitCode: ExitCode(status), reason: status == usageStatus ? "usage" : "failed", detail: detail)
   }
 }
 

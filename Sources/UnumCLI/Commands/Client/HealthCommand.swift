@@ -98,14 +98,14 @@ struct HealthCommand: AsyncParsableCommand {
     let setup = try makeSetup(for: Target(targets, flags: trust, environment: environment))
     let deadline = ContinuousClock.now + Self.timeLimit
     var report: Report
-    var failure: CommandFailure?
+    var failure: CommandError?
     do throws(StoreError) {
       let response = try await live ? setup.client.requireAlive() : setup.client.requireReady()
       report = Report(passed: true, detail: response.text, state: response.state)
       report.alarms = await alarms(of: setup, until: deadline)
     } catch {
       report = Report(passed: false, detail: message(for: error, of: setup.target))
-      failure = CommandFailure(error, detail: report.detail)
+      failure = CommandError(error, detail: report.detail)
       if error.code.isRetryable, error.hasNodeResponse { report.alarms = await alarms(of: setup, until: deadline) }
     }
     try finish(with: report, failure: failure)
@@ -117,7 +117,7 @@ struct HealthCommand: AsyncParsableCommand {
     let loadsSecrets = !addresses.isEmpty || !trust.secretFlags.isEmpty
     do {
       return try ClientSetup(target, timeout: Self.timeLimit, loadsSecrets: loadsSecrets)
-    } catch var failure as CommandFailure {
+    } catch var failure as CommandError {
       // Docker reserves 2, our usual status for "no response".
       failure.exitCode = .failure
       throw failure
@@ -141,7 +141,7 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   /// Prints the report, and throws the exit status 1 after a failure.
-  private func finish(with report: Report, failure: CommandFailure?) throws {
+  private func finish(with report: Report, failure: CommandError?) throws {
     if !json {
       Terminal.printLine(UntrustedText.visible(SecretRedactor.redacted(report.detail), limit: .max))
       for alarm in report.alarms ?? [] {

@@ -22,14 +22,14 @@ struct VoterHealthCheck {
 
   /// Why the voter does not hold its seat, or why that is unknown; nil if it holds its seat.
   /// - Throws: a `StoreError` if a node refuses the request itself, for example without a token.
-  func failure() async throws -> CommandFailure? {
+  func failure() async throws -> CommandError? {
     do {
       try await check(at: findVoter())
       return nil
     } catch let error as NotVotingError {
-      return CommandFailure(exitCode: .failure, reason: "not_voting", detail: "not voting: \(error.reason)")
+      return CommandError(exitCode: .failure, reason: "not_voting", detail: "not voting: \(error.reason)")
     } catch let error as StoreError where error.code.isRetryable {
-      return CommandFailure(error, detail: "not voting: \(error.failures.formatted)")
+      return CommandError(error, detail: "not voting: \(error.failures.formatted)")
     }
   }
 

@@ -3,7 +3,7 @@
 import ArgumentParser
 import UnumClient
 
-struct CommandFailure: Error {
+struct CommandError: Error {
   var exitCode: ExitCode
   /// A stable code for scripts: the reason of an HTTP error, the code of a `StoreError`, or one of the command line's.
   var reason: String
@@ -14,7 +14,7 @@ struct CommandFailure: Error {
   var storeError: StoreError?
 }
 
-extension CommandFailure {
+extension CommandError {
   init(_ error: StoreError, detail: String) {
     var reason = error.code.rawValue
     // A node's own reason says more than `refused`.
@@ -23,7 +23,7 @@ extension CommandFailure {
   }
 }
 
-extension CommandFailure: Encodable {
+extension CommandError: Encodable {
   private enum CodingKeys: CodingKey { case reason, detail, failures, shortfalls, state }
 
   /// Encodes one object. A stamp and a receipt have the same fields as after a success.
