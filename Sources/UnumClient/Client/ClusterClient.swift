@@ -155,10 +155,11 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   /// A client for each node behind the addresses, to ask them one by one.
-  package func clientsOfEachNode() async -> [ClusterClient] {
+  /// - Throws: as ``chooseCluster()`` does.
+  package func clientsOfEachNode() async throws(StoreError) -> [ClusterClient] {
     let nodes = await resolver.settledNodes()
-    // Otherwise the quickest node would decide. If no node responds, each client reports that itself.
-    if nodes.count > 1 { try? await chooseCluster() }
+    // Otherwise the quickest node would decide.
+    if nodes.count > 1 { try await chooseCluster() }
     return nodes.map { ClusterClient(of: $0, like: self) }
   }
 

@@ -46,7 +46,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
   /// Asks the nodes that the user has named. Throws if all of them refuse, because the other members would too.
   private func askNamedNodes(of client: ClusterClient) async throws -> Responses {
-    let nodes = await client.clientsOfEachNode()
+    let nodes = try await client.clientsOfEachNode()
     let responses = await ask(nodes)
     let errors = responses.errors(of: nodes)
     guard responses.histories.isEmpty, let firstError = errors.first else { return responses }

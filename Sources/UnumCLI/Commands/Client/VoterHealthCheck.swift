@@ -35,7 +35,7 @@ struct VoterHealthCheck {
 
   /// Returns a client of the voter itself: one of the given nodes, or else the active member with the voter's name.
   private func findVoter() async throws -> ClusterClient {
-    for node in await client.clientsOfEachNode() {
+    for node in try await client.clientsOfEachNode() {
       if let status = try? await node.localStatus(), isFromVoter(status) { return node }
     }
     let status = try await client.localStatus()
