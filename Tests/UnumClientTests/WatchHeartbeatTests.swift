@@ -2,6 +2,7 @@
 //
 // It promises that with `heartbeats` in its stream's query. Each heartbeat is a separate request, with `alive=NAME`.
 
+import NIOConcurrencyHelpers
 import SocketFixtures
 import TestHelpers
 import Testing
@@ -29,6 +30,29 @@ import UnumClient
       for node in nodes {
         try await eventually("two heartbeats arrive") { node.requests.count { $0.contains("alive=site") } >= 2 }
       }
+    }
+  }
+
+  @Test func `the first heartbeat waits until the reader works, and then goes out at once`() async throws {
+    let node = try await FakeNode { $0.contains("alive=") ? .node(200, "") : .hold(Self.events) }
+    var watch = try client(node.address) { $0.tuning.heartbeatInterval = .longerThanAnyTest }.watchWithWarnings()
+    watch.name = "site"
+    let reader = NIOLockedValueBox((isWorking: false, questionCount: 0))
+    watch.isReaderWorking = {
+      reader.withLockedValue { reader in
+        if !node.requests.isEmpty { reader.questionCount += 1 }
+        return reader.isWorking
+      }
+    }
+
+    try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
+      tasks.addTask { for try await _ in watch {} }
+      defer { tasks.cancelAll() }
+      try await eventually("the watch has asked often") { reader.withLockedValue { $0.questionCount } >= 8 }
+      #expect(!node.requests.contains { $0.contains("alive=") })
+
+      reader.withLockedValue { $0.isWorking = true }
+      try await eventually("a heartbeat arrives") { node.requests.contains { $0.contains("alive=site") } }
     }
   }
 

@@ -104,9 +104,9 @@ public struct ValueWatch: AsyncSequence, Sendable {
   /// `?failing=` with each stream, and makes the node raise an alarm. So the alarm ends when the stream does, and a
   /// node that restarts learns of the failure when we reconnect.
   package var failureReport: @Sendable () -> String? = { nil }
-  /// Whether the reader passes values to an output that nobody reads. A named watch asks several times a second, and
-  /// sends no heartbeats meanwhile.
-  package var isOutputStalled: @Sendable () -> Bool = { false }
+  /// Whether the reader has applied a value, and its output is not stalled. A named watch asks several times a second,
+  /// and sends heartbeats only while that is so.
+  package var isReaderWorking: @Sendable () -> Bool = { true }
 
   /// Connects to the nodes.
   public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: self)) }
@@ -178,7 +178,7 @@ private final class WatchConnections: Sendable {
   private let client: ClusterClient
   private let name: String?
   private let failureReport: @Sendable () -> String?
-  private let isOutputStalled: @Sendable () -> Bool
+  private let isReaderWorking: @Sendable () -> Bool
   private let tracksSeenStamp: Bool
   private let state: NIOLockedValueBox<State>
 
@@ -186,7 +186,7 @@ private final class WatchConnections: Sendable {
     client = watch.client
     name = watch.name
     failureReport = watch.failureReport
-    isOutputStalled = watch.isOutputStalled
+    isReaderWorking = watch.isReaderWorking
     tracksSeenStamp = watch.tracksSeenStamp
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let machine = WatchStateMachine(
@@ -247,7 +247,7 @@ private final class WatchConnections: Sendable {
 
   /// Tells the nodes that the reader of a named watch is running.
   func sendDueHeartbeats() {
-    guard let name, !isOutputStalled() else { return }
+    guard let name, isReaderWorking() else { return }
     let interval = client.tuning.heartbeatInterval
     let dueNodes = state.withLockedValue { $0.heartbeats.takeDueNodes(at: .now, interval: interval) }
     for node in dueNodes { sendHeartbeat(to: node, as: name) }

@@ -47,7 +47,8 @@ struct ExpectedWatches {
     var facts = absent.map { "the watch \($0) is not connected to \(nodeName)" }
     facts += silent.map { "the watch \($0) is connected to \(nodeName), but its heartbeats do not arrive" }
     guard !facts.isEmpty else { return nil }
-    let remedy = absent.isEmpty ? "Check whether the watch is paused, or its output hangs" : nil
+    let remedyIfSilent = "Check whether its first run has succeeded, and whether it is paused or its output hangs"
+    let remedy = absent.isEmpty ? remedyIfSilent : nil
     return Alarm(.watchMissing, facts.joined(separator: "; "), remedy: remedy)
   }
 

@@ -75,6 +75,27 @@ def test_a_name_that_no_node_can_expect_is_refused(spawn, name):
     assert watch.output().startswith("unum: --name")
 
 
+def test_a_watch_counts_from_its_first_success_and_through_the_first_run_after_a_restart(start, spawn, tmp_path):
+    node = start("--expect-watch", "site,other")
+    gate = tmp_path / "gate"
+    command = ["watch", node.url, "--name", "site", "--exec", "sh", "-c", f"until rm {gate}; do sleep 0.1; done"]
+    only_the_other = 'the watch "other" is not connected to n1'
+
+    def detail():
+        return alarms.await_raised(node, "watch_missing")
+
+    watch = spawn(command)
+    until(lambda: 'the watch "site" is connected to n1, but' in detail())
+
+    gate.touch()
+    until(lambda: detail() == only_the_other)
+
+    watch.terminate()
+    until(lambda: 'the watch "site" is not connected' in detail())
+    spawn(command)
+    until(lambda: detail() == only_the_other)
+
+
 @pytest.mark.slow
 def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spawn):
     node = start("--expect-watch", "paused,slow")
@@ -85,8 +106,10 @@ def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spa
         return "slow" not in detail
 
     # The slow watch connects first, so it would also be the first to time out.
-    spawn(f"watch {node.url} --name slow --timeout 10m --exec sleep 600")
+    slow_after_first_run = '[ -z "$UNUM_PREVIOUS" ] || sleep 600'
+    spawn(["watch", node.url, "--name", "slow", "--timeout", "10m", "--exec", "sh", "-c", slow_after_first_run])
     until(is_slow_watch_connected)
+    assert node.ask("POST /set/1").status == 200
     watch = spawn(f"watch {node.url} --name paused")
     alarms.await_healthy(node)
 
@@ -118,8 +141,11 @@ def test_a_watch_is_missing_while_nobody_reads_its_output(start, spawn, tmp_path
 def test_the_stream_of_an_unreachable_host_ends_after_a_minute(network):
     node, peer = network.cluster(2, EXPECT_WATCH="site")
     client = network.host("10.0.0.9/24")
-    # The command always fails, so `watch_failing` is raised for as long as the stream lasts.
-    client.spawn([PROGRAM, "watch", node.address, "--name", "site", "--exec", "false"])
+    # The command fails after its first run, so `watch_failing` is raised for as long as the stream lasts.
+    client.spawn([PROGRAM, "watch", node.address, "--name", "site", "--exec", "sh", "-c", '[ -z "$UNUM_PREVIOUS" ]'])
+    until(lambda: node.metrics()["unum_http_watchers"] > 0)
+    alarms.await_healthy(node)
+    assert node.ask("POST /set/1").status == 200
     detail = alarms.await_raised(node, "watch_failing")
     assert '"site on ' in detail
 

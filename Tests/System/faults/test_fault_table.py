@@ -33,9 +33,10 @@ DETECTION_TIME = 2 + 3 + ALARM_TIME
 REROUTE_TIME = 10 + 2 + DETECTION_TIME
 # A node probes its disk every 30 s, and a probe counts as hung after 10 s.
 DISK_PROBE_TIME = 30 + 10 + ALARM_TIME
-# A watch looks at its output every 15 s, and stops its heartbeats if that has lain unread for 15 s. The last heartbeat
-# counts for 45 s.
-HEARTBEAT_TIME = 15 + 15 + 45 + ALARM_TIME
+# A watch's last heartbeat counts for 45 s.
+LAST_HEARTBEAT_TIME = 45 + ALARM_TIME
+# A watch looks at its output every 15 s, and stops its heartbeats if that has lain unread for 15 s.
+HEARTBEAT_TIME = 15 + 15 + LAST_HEARTBEAT_TIME
 # The slowest alarm to end is a disk's, which needs the next probe.
 RECOVERY_TIME = DISK_PROBE_TIME
 MAXIMUM_STATUS_TIME = 15
@@ -498,6 +499,14 @@ def lacks_the_value(cluster, machine):
 def stopped_watch(cluster, machine):
     machine.stop_watch()
     yield lambda: lacks_the_value(cluster, machine)
+    machine.start_watch()
+
+
+@row(stands_for=LAST_HEARTBEAT_TIME)
+def watch_dies_in_each_run(cluster, machine):
+    machine.restart_watch_for_ever("sleep 1; kill -9 $PPID")
+    yield lambda: lacks_the_value(cluster, machine)
+    machine.stop_watch()
     machine.start_watch()
 
 

@@ -106,6 +106,7 @@ final class PersistentWatch: Sendable {
     watch.name = name
     watch.retriesAtStart = true
     watch.failureReport = failureReport
+    watch.isReaderWorking = { WatchHealth.hasSucceeded }
     for try await event in watch {
       let warning = await setup.warning(in: event)
       if let warning { Terminal.printError(warning) }

@@ -130,7 +130,10 @@ struct WatchCommand: AsyncParsableCommand {
     var watch = setup.client.watchWithWarnings()
     watch.name = name
     let pipeMonitor = NIOLockedValueBox(PipeMonitor(of: .standardOutput, at: .now))
-    watch.isOutputStalled = { pipeMonitor.withLockedValue { $0.checkForStall(at: .now) } }
+    watch.isReaderWorking = {
+      let isStalled = pipeMonitor.withLockedValue { $0.checkForStall(at: .now) }
+      return WatchHealth.hasSucceeded && !isStalled
+    }
     for try await event in watch {
       if let warning = await setup.warning(in: event) { Terminal.printError(warning) }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }

@@ -18,7 +18,11 @@ struct WatchHealth: Sendable {
   /// After this time the watch tells systemd that it has started, even without a success. The time is well above the 3
   /// s that a node needs to start, and well below systemd's timeout of 90 s.
   private static let startTimeout: Duration = .seconds(10)
-  private static let hasSucceeded = NIOLockedValueBox(false)
+  private static let isSuccessReported = NIOLockedValueBox(false)
+
+  /// Whether this process has acted on a value. Until then it sends no heartbeats, or a watch that dies in each run and
+  /// is restarted would count as running. After a restart, the previous process's last heartbeat covers the first run.
+  static var hasSucceeded: Bool { isSuccessReported.withLockedValue { $0 } }
 
   init(watch: PersistentWatch, file: ValueFile?, command: ExecRunner?) {
     self.watch = watch
@@ -38,7 +42,7 @@ struct WatchHealth: Sendable {
 
   /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
   static func reportSuccess() async {
-    let isAlreadyReported = hasSucceeded.exchange(true)
+    let isAlreadyReported = isSuccessReported.exchange(true)
     guard !isAlreadyReported else { return }
     await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
@@ -49,8 +53,7 @@ struct WatchHealth: Sendable {
     var lastMessage = "STATUS="
     while true {
       try await Task.sleep(for: Self.statusInterval)
-      let hasSucceeded = Self.hasSucceeded.withLockedValue { $0 }
-      let isStartOverdue = !hasSucceeded && .now >= deadline
+      let isStartOverdue = !Self.hasSucceeded && .now >= deadline
       let message = statusMessage(isStartOverdue: isStartOverdue)
       if message != lastMessage { await manager.send(message, makeLogger(LogSettings())) }
       lastMessage = message

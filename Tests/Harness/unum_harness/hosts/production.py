@@ -162,6 +162,13 @@ class Machine:
     def start_watch(self) -> None:
         self.watch = self.host.spawn(unum_command(f"{WATCH} --file {self._watched_file}"), log=self._watch_log)
 
+    def restart_watch_for_ever(self, script: str) -> None:
+        """Replaces the watch with one that runs this script. As under the unit, it restarts 2 s after each end."""
+        self.stop_watch()
+        loop = ["sh", "-c", 'while :; do "$@"; sleep 2; done', "loop"]
+        watch = unum_command(f"{WATCH} --exec sh -c")
+        self.watch = self.host.spawn([*loop, *watch, script], log=self._watch_log)
+
     def pipe_watch_into_reader(self) -> Process:
         """Replaces the watch with `unum watch | while read`. Returns the loop's process, once it has read a value."""
         self.stop_watch()
