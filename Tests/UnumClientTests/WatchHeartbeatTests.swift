@@ -1,4 +1,4 @@
-// A named watch tells its nodes that its reader is running.
+// A named watch tells its first address that its reader is running.
 //
 // It promises that with `heartbeats` in its stream's query. Each heartbeat is a separate request, with `alive=NAME`.
 
@@ -12,7 +12,7 @@ import UnumClient
   private static let events = FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":1}\n\n"
 
   @Test(arguments: [(200, Duration.milliseconds(1)), (503, Duration.longerThanAnyTest)])
-  func `each node gets a heartbeat at once, and another after the interval or a failure`(
+  func `only the first address gets the name, a heartbeat at once, and another after the interval or a failure`(
     status: Int, interval: Duration
   ) async throws {
     let reply: @Sendable (String) -> FakeNode.Reply = { request in
@@ -23,14 +23,19 @@ import UnumClient
     let client = try client(nodes[0].address, nodes[1].address) { $0.tuning.heartbeatInterval = interval }
     var watch = client.watchWithWarnings()
     watch.name = "site"
+    watch.failureReport = { "reader" }
 
     try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
       tasks.addTask { for try await _ in watch {} }
       defer { tasks.cancelAll() }
-      for node in nodes {
-        try await eventually("two heartbeats arrive") { node.requests.count { $0.contains("alive=site") } >= 2 }
+      try await eventually("the second address hears of the failure") {
+        nodes[1].requests.contains { $0.contains("failing=reader") }
       }
+      try await eventually("two heartbeats arrive") { nodes[0].requests.count { $0.contains("alive=site") } >= 2 }
     }
+
+    #expect(nodes[0].requests.contains { $0.contains("name=site") })
+    #expect(!nodes[1].requests.contains { $0.contains("=site") })
   }
 
   @Test func `the first heartbeat waits until the reader works, and then goes out at once`() async throws {
@@ -59,13 +64,13 @@ import UnumClient
   @Test func `a watch whose reader hangs reconnects, but sends no heartbeat`() async throws {
     let node = try await FakeNode(.hold(Self.events))
     let restarting = try await FakeNode(.close(Self.events))
-    var watch = try client(node.address, restarting.address).watchWithWarnings()
+    var watch = try client(restarting.address, node.address).watchWithWarnings()
     watch.name = "site"
 
     let unreadEvents = watch.makeAsyncIterator()
     try await eventually("the watch reconnects twice") { restarting.requests.count >= 3 }
 
-    for request in node.requests + restarting.requests {
+    for request in restarting.requests {
       #expect(request.contains("heartbeats"))
       #expect(!request.contains("alive="))
     }

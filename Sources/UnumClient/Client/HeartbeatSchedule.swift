@@ -1,4 +1,4 @@
-/// When a named watch owes a heartbeat to each node from which it has a stream.
+/// When a named watch owes a heartbeat to each node that it has told its name.
 struct HeartbeatSchedule {
   /// The pause after a heartbeat has failed. If it was the first, its node raises an alarm within five seconds.
   private static let retryDelay: Duration = .seconds(2)

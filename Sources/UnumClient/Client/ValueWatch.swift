@@ -98,7 +98,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   /// Whether the watch also notices when the cluster loses a stamp that the client got from a read or a write.
   var tracksSeenStamp = false
   /// The watch's name. A node that was told to expect this name raises an alarm while the watch is not connected,
-  /// or while its reader has stopped asking for events.
+  /// or while its reader has stopped asking for events. Only the first address is told the name. Otherwise one host's
+  /// watch would count for all hosts.
   package var name: String?
   /// Returns the reader's name while the reader cannot apply the value, and nil otherwise. The name is sent as
   /// `?failing=` with each stream, and makes the node raise an alarm. So the alarm ends when the stream does, and a
@@ -154,9 +155,9 @@ private final class WatchConnections: Sendable {
       return machine.has(node) && !hasStream
     }
 
-    mutating func streamOpened(to node: Endpoint, report: String?) {
+    mutating func streamOpened(to node: Endpoint, report: String?, isNamed: Bool) {
       reports[node.id] = (node, report)
-      heartbeats.streamOpened(to: node, at: .now)
+      if isNamed { heartbeats.streamOpened(to: node, at: .now) }
     }
 
     mutating func addStream(to node: Endpoint, cancel: @escaping @Sendable () -> Void) {
@@ -245,7 +246,7 @@ private final class WatchConnections: Sendable {
     return event
   }
 
-  /// Tells the nodes that the reader of a named watch is running.
+  /// Tells the first address that the reader of a named watch is running.
   func sendDueHeartbeats() {
     guard let name, isReaderWorking() else { return }
     let interval = client.tuning.heartbeatInterval
@@ -345,13 +346,18 @@ private final class WatchConnections: Sendable {
     request.accept = "text/event-stream, application/json"
     request.isStream = true
     request.handshakeTime = handshakeTime
-    request.query["name"] = name
-    if name != nil { request.query["heartbeats"] = "" }
+    let isNamed = name != nil && node.given == client.resolver.given.first?.given
+    if isNamed {
+      request.query["name"] = name
+      request.query["heartbeats"] = ""
+    }
     let report = failureReport()
     request.query["failing"] = report
     let cancel = client.transport.start(request, to: node) { part in
       try self.state.withLockedValue { try $0.machine.partReceived(part, from: node) }
-      if case .head = part { self.state.withLockedValue { $0.streamOpened(to: node, report: report) } }
+      if case .head = part {
+        self.state.withLockedValue { $0.streamOpened(to: node, report: report, isNamed: isNamed) }
+      }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()

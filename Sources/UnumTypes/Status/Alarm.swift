@@ -135,7 +135,10 @@ extension Alarm.Kind {
     case .diskDegraded:
       ("disk_degraded", .zero, .error, Self.askThatNode)
     case .watchMissing:
-      ("watch_missing", Self.transientFaultDelay, .warning, "Start the watch, or read its log")
+      (
+        "watch_missing", Self.transientFaultDelay, .warning,
+        "Start the watch, or read its log. A watch counts only at its first address"
+      )
     case .duplicateVoter:
       (
         "duplicate_voter", Self.transientFaultDelay, .error,

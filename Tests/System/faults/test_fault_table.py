@@ -502,6 +502,18 @@ def stopped_watch(cluster, machine):
     machine.start_watch()
 
 
+@row(stands_for=ALARM_TIME)
+def stopped_watch_beside_watches_of_all_hosts(cluster, machine):
+    for sound in sound_machines(cluster):
+        other_urls = [other.url for other in cluster.machines if other is not sound]
+        sound.restart_watch_with_addresses([sound.url, *other_urls])
+    await_working(cluster)
+
+    machine.stop_watch()
+    yield lambda: lacks_the_value(cluster, machine)
+    machine.start_watch()
+
+
 @row(stands_for=LAST_HEARTBEAT_TIME)
 def watch_dies_in_each_run(cluster, machine):
     machine.restart_watch_for_ever("sleep 1; kill -9 $PPID")

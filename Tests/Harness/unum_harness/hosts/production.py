@@ -162,6 +162,12 @@ class Machine:
     def start_watch(self) -> None:
         self.watch = self.host.spawn(unum_command(f"{WATCH} --file {self._watched_file}"), log=self._watch_log)
 
+    def restart_watch_with_addresses(self, urls: Iterable[str]) -> None:
+        self.stop_watch()
+        secrets = ["env", f"UNUM_SECRETS_DIR={self._secrets_directory}"]
+        watch = unum_command(f"{WATCH} --file {self._watched_file} {' '.join(urls)}")
+        self.watch = self.host.spawn([*secrets, *watch], log=self._watch_log)
+
     def restart_watch_for_ever(self, script: str) -> None:
         """Replaces the watch with one that runs this script. As under the unit, it restarts 2 s after each end."""
         self.stop_watch()
