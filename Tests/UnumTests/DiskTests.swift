@@ -228,6 +228,31 @@ extension Disk {
     await disk.close()
   }
 
+  @Test(arguments: [
+    (seconds: [3], isFault: false), (seconds: [3, 3], isFault: true), (seconds: [2, 2], isFault: false),
+    (seconds: [3, 1, 3], isFault: false), (seconds: [3, 3, 1], isFault: false),
+  ])
+  func `two slow probes in a row are a fault, which turns no client away`(seconds: [Int], isFault: Bool) async throws {
+    let disk = try open()
+
+    for duration in seconds { disk.probe.probeEnded(after: .seconds(duration)) }
+
+    #expect(disk.takeFault(of: "n1")?.kind == (isFault ? .diskDegraded : nil))
+    #expect(!disk.isDegraded)
+    await disk.close()
+  }
+
+  @Test func `a slow probe is repeated without waiting`() async throws {
+    let beforeFirstProbe = Instant.sinceBoot
+    let disk = try open()
+    disk.probe.probeEnded(after: .seconds(3))
+
+    disk.probe.startIfDue(at: beforeFirstProbe)
+
+    try await eventually("a probe has run") { files.fileExists(atPath: directory + "/probe") }
+    await disk.close()
+  }
+
   // MARK: Members
 
   @Test func `a restart finds the last list of members that was not empty`() async throws {

@@ -33,6 +33,10 @@ DETECTION_TIME = 2 + 3 + ALARM_TIME
 REROUTE_TIME = 10 + 2 + DETECTION_TIME
 # A node probes its disk every 30 s, and a probe counts as hung after 10 s.
 DISK_PROBE_TIME = 30 + 10 + ALARM_TIME
+# A slow sync outlasts a write's timeout of 2 s. The alarm needs two such probes, and a node looks every 5 s whether a
+# probe is due.
+SLOW_SYNC_TIME = 3
+SLOW_DISK_TIME = 30 + 2 * (5 + SLOW_SYNC_TIME) + ALARM_TIME
 # A watch's last heartbeat counts for 45 s.
 LAST_HEARTBEAT_TIME = 45 + ALARM_TIME
 # A watch looks at its output every 15 s, and stops its heartbeats if that has lain unread for 15 s.
@@ -489,6 +493,12 @@ def read_only_disk(cluster, machine):
 def hung_disk(cluster, machine):
     with syncs_take(FOREVER, [machine.node]):
         yield lambda: re.search("disk_failed|disk_degraded", machine.node.log())
+
+
+@row(stands_for=SLOW_DISK_TIME)
+def slow_disk(cluster, machine):
+    with syncs_take(SLOW_SYNC_TIME, [machine.node]):
+        yield lambda: "to sync a file" in machine.node.log()
 
 
 def lacks_the_value(cluster, machine):

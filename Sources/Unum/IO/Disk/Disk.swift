@@ -129,7 +129,8 @@ final class Disk: Sendable {
     }
   }
 
-  /// Whether the probe or the check fails or hangs, so that a write would probably do so too.
+  /// Whether the probe or the check fails or hangs, so that a write would probably do so too. A slow disk does not
+  /// count: hosts often share their storage, and a proxy would then take them all out of service.
   var isDegraded: Bool {
     let isCheckFailing = errors[stampFile.path] != nil
     return isCheckFailing || probe.isFailing || isHung
@@ -148,10 +149,16 @@ final class Disk: Sendable {
     guard failure == nil else { return nil }
     let currentError = errors[stampFile.path] ?? errors.first
     let unreportedHang = isHangReported ? nil : hang
-    guard let problem = currentError ?? unreportedHang ?? latestError else { return nil }
+    guard let problem = currentError ?? unreportedHang ?? latestError else { return slowness(of: nodeName) }
     let remedy = problem.remedy ?? "repair that before a write needs the disk"
     let sentence = remedy.prefix(1).uppercased() + remedy.dropFirst()
     return Alarm(.diskDegraded, "\(nodeName) cannot use \(problem.cause)", remedy: sentence)
+  }
+
+  private func slowness(of nodeName: String) -> Alarm? {
+    guard probe.isSlow else { return nil }
+    let detail = "\(nodeName) takes more than \(DiskProbe.slowThreshold.formatted) to sync a file in \(directory.path)"
+    return Alarm(.diskDegraded, detail, remedy: "Writes may time out, so relieve that disk or use a faster one")
   }
 
   private var hang: FileProblem? {

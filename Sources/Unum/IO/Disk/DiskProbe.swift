@@ -1,4 +1,4 @@
-// A periodic test write. It finds a read-only or hung disk before a client needs that disk.
+// A periodic test write. It finds a read-only, slow or hung disk before a client needs that disk.
 //
 // `StampFile.check` only reads, so it misses those faults. The probe has its own file and thread, so its errors only
 // raise an alarm, and no write waits for it.
@@ -13,6 +13,10 @@ final class DiskProbe: Sendable {
   /// The time between two probes. At this rate, probes write 12 MB a day. A shorter time would wear a memory card
   /// sooner.
   private static let interval: Duration = .seconds(30)
+  /// A probe that takes longer is slow, because a write would have timed out.
+  static let slowThreshold = Write.defaultTimeout
+  /// How many slow probes in a row make a slow disk. A single one may have met a burst of load, or a pause.
+  private static let slowProbeLimit = 2
 
   private let path: String
   private let errors: TransientErrors
@@ -20,6 +24,8 @@ final class DiskProbe: Sendable {
   private let worker = BlockingWorker()
   /// When the last probe began. The node's start counts as a probe, because it writes and syncs the store.
   private let lastStart = NIOLockedValueBox(Instant.sinceBoot)
+  /// How many probes in a row have been slow.
+  private let slowProbeCount = NIOLockedValueBox(0)
 
   /// - Parameter mayWrite: whether the directory is still this node's. It is called on the probe's thread.
   init(in directory: DataDirectory, errors: TransientErrors, mayWrite: @escaping @Sendable () -> Bool) {
@@ -33,15 +39,23 @@ final class DiskProbe: Sendable {
 
   var isHung: Bool { worker.isHung }
 
-  /// Starts a probe if one is due, or if the last one failed.
+  var isSlow: Bool { slowProbeCount.withLockedValue { $0 >= Self.slowProbeLimit } }
+
+  /// Starts a probe if one is due, or if the last one failed or was slow.
   func startIfDue(at now: Instant) {
     let dueAt = lastStart.withLockedValue { $0 + Self.interval }
-    guard now >= dueAt || isFailing else { return }
+    let wasSlow = slowProbeCount.withLockedValue { $0 > 0 }
+    guard now >= dueAt || isFailing || wasSlow else { return }
     let hasStarted = worker.startIfIdle { [self] in
       guard mayWrite() else { return }
-      errors.track(path) { try writeBlock() }
+      let duration = SuspendingClock().measure { errors.track(path) { try writeBlock() } }
+      probeEnded(after: duration)
     }
     if hasStarted { lastStart.withLockedValue { $0 = now } }
+  }
+
+  func probeEnded(after duration: Duration) {
+    slowProbeCount.withLockedValue { count in count = duration > Self.slowThreshold ? count + 1 : 0 }
   }
 
   private func writeBlock() throws {
