@@ -13,13 +13,12 @@ import UnumText
   private static let stranger = Member(name: "n9", address: Address(ipv4: 0x0A00_0009, port: 7946))
 
   private static func report(
-    of reporter: Member, listing others: [Member] = [], cluster: String = FakeNode.cluster, size: Int? = nil,
-    alarms: [Alarm] = []
+    of reporter: Member, listing others: [Member] = [], cluster: String = FakeNode.cluster, alarms: [Alarm] = []
   ) -> ClusterStatus {
     var reporter = reporter
     reporter.isSelf = true
     var status = ClusterStatus(
-      cluster: cluster, size: size, stamp: .initial, timeLeft: nil, members: [reporter] + others, own: alarms,
+      cluster: cluster, size: nil, stamp: .initial, timeLeft: nil, members: [reporter] + others, own: alarms,
       voters: [], proposer: nil)
     status.judge(sizeSetting: "size", list: UntrustedText.list)
     return status
@@ -82,18 +81,6 @@ import UnumText
     let status = try await client(sound.address, faulty.address).status()
 
     #expect(status.members.first?.name == "n2")
-  }
-
-  @Test func `the member whose size differs is named, even if it is first`() async throws {
-    let n3 = Member(name: "n3", address: Address(ipv4: 0x0A00_0003, port: 7946))
-    let faulty = try await FakeNode(Self.reply(Self.report(of: n3, listing: [Self.n1, Self.n2], size: 30)))
-    let first = try await FakeNode(Self.reply(Self.report(of: Self.n1, listing: [Self.n2, n3], size: 3)))
-    let second = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1, n3], size: 3)))
-
-    let status = try await client(faulty.address, first.address, second.address).status()
-
-    #expect(
-      status.problems.map(\.description) == ["n3 has the cluster size 30, but n1 has 3. Give all nodes the same size"])
   }
 
   @Test(arguments: [

@@ -68,6 +68,25 @@ struct StatusTextTests {
     #expect(lines(size: 20, ownAlarms: [alarm], voter: .diskHung) == expected)
   }
 
+  @Test mutating func `members with different sizes are named`() {
+    for name in ["n1", "n3"] { self[name].clusterSize = 9 }
+    self["n2"].clusterSize = 5
+
+    let expected = [
+      "Cluster demo is NOT healthy.",
+      "Members state different cluster sizes: 5 on n2; 9 on n1, n3. Give all nodes the same size.",
+    ]
+    #expect(Array(lines(size: 9).prefix(2)) == expected)
+  }
+
+  @Test mutating func `a member that has left, or has no size, differs from nobody`() {
+    self["n1"].clusterSize = 8
+    self["n2"].clusterSize = 9
+    self["n2"].status = .left
+
+    #expect(lines(size: 8)[0] == "Cluster demo is healthy.")
+  }
+
   @Test mutating func `an alarm of other members names them, and has the general remedy`() {
     for name in ["n2", "n3"] { self[name].alarms = ["disk_failed"] }
 

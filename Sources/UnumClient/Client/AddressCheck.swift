@@ -1,7 +1,7 @@
 // What one address has answered, and what the status says about it.
 //
-// An address passes only if a ready, connected and active member of the report has answered there, and states no other
-// size. A problem is left out only if the report is unhealthy already, and names the same host.
+// An address passes only if a ready, connected and active member of the report has answered there. A problem is left
+// out only if the report is unhealthy already, and names the same host.
 
 struct AddressCheck: Sendable {
   typealias Fault = StatusProblem.Fault
@@ -15,7 +15,6 @@ struct AddressCheck: Sendable {
   struct Answer {
     let identity: Member.Identity
     let cluster: String
-    let size: Int?
     let state: Readiness
     let hasAlarms: Bool
     let lacksQuorum: Bool
@@ -41,7 +40,6 @@ struct AddressCheck: Sendable {
       let roundTrip = active.compactMap(\.roundTrip).max() ?? .zero
       identity = member.identity
       cluster = view.cluster
-      size = view.size
       self.state = state
       hasAlarms = !view.alarms.isEmpty
       lacksQuorum = view.hasOwnAlarm(.noQuorum)
@@ -86,21 +84,12 @@ struct AddressCheck: Sendable {
     let name = answer.identity.name
     let member = report.members.first { $0.isActive && answer.identity.listedForms.contains($0.identity) }
     if answer.state == .ready {
-      if member != nil { return sizeFault(of: answer, besides: report) }
+      if member != nil { return nil }
       return .apart(node: name, address: node.name, reporter: report.reporterName)
     }
     if let member, report.explainsState(of: member) { return nil }
     if answer.state == .cutOff { return .cutOff(node: name, address: node.name) }
     return .notReady(node: name, address: node.name)
-  }
-
-  /// Nodes with different sizes disagree on who is missing, so the verdict would depend on which of them reports.
-  private func sizeFault(of answer: Answer, besides report: ClusterStatus) -> Fault? {
-    guard let size = answer.size, let reportersSize = report.size, size != reportersSize else { return nil }
-    // A size that is far too high cuts the reporter off, and its alarm says so.
-    if report.hasIsolationAlarm { return nil }
-    return .otherSize(
-      node: answer.identity.name, size: size, reporter: report.reporterName, reportersSize: reportersSize)
   }
 
   // MARK: An address that has failed

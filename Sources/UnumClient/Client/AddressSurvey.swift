@@ -8,8 +8,6 @@ struct AddressSurvey {
   private var checksByID: [Endpoint.ID: AddressCheck] = [:]
   /// How many connected nodes list each member as active.
   private var listings: [Member.Identity: Int] = [:]
-  /// How many connected nodes state each cluster size.
-  private var sizes: [Int: Int] = [:]
 
   /// The members of a small, sound cluster hear each other more often than this, and so rank as equals.
   private static let silenceStep: Duration = .seconds(5)
@@ -24,7 +22,6 @@ struct AddressSurvey {
   mutating func record(_ check: AddressCheck, listing members: [Member]) {
     checksByID[check.node.id] = check
     guard let answer = check.answer, answer.state == .ready else { return }
-    if let size = answer.size { sizes[size, default: 0] += 1 }
     for member in members where member.isActive { listings[member.identity, default: 0] += 1 }
   }
 
@@ -48,11 +45,9 @@ struct AddressSurvey {
     let alarms = answer.hasAlarms ? 1 : 0
     // A node that is not ready may lack the value.
     let readiness = answer.state == .ready ? 1 : 0
-    // A node with the wrong size would miscount the missing nodes.
-    let sameSizeCount = answer.size.flatMap { sizes[$0] } ?? 0
     // Only the two ends of a broken link notice it when they poll.
     let silence = Int(answer.longestSilence / Self.silenceStep)
-    return membership + [quorum, alarms, readiness, sameSizeCount, silence]
+    return membership + [quorum, alarms, readiness, silence]
   }
 
   /// The report with the problems of the addresses. A node that has answered needs no advice to start it.

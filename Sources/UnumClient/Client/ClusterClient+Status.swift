@@ -11,8 +11,7 @@ extension ClusterClient {
 
   /// Has one node ask all members whether they hold the value, and which alarms they have.
   ///
-  /// The status is healthy only if each of the client's addresses also answers as a ready, connected and active member,
-  /// and states no other cluster size.
+  /// The status is healthy only if each of the client's addresses also answers as a ready, connected and active member.
   ///
   /// A name with IPv4 and IPv6 addresses needs to accept connections in only one of these families. The report comes
   /// from a node that most of the others list as a member. Nodes must serve `/members` and `/status`.

@@ -61,7 +61,8 @@ package struct Node: Equatable, Sendable {
     var identity = identity
     var generator = Generator(seed: seed)
     identity.name = Wire.truncated(identity.name)
-    let localMember = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
+    let ownRecord = Record(identity, incarnation: now.firstIncarnation, clusterSize: settings.size)
+    let localMember = MemberEntry(record: ownRecord, since: start)
     context = Context(identity: identity, settings: settings, now: now, members: Membership(localMember: localMember))
     admission = Admission(key: key, at: start, settings)
     detector = FailureDetector(at: start, settings, using: &generator)

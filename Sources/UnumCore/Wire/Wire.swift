@@ -44,9 +44,10 @@
 //                 D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
-//                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address
-//                   if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8; 3 bytes of the member's
-//                   release (`SoftwareVersion`), zeros if it is unknown
+//                   state (bits 0-1), "an accuser follows" (bit 2), "there is evidence" (bit 3) and "a size follows"
+//                   (bit 4); accuser's address if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8;
+//                   3 bytes of the member's release (`SoftwareVersion`), zeros if it is unknown; 2 bytes of the
+//                   cluster's size if bit 4 says so
 //              Z  anything; we write zeros, up to the size that the response may have
 //              4  CRC-32C of everything before it
 //
@@ -120,6 +121,7 @@ package enum Wire {
   static let recordLengthSize = 1
   /// A record's incarnation (8), state (1), HTTP port (2), length of the name (1) and release (3).
   static let recordFixedFieldsSize = 15
+  static let clusterSizeFieldSize = 2
 
   // An address: its first byte, and its size with that byte and the port.
   static let ipv4Family: UInt8 = 4
@@ -131,6 +133,7 @@ package enum Wire {
   static let recordStateMask: UInt8 = 0b11
   static let accuserFlag: UInt8 = 4
   static let evidenceFlag: UInt8 = 8
+  static let clusterSizeFlag: UInt8 = 16
 
   // The flags of a pull and of a page.
   static let pullAddressFlag: UInt8 = 1
@@ -167,8 +170,8 @@ package enum Wire {
   /// a ping that verifies our address, and a notice if that address is wrong. With names of the usual length, there is
   /// room for a second ping too.
   package static let introductionSize = safePlainSize
-  /// The size of a record with the longest name at an IPv6 address, without an accuser.
-  package static let maximumRecordSize = 99
+  /// The size of a record with the longest name at an IPv6 address, with a cluster size and without an accuser.
+  package static let maximumRecordSize = 101
 
   /// The name cut to at most `maximumNameLength` bytes, without splitting a character.
   package static func truncated(_ name: String) -> String {

@@ -197,6 +197,7 @@ struct WireDecoder {
     var record = Record(
       address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version,
       accuser: accuser)
+    if stateAndFlags & Wire.clusterSizeFlag != 0 { record.clusterSize = try integer(UInt16.self) }
     let isAccusation = state == .suspect || state == .dead
     record.hasEvidence = isAccusation && stateAndFlags & Wire.evidenceFlag != 0
     return record

@@ -63,7 +63,9 @@ extension Cluster {
   package mutating func startAcquainted(_ count: Int, settings: Settings = Settings()) {
     precondition(hosts.isEmpty, "others are there that would not be known")
     for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
-    let records = hosts.indices.map { Record(identity(of: $0), incarnation: hosts[$0].clock.now(at: time).wall) }
+    let records = hosts.indices.map { host in
+      Record(identity(of: host), incarnation: hosts[host].clock.now(at: time).wall, clusterSize: settings.size)
+    }
     guard let members = Membership(of: records) else { return }
     for number in 0..<count { perform(.start(number)) }
     for number in 0..<count {

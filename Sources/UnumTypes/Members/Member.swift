@@ -22,6 +22,8 @@ public struct Member: Equatable, Sendable {
   public var status: MemberStatus
   /// The release of Unum that the member runs, such as `0.1.0`; nil if nobody has told this node.
   public var version: String?
+  /// The cluster size that the member states; nil if it states none, or if nobody has told this node.
+  public var clusterSize: Int?
   /// A number that rises when the member restarts or refutes a suspicion (SWIM, section 4.2).
   public var incarnation: UInt64
   /// The greatest stamp that the member sent this node in this incarnation; nil if it sent none. `/members` leaves out
@@ -93,6 +95,7 @@ extension Member: Codable {
   private enum CodingKeys: String, CodingKey {
     case name, address, status, version, incarnation, generation, value, text, convergence, key, role, alarms
     case httpPort = "http_port"
+    case clusterSize = "size"
     case lastHeard = "last_heard_ms"
     case roundTrip = "rtt_ms"
     case isSelf = "self"
@@ -109,6 +112,7 @@ extension Member: Codable {
     httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort)
     status = try fields.decode(MemberStatus.self, forKey: .status)
     version = try fields.decodeIfPresent(String.self, forKey: .version)
+    clusterSize = try fields.decodeIfPresent(Int.self, forKey: .clusterSize)
     incarnation = try fields.decode(UInt64.self, forKey: .incarnation)
     stamp = try? Stamp(from: decoder)
     lastHeard = try fields.decodeIfPresent(Double.self, forKey: .lastHeard).map(Duration.init(jsonMilliseconds:))
@@ -122,8 +126,8 @@ extension Member: Codable {
     alarms = try fields.decodeIfPresent([String].self, forKey: .alarms) ?? []
   }
 
-  /// Encodes the member as `/members` does. A missing value is written as `null`, except that a missing `key` or `role`
-  /// and an empty `alarms` are omitted.
+  /// Encodes the member as `/members` does. A missing value is written as `null`, except that a missing `size`, `key`
+  /// or `role` and an empty `alarms` are omitted.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)
@@ -131,6 +135,7 @@ extension Member: Codable {
     try fields.encode(httpPort, forKey: .httpPort)
     try fields.encode(status, forKey: .status)
     try fields.encode(version, forKey: .version)
+    try fields.encodeIfPresent(clusterSize, forKey: .clusterSize)
     try fields.encode(incarnation, forKey: .incarnation)
     try fields.encode(stamp?.generation, forKey: .generation)
     try fields.encode(stamp?.value, forKey: .value)

@@ -99,6 +99,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
       let faults = faultsOfCopies(sizeSetting: alarms.isEmpty ? sizeSetting : nil)
       problems += faults.map { StatusProblem($0, list: list) }
     }
+    if let fault = faultOfSizes { problems.append(StatusProblem(fault, list: list)) }
     let canAllVotersVote = voters.allSatisfy { $0.state == .voting }
     verdict = isValueEverywhere && canAllVotersVote && !hasFaults
   }
@@ -127,6 +128,16 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     if !count.behind.isEmpty { faults.append(.behind(count.behind)) }
     if !count.unheard.isEmpty { faults.append(.unheard(count.unheard, reporter: reporterName)) }
     return faults
+  }
+
+  /// Members with different sizes disagree on what a majority is. A member without a size differs from nobody. This is
+  /// no alarm, or each rolling change of the size would page somebody.
+  private var faultOfSizes: StatusProblem.Fault? {
+    var namesBySize: [Int: [String]] = [:]
+    for member in members where member.isActive {
+      if let size = member.clusterSize { namesBySize[size, default: []].append(member.name) }
+    }
+    return namesBySize.count > 1 ? .sizesDiffer(namesBySize: namesBySize) : nil
   }
 
   /// Removes the problem that calls nodes down, if all of those are known to run. The verdict stays as it is.

@@ -17,10 +17,10 @@ public struct StatusProblem: Codable, Equatable, Sendable, CustomStringConvertib
     case behind
     /// Active members have not said what they hold.
     case unheard
+    /// Active members state different cluster sizes.
+    case sizesDiffer = "sizes_differ"
     /// A node responds at one of the client's addresses, but the reporting node does not list it as active.
     case apart
-    /// A node states another cluster size than the reporting node.
-    case otherSize = "other_size"
     /// One of the client's addresses leads to another cluster.
     case otherCluster = "other_cluster"
     /// A node denies the client access, although the reporting node does not.
@@ -59,11 +59,11 @@ extension StatusProblem {
     case missing(from: ClusterStatus, sizeSetting: String?)
     case behind([String])
     case unheard([String], reporter: String)
+    case sizesDiffer(namesBySize: [Int: [String]])
 
     case notReady(node: String, address: String)
     case cutOff(node: String, address: String)
     case apart(node: String, address: String, reporter: String)
-    case otherSize(node: String, size: Int, reporter: String, reportersSize: Int)
     case otherCluster(address: String)
     case wantsToken(address: String, reporter: String)
     case refusesToken(address: String, reporter: String)
@@ -90,6 +90,11 @@ extension StatusProblem {
     case .unheard(let nodes, let reporter):
       let cause = "\(list(nodes)) did not answer \(name(reporter))"
       self.init(.unheard, nodes, cause, remedy: "If that lasts, let UDP pass between them")
+    case .sizesDiffer(let namesBySize):
+      let groups = namesBySize.sorted { $0.key < $1.key }
+      let sizes = groups.map { size, names in "\(size) on \(list(names))" }.joined(separator: "; ")
+      let cause = "Members state different cluster sizes: \(sizes)"
+      self.init(.sizesDiffer, groups.flatMap(\.value), cause, remedy: "Give all nodes the same size")
     case .notReady(let node, let address):
       self.init(.notReady, [node], "\(name(node)) at \(address) is not ready", remedy: askThere)
     case .cutOff(let node, let address):
@@ -97,9 +102,6 @@ extension StatusProblem {
     case .apart(let node, let address, let reporter):
       let cause = "\(name(node)) at \(address) runs apart from \(name(reporter))"
       self.init(.apart, [node], cause, remedy: "Check its seeds and its advertised address")
-    case .otherSize(let node, let size, let reporter, let reportersSize):
-      let cause = "\(name(node)) has the cluster size \(size), but \(name(reporter)) has \(reportersSize)"
-      self.init(.otherSize, [node], cause, remedy: "Give all nodes the same size")
     case .otherCluster(let address):
       let remedy = "If the address is right, correct that node's cluster name"
       self.init(.otherCluster, [address], "\(address) belongs to another cluster", remedy: remedy)

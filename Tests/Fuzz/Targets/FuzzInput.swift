@@ -121,6 +121,8 @@ struct FuzzInput {
       httpPort: bits.isSet(3) ? integer() : 8080)
     if bits.isSet(2) { record.accuser = address() }
     record.version = SoftwareVersion(0, bits.field(6...7), bits.field(4...5))
+    // The size takes no input of its own, which would change the meaning of the corpus.
+    if bits.isSet(4) { record.clusterSize = record.httpPort }
     return record
   }
 

@@ -200,7 +200,9 @@ def rejoin(returning, members):
     for host in returning:
         members[0].copy("shop2", to=host)
         host.type(START)
-    await_healthy(members)
+    # The status is not healthy until the sizes are equal.
+    for host in members:
+        poll(lambda: "on 3 of 3 nodes" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
     for host in members:
         host.run("echo CLUSTER_SIZE=3 >> /etc/default/$unit; systemctl restart $unit")
     await_healthy(members + returning)

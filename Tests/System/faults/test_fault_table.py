@@ -416,6 +416,14 @@ def wrong_size(cluster, machine):
 
 
 @row()
+def old_size_after_a_shrink(cluster, machine):
+    machine.restart_node(CLUSTER_SIZE=5)
+    # The runbook's last check asks only one host.
+    yield lambda: f"5 on {machine.name}" in cluster.unum("status", sound_machines(cluster)[:1]).stdout
+    machine.restart_node()
+
+
+@row()
 def wrong_advertised_address(cluster, machine):
     machine.restart_node(ADVERTISE_ADDR="10.0.0.99")
     yield lambda: (machine.name, "10.0.0.99:7946") in cluster.member_list(machine).addresses

@@ -14,6 +14,7 @@ struct Peer: Equatable {
   var incarnation: UInt64 = NodeFixture.wall - 1_000_000
   var name: String
   var version = SoftwareVersion(0, 1, 0)
+  var clusterSize: UInt16?
   var stamp = Stamp.initial
   var lineage = Lineage.unknown
   var timeLeft: Duration?
@@ -35,7 +36,7 @@ struct Peer: Equatable {
   func record(_ state: Record.State = .alive, incarnation: UInt64? = nil, accuser: Address? = nil) -> Record {
     Record(
       address: address, incarnation: incarnation ?? self.incarnation, state: state, name: name, httpPort: 8080,
-      version: version, accuser: accuser)
+      version: version, clusterSize: clusterSize, accuser: accuser)
   }
 
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {

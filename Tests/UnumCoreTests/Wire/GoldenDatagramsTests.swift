@@ -57,6 +57,8 @@ struct GoldenDatagramsTests {
     }
     var dead = Record(address: v6, incarnation: 7, state: .dead, name: "d", httpPort: 1, accuser: v4)
     dead.hasEvidence = true
+    var sized = records[0]
+    sized.clusterSize = 0x0405
     let storing = changed(.ping(target: v4)) {
       $0.sender.durability = .storing
       $0.sender.stored = .init(generation: 0x71, hash: 0x7273)
@@ -81,6 +83,7 @@ struct GoldenDatagramsTests {
       ("alarms", changed(.ack) { $0.alarms = AlarmSet(kinds: [.diskFailed, .cutOff, .keyChangeUnfinished]) }),
       ("alarms_withheld", changed(.ack) { $0.alarms = nil }),
       ("evidence", message(.gossip, [dead])),
+      ("cluster_size", message(.gossip, [sized])),
       ("first_pull", message(.pull(after: nil, buckets: Array(0..<128)))),
     ]
   }()

@@ -221,10 +221,9 @@ struct RoomToGrowTests {
       let result = Self.decode(message) { $0[stateOffset] |= 1 << bit }
       #expect(result == .success(withoutFirstRecord))
     }
-    for unusedBit in 4...5 {
-      let result = Self.decode(message) { $0[stateOffset] |= 1 << unusedBit }
-      #expect(result == .success(message))
-    }
+    let unusedBit = 5
+    let withUnusedBit = Self.decode(message) { $0[stateOffset] |= 1 << unusedBit }
+    #expect(withUnusedBit == .success(message))
   }
 
   @Test func `bytes after the records are read as padding, whatever they are`() {

@@ -49,7 +49,7 @@ struct WireTests {
             address: address, incarnation: 1, state: state, name: "", httpPort: 0, version: .unknown, accuser: accuser)
           let largest = Record(
             address: address, incarnation: Wire.maximumIncarnation, state: state, name: longName, httpPort: 65_535,
-            version: SoftwareVersion(255, 254, 253), accuser: accuser)
+            version: SoftwareVersion(255, 254, 253), clusterSize: .max, accuser: accuser)
           records += [smallest, largest]
         }
       }

@@ -17,6 +17,7 @@ extension Member {
         name: member.name, address: member.address, httpPort: httpPort, status: member.state.status,
         incarnation: member.incarnation, roundTrip: member.roundTrip.estimate,
         isSelf: member.address == localAddress, version: member.version.text)
+      listed.clusterSize = member.clusterSize.map(Int.init)
       if listed.isSelf {
         listed.stamp = stamp
         listed.lastHeard = .zero

@@ -46,10 +46,10 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var hasUsedOtherSource = false
   /// Whether the member's previous state was dead.
   private(set) var hasReturned = false
-  /// Whether the last suspicion came within `minimumStableTime` of the member joining or refuting.
-  private var wasLastSuspicionEarly = false
-  /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
-  private(set) var isFlapping = false
+  /// How many suspicions in a row came within `minimumStableTime` of the member joining or refuting, up to 255.
+  private var earlySuspicionCount: UInt8 = 0
+  /// Zero if the member states no size.
+  private var storedClusterSize: UInt16
   /// The tag of `storedStamp`. It is declared here to fill the padding at the end.
   private var storedTag: UInt16 = 0
 
@@ -61,6 +61,7 @@ struct MemberEntry: Equatable, Sendable {
     incarnation = record.incarnation
     name = record.name
     version = record.version
+    storedClusterSize = record.clusterSize ?? 0
     self.since = since
     activeSince = since
     lifespan = Lifespan(from: since)
@@ -68,8 +69,16 @@ struct MemberEntry: Equatable, Sendable {
 
   /// The member's record. Its accuser is always nil here: accusers belong to the suspicion.
   var record: Record {
-    Record(address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version)
+    Record(
+      address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version,
+      clusterSize: clusterSize)
   }
+
+  /// The cluster size that the member states; nil if it states none, or nobody has told us.
+  var clusterSize: UInt16? { storedClusterSize == 0 ? nil : storedClusterSize }
+
+  /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
+  var isFlapping: Bool { earlySuspicionCount >= 2 }
 
   /// When we last received an authentic datagram from the member; nil if we never did.
   var lastContact: Instant? { storedLastContact == .never ? nil : storedLastContact }
@@ -142,8 +151,11 @@ struct MemberEntry: Equatable, Sendable {
 
   mutating func recordOtherSource() { hasUsedOtherSource = true }
 
-  /// Sets the version that the member itself has told us.
-  mutating func learn(version: SoftwareVersion) { self.version = version }
+  /// Takes the facts that change only with the incarnation.
+  mutating func learnVersionAndSize(from record: Record) {
+    version = record.version
+    storedClusterSize = record.clusterSize ?? 0
+  }
 
   /// Records that the member has responded to us or a helper. A presumed member keeps its HTTP port only if it has
   /// reported that port itself, so that no other node can choose where we post.
@@ -180,7 +192,7 @@ struct MemberEntry: Equatable, Sendable {
     httpPort = record.httpPort
     guard record.incarnation != incarnation else { return }
     incarnation = record.incarnation
-    version = record.version
+    learnVersionAndSize(from: record)
     // A new incarnation may be another process, whose stamp is unknown until we hear from it.
     forgetStamp()
     lifespan = Lifespan(from: now)
@@ -194,8 +206,11 @@ struct MemberEntry: Equatable, Sendable {
 
   private mutating func updateFlapping(at now: Instant) {
     let isSuspicionEarly = now - since < MemberEntry.minimumStableTime
-    isFlapping = wasLastSuspicionEarly && isSuspicionEarly
-    wasLastSuspicionEarly = isSuspicionEarly
+    if !isSuspicionEarly {
+      earlySuspicionCount = 0
+    } else if earlySuspicionCount < .max {
+      earlySuspicionCount += 1
+    }
   }
 
   /// How long a member must stay alive to count as healthy again: two dozen probes.

@@ -10,6 +10,9 @@ package struct Record: Equatable, Sendable {
   package var address: Address
   package var incarnation: UInt64
   package var state: State
+  /// The `Settings.size` that the member states in this incarnation, if any. It is only reported, like the version. It
+  /// is declared here to fill the padding after the state.
+  package var clusterSize: UInt16?
   package var name: String
   package var httpPort: UInt16
   /// The release that the member runs in this incarnation.
@@ -43,7 +46,7 @@ package struct Record: Equatable, Sendable {
 
   package init(
     address: Address, incarnation: UInt64, state: State, name: String, httpPort: UInt16,
-    version: SoftwareVersion = .unknown, accuser: Address? = nil
+    version: SoftwareVersion = .unknown, clusterSize: UInt16? = nil, accuser: Address? = nil
   ) {
     self.address = address
     self.incarnation = incarnation
@@ -51,14 +54,15 @@ package struct Record: Equatable, Sendable {
     self.name = name
     self.httpPort = httpPort
     self.version = version
+    self.clusterSize = clusterSize
     self.accuser = accuser
   }
 
   /// A node's own record when it starts at this address.
-  package init(_ identity: Identity, incarnation: UInt64) {
+  package init(_ identity: Identity, incarnation: UInt64, clusterSize: Int? = nil) {
     self.init(
       address: identity.address, incarnation: incarnation, state: .alive, name: identity.name,
-      httpPort: identity.httpPort, version: identity.version)
+      httpPort: identity.httpPort, version: identity.version, clusterSize: clusterSize.map(UInt16.init(clamping:)))
   }
 }
 

@@ -22,7 +22,7 @@ extension FailureDetector {
       _ = mergeClaim(
         record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
         into: &outbox)
-      learnVersion(from: record, &context)
+      learnVersionAndSize(from: record, &context)
     }
     let ignoresAccusations = !records.isEmpty && FailureDetector.hasOutdatedView(sender.address, context)
     for record in records where record.address != sender.address {
@@ -113,13 +113,13 @@ extension FailureDetector {
     }
   }
 
-  /// Takes a member's software version from its own record, in place of what others have said. `MergeResult` ignores
-  /// versions.
-  private func learnVersion(from ownRecord: Record, _ context: inout Context) {
+  /// Takes a member's software version and cluster size from its own record, in place of what others have said.
+  /// `MergeResult` ignores both.
+  private func learnVersionAndSize(from ownRecord: Record, _ context: inout Context) {
     guard let index = context.members.index(of: ownRecord.address),
       context.members[index].incarnation == ownRecord.incarnation
     else { return }
-    context.members.updateObservations(at: index) { $0.learn(version: ownRecord.version) }
+    context.members.updateObservations(at: index) { $0.learnVersionAndSize(from: ownRecord) }
   }
 
   private mutating func recordContact(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {

@@ -229,8 +229,9 @@ struct FailureDetector: Equatable, Sendable {
     if incarnation > record.incarnation, incarnation <= context.ceiling.forSecondHandIncarnations {
       record.incarnation = incarnation
       record.state = .alive
-      // The member may have restarted with another release.
+      // The member may have restarted with another release or size.
       record.version = .unknown
+      record.clusterSize = nil
       change(to: record, because: .refuted, &context, using: &generator, into: &outbox)
     } else if let suspicion = suspicions[address] {
       // The member has not refuted yet. We cannot reach it, so we gossip the suspicion for others to pass on.
@@ -312,7 +313,7 @@ struct FailureDetector: Equatable, Sendable {
     context.members.remove(at: context.ownIndex)
     context.identity.address = identity.address
     context.identity.httpPort = identity.httpPort
-    let record = Record(context.identity, incarnation: incarnation)
+    let record = Record(context.identity, incarnation: incarnation, clusterSize: context.settings.size)
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     refutation = Refutation(at: context.time)
     monitor.listChanged(context)

@@ -1,4 +1,4 @@
-// How a node learns a member's software version, which is only for display.
+// How a node learns a member's software version and cluster size, which it only reports.
 
 import Testing
 
@@ -33,6 +33,19 @@ struct SoftwareVersionTests {
     peer.version = SoftwareVersion(6, 6, 6)
     fixture.receive(from: Peer(2), rumours: [peer.record(state)])
     #expect(listedVersion == "0.1.0")
+  }
+
+  @Test(arguments: [5, nil] as [UInt16?])
+  mutating func `a size comes from the member itself, or with a higher incarnation`(nextSize: UInt16?) {
+    peer.clusterSize = 3
+    fixture.receive(from: peer, rumours: [peer.record()])
+    peer.clusterSize = nextSize
+    fixture.receive(from: Peer(2), rumours: [peer.record()])
+    #expect(fixture.member(peer)?.clusterSize == 3)
+
+    peer.incarnation += 1
+    fixture.receive(from: Peer(2), rumours: [peer.record()])
+    #expect(fixture.member(peer)?.clusterSize == nextSize.map(Int.init))
   }
 
   @Test mutating func `a new incarnation without a version is unknown, until the member has responded`() throws {
