@@ -148,6 +148,13 @@ struct AlarmFormatterTests {
     #expect(incompatible.first?.remedy == "Fix the alarm seed_incompatible first")
   }
 
+  @Test func `the advice about another cluster's seed says how the value can be lost`() {
+    let raised = faults { $0.incompatiblePeer = IncompatiblePeer(.cluster, address) }
+
+    expectAlarm(raised, .seedIncompatible, containing: "on all nodes starts a new cluster, without the value")
+    expectAlarm(raised, .seedIncompatible, containing: #"follow "Turn voters on, or rename a cluster" in"#)
+  }
+
   @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {
     var member = HealthSnapshot.BlockedMember(name: "n2", address: address)
     expectAlarm(

@@ -222,7 +222,7 @@ import UnumCore
     }
 
     try await eventually("the log names the settings") {
-      log.contains("equal: the setting cluster, the setting voters")
+      log.contains("Correct the setting cluster, the setting voters")
     }
     #expect(!log.contains("uses a key"))
     #expect(a.node.members.count == 1)

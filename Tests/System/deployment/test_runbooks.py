@@ -24,6 +24,9 @@ RUNBOOKS = GUIDE / "Runbooks.md"
 ALL_HOSTS = "node1,node2,node3"
 # The steps of the recovery, which other runbooks refer to.
 SAVE_STAMP, PREPARE, STOP, START, CHECK_STATUS, MOVE_CLIENTS = blocks(RUNBOOKS, "Recover from a lost quorum")
+CHECK_OLD, SAVE_OLD, STOP_OLD, START_NEW, WRITE_BACK, CHECK_NEW = blocks(
+    RUNBOOKS, "Turn voters on, or rename a cluster"
+)
 TURN_TLS_ON, CHECK_TLS = blocks(RUNBOOKS, "Turn TLS on")
 (PREPARE_ONCE,) = blocks(GUIDE / "Production.md", "Prepare once")
 MAKE_CA, MAKE_CERTIFICATE = [command for command in PREPARE_ONCE if command.line.startswith("openssl")]
@@ -86,7 +89,7 @@ class Terminal:
         for command in commands:
             line = command.line
             for name, value in values.items():
-                line = re.sub(rf"\b{name}=\w+", f"{name}={value}", line)
+                line = re.sub(rf"\b{name}=[\w,]+", f"{name}={value}", line)
             self.run(line)
 
     def follow(self, heading, **values):
@@ -268,6 +271,46 @@ def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(
     create_new_cluster(hosts, name="shop3", voters=ALL_HOSTS)
     power_off(second)
     assert absent.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
+
+
+def restart_as_new_cluster(hosts, unit, **values):
+    """Follows steps 1 to 4 of "Turn voters on, or rename a cluster"."""
+    first = hosts[0]
+    first.type(CHECK_OLD + SAVE_OLD, unit=unit, **values)
+    for host in hosts:
+        first.copy("new-variables", to=host)
+        host.type(STOP_OLD, unit=unit)
+    for host in hosts:
+        host.type(START_NEW)
+
+
+@pytest.mark.release
+@each_unit
+def test_turning_voters_on_keeps_the_stamp_with_its_timer(start_cluster, unit):
+    hosts = start_cluster()
+    first, _, last = hosts
+    stamp = first.run("unum set -7 --for 1h --then=-1 --wait all --etag --cluster shop")
+
+    restart_as_new_cluster(hosts, unit)
+
+    poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
+    assert last.run("unum get --linearizable --etag --timeout 20s --cluster shop") == stamp
+
+
+@pytest.mark.release
+@each_unit
+def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster, unit):
+    hosts = start_cluster()
+    first, _, last = hosts
+    first.run("unum set -7 --for 1h --then=-1 --wait all --cluster shop")
+
+    restart_as_new_cluster(hosts, unit, name="store", voters="")
+    poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
+    first.type(WRITE_BACK + CHECK_NEW)
+
+    stamp = Stamp.parse(last.run("unum get --etag --cluster store"))
+    assert stamp.value == -7
+    assert stamp.timer == Timer(milliseconds=3_600_000, then=-1)
 
 
 def erase_value(hosts):

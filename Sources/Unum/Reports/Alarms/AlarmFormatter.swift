@@ -210,7 +210,9 @@ struct AlarmFormatter {
       return "Give both nodes the key; a cluster's first key takes the three steps in Security.md. \(unlessReplaced)"
     case .cluster:
       let settings = peer.settings.map(setting).joined(separator: ", ")
-      return "If both nodes are meant to be one cluster, make these equal: \(settings). \(unlessReplaced)"
+      return "Correct \(settings) on the node that differs from the rest, or stop it if you have replaced its cluster. "
+        + "Changing them on all nodes starts a new cluster, without the value; to keep it, follow "
+        + "\"Turn voters on, or rename a cluster\" in \(Alarm.runbooks)"
     case .version: return "Upgrade the older node, one release at a time"
     case .peerIsItselfBlocked: return "Run unum status on that member to see its cause"
     }
