@@ -546,6 +546,7 @@ def drill_restore(hosts):
 
     follow(first, BACK_UP)
     run_on(hosts, ERASE_VALUE)
+    first.run('cd /root; cp "$(ls backup-* | tail -1)" backup')
     first.run("cd /root\n" + as_script(name_unit + restore))
 
     follow(first, CHECK_RESTORE)

@@ -217,6 +217,10 @@ def back_up(host):
     host.run(save.line.replace("unum get", "unum get --cluster $cluster"))
 
 
+def choose_oldest_backup(host):
+    host.run('cp "$(ls backup-* | head -1)" backup')
+
+
 # Recovering the value
 
 
@@ -330,7 +334,10 @@ def test_a_restore_keeps_the_timer_and_wins_over_a_machine_that_returns_with_lat
     erase_value([first, second])
     # The cluster has started over with its initial value.
     first.await_value(0)
+    # The nightly backup runs before anybody has noticed.
+    back_up(first)
 
+    choose_oldest_backup(first)
     first.follow("Restore a backup")
     boot(absent)
     await_healthy([first, second, absent])
@@ -351,6 +358,7 @@ def damage_disks(hosts):
 def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cluster):
     first, second, absent = start_cluster(VOTERS=ALL_HOSTS)
     back_up(first)
+    choose_oldest_backup(first)
     tokens = [absent.take_fencing_token()]
     power_off(absent)
 
