@@ -135,6 +135,16 @@ struct AlarmFormatterTests {
     expectAlarm(withoutMissingMembers, .cutOff, containing: "no seed has answered (b:8080)")
   }
 
+  @Test func `a node whose peers were stopped does not blame the network`() {
+    let raised = faults {
+      $0.state.connectivity = .cutOff
+      $0.missing = MissingNodes(names: ["n1", "n2"], size: 3, activeCount: 1, left: ["n1", "n2"])
+    }
+
+    expectAlarm(raised, .cutOff, containing: "n3 cannot reach n1, n2 (stopped), so")
+    expectAlarm(raised, .cutOff, containing: #"Start them. If gone for good, follow "Retire a host" in"#)
+  }
+
   @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
     #expect(faults { $0.areSeedsSilent = true }.isEmpty)
 

@@ -84,7 +84,8 @@ extension SystemdNotifier {
     summary += "; \(activeCount) of \(count.all) members active"
     let missing = MissingNodes(names: count.gone + count.dead, size: status.size, activeCount: activeCount)
     if !missing.names.isEmpty, !status.hasIsolationAlarm {
-      summary += "; down or unreachable: \(missing.description(list: UntrustedText.abbreviatedList))"
+      let state = status.missingNodes.areAllStopped ? "stopped" : "down or unreachable"
+      summary += "; \(state): \(missing.description(list: UntrustedText.abbreviatedList))"
     }
     let sentences = [summary] + status.problems.map(\.description) + status.alarms.map(\.headline) + status.notes
     let text = StatusText.printable(sentences.joined(separator: ". "))

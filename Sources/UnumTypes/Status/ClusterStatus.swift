@@ -118,7 +118,11 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// The name of the asked node.
   package var reporterName: String { members.first(where: \.isSelf)?.name ?? "" }
 
-  var missingNodes: MissingNodes { MissingNodes(names: count?.gone ?? [], size: size, activeCount: activeCount) }
+  package var missingNodes: MissingNodes {
+    let left = members.filter { $0.status == .left }.map(\.name)
+    return MissingNodes(
+      names: count?.gone ?? [], size: size, activeCount: activeCount, left: left, dead: count?.dead ?? [])
+  }
 
   /// Who is missing, and which active members are not known to hold the value.
   private func faultsOfCopies(sizeSetting: String?) -> [StatusProblem.Fault] {

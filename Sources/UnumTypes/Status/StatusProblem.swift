@@ -128,20 +128,36 @@ extension ClusterStatus {
     let missing = missingNodes
     let total = activeCount + missing.count
     if missing.names.isEmpty { return "\(list([reporterName])) expects \(total) nodes, but knows only \(activeCount)" }
-    let names = missing.description(list: list)
-    let predicate = missing.count == 1 ? "is down or unreachable" : "are down or unreachable"
-    if missing.mayIncludeRetired { return "\(missing.count) of the \(total) nodes \(predicate) (\(names))" }
+    if missing.mayIncludeRetired {
+      let predicate = missing.areAllStopped ? Self.wereStopped(missing.count) : Self.areDown(missing.count)
+      return "\(missing.count) of the \(total) nodes \(predicate) (\(missing.description(list: list)))"
+    }
+    var clauses: [String] = []
+    let stopped = missing.stopped
+    if !stopped.isEmpty { clauses.append("\(list(stopped)) \(Self.wereStopped(stopped.count))") }
+    var down: [String] = []
+    let downNames = missing.names.filter { !stopped.contains($0) }
+    if !downNames.isEmpty { down.append(list(downNames)) }
     let unnamedCount = missing.count - missing.names.count
-    if unnamedCount > 0 { return "\(names), and another \(unnamedCount) of the \(total) nodes \(predicate)" }
-    return "\(names) \(predicate)"
+    if unnamedCount > 0 { down.append("another \(unnamedCount) of the \(total) nodes") }
+    let subject = down.joined(separator: ", and ")
+    if !down.isEmpty { clauses.append("\(subject) \(Self.areDown(missing.count - stopped.count))") }
+    return clauses.joined(separator: "; ")
+  }
+
+  private static func wereStopped(_ count: Int) -> String { count == 1 ? "was stopped" : "were stopped" }
+
+  private static func areDown(_ count: Int) -> String {
+    count == 1 ? "is down or unreachable" : "are down or unreachable"
   }
 
   fileprivate func remedyForMissingNodes(sizeSetting: String) -> String {
     let missing = missingNodes
     if missing.names.isEmpty { return MissingNodes.startOrCorrect(sizeSetting) }
     if missing.mayIncludeRetired { return MissingNodes.startUnlessRetired }
-    let start = missing.count == 1 ? "Start it" : "Start them"
-    guard size == nil else { return "\(start), or check the network" }
-    return "\(start). If gone for good, set \(sizeSetting) to \(activeCount) on all nodes"
+    if missing.areAllStopped { return missing.startOrRetire }
+    guard size == nil else { return "\(missing.start), or check the network" }
+    let resize = "back up the value, and set \(sizeSetting) to \(activeCount) on all nodes"
+    return "\(missing.start). If gone for good, \(resize)"
   }
 }

@@ -201,7 +201,7 @@ def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
         until(lambda: len(dead_members(node)) == 2)
         text = status_text(node)
         assert "NOT healthy" in text
-        assert "If gone for good, set --size (CLUSTER_SIZE) to 2" in text
+        assert "If gone for good, back up the value, and set --size (CLUSTER_SIZE) to 2" in text
         # Only /status judges the cluster. /members must say neither "healthy" nor "NOT healthy".
         assert "healthy" not in node.ask("GET /members").text
 
@@ -227,7 +227,17 @@ def test_a_member_that_left_is_named_even_if_others_have_the_same_name(start):
 
     third.stop()
 
-    await_status(first, "on 2 of 3 nodes", "\nweb is down or unreachable. Start it")
+    await_status(first, "on 2 of 3 nodes", "\nweb was stopped. Start it")
+
+
+def test_the_last_node_says_that_the_others_were_stopped(start):
+    first = start("--size", "2")
+    second = start("--size", "2", "--join", first.address)
+    alarms.await_healthy(first)
+
+    second.stop()
+
+    await_status(first, "cannot reach n2 (stopped)", 'If gone for good, follow "Retire a host"')
 
 
 def test_a_follower_that_cannot_reach_the_voters_does_not_make_the_quorum_seem_lost(network):

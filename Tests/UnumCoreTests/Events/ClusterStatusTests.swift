@@ -22,12 +22,12 @@ struct ClusterStatusTests {
   /// The status as n0 sees it.
   private func status(
     _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, ownAlarms: [Alarm] = [],
-    voter: VoterState = .voting,
+    voter: VoterState = .voting, absent: [String] = [],
     isReady: Bool = true
   ) -> ClusterStatus {
     var status = ClusterStatus(
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: ownAlarms,
-      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
+      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil, missingNames: absent)
     if !isReady { status.add(.reporterNotReady(reporter: "n0", cause: "starting"), list: { $0.joined() }) }
     status.judge(sizeSetting: "--size", list: { names in names.joined(separator: ", ") })
     return status
@@ -68,12 +68,29 @@ struct ClusterStatusTests {
   @Test func `missing nodes are named once, with the remedy that applies`() {
     let dead = member(1, .dead)
     #expect(status(dead, size: 2).sentences == ["n1 is down or unreachable. Start it, or check the network"])
-    #expect(
-      status(dead).sentences == ["n1 is down or unreachable. Start it. If gone for good, set --size to 1 on all nodes"])
+    let resize = "If gone for good, back up the value, and set --size to 1 on all nodes"
+    #expect(status(dead).sentences == ["n1 is down or unreachable. Start it. \(resize)"])
     // An alarm replaces the remedy. The alarm that the node is cut off replaces the whole problem.
     #expect(
       status(dead, size: 2, ownAlarms: [Alarm(.gossipBlocked, "facts")]).sentences == ["n1 is down or unreachable"])
     #expect(status(dead, size: 2, ownAlarms: [Alarm(.cutOff, "facts")]).problems.isEmpty)
+  }
+
+  @Test func `members that have left were stopped, and the runbook retires them`() {
+    let status = status(member(1, .left), member(2, .left), size: 3, absent: ["n1", "n2"])
+
+    let retire = "If gone for good, follow \"Retire a host\" in \(Alarm.runbooks)"
+    #expect(status.sentences == ["n1, n2 were stopped. Start them. \(retire)"])
+  }
+
+  @Test(arguments: [
+    (size: 3, cause: "n1 was stopped; n2 is down or unreachable"),
+    (size: 4, cause: "n1 was stopped; n2, and another 1 of the 4 nodes are down or unreachable"),
+  ])
+  func `stopped members are named apart from those that are down`(size: Int, cause: String) {
+    let status = status(member(1, .left), member(2, .dead), size: size, absent: ["n1"])
+
+    #expect(status.sentences == ["\(cause). Start them, or check the network"])
   }
 
   @Test func `a node that knows no missing member doubts its size`() {

@@ -140,6 +140,10 @@ struct AlarmFormatter {
     }
     let detail = "\(name) \(reach(health)), so \(consequence)"
     if let remedy = remedyOfRootCause(health) { return Alarm(.cutOff, detail, remedy: remedy) }
+    // Without a majority of its voters, a cluster cannot retire them. The alarm `no_quorum` has that remedy.
+    if health.missing.areAllStopped, health.consensus == nil {
+      return Alarm(.cutOff, detail, remedy: health.missing.startOrRetire)
+    }
     // A node that knows who is missing has been a member before, so its seeds are not the likely cause.
     guard health.missing.names.isEmpty else {
       let start = health.missing.mayIncludeRetired ? MissingNodes.startUnlessRetired : "Start the missing nodes"
@@ -163,6 +167,7 @@ struct AlarmFormatter {
 
   /// Who is missing, as in `cannot reach n1, n2`, or else what the node lacks.
   private func reach(_ health: HealthSnapshot) -> String {
+    if health.missing.areAllStopped { return "cannot reach \(health.missingMemberList) (stopped)" }
     if !health.missing.names.isEmpty { return "cannot reach \(health.missingMemberList)" }
     if health.activeCount == 1 { return "reaches no other node" }
     return health.consensus == nil ? "reaches no majority" : "reaches no majority of the voters"

@@ -67,8 +67,10 @@ struct AbsentMembers: Equatable, Sendable {
     let namesakes = Namesakes(in: members)
     var dead = (0..<members.count).filter { members[$0].state == .dead && !namesakes.haveReplaced(members[$0]) }
     dead.sort { members[$0].since > members[$1].since }
-    let names = unreplaced(in: members).map(\.name) + dead.map { members[$0].name }
-    return MissingNodes(names: names, size: size, activeCount: members.activeCount)
+    let deadNames = dead.map { members[$0].name }
+    let leftNames = (0..<members.count).filter { members[$0].state == .left }.map { members[$0].name }
+    let names = unreplaced(in: members).map(\.name) + deadNames
+    return MissingNodes(names: names, size: size, activeCount: members.activeCount, left: leftNames, dead: deadNames)
   }
 
   /// The name of the listed or absent member at this address.
