@@ -142,7 +142,8 @@ extension Alarm.Kind {
     case .duplicateVoter:
       (
         "duplicate_voter", Self.transientFaultDelay, .error,
-        "Stop the newer node with that voter's name. If its data directory is a copy, never start it on that again"
+        "If a node with that voter's name runs on a copied data directory, stop it, and never use that copy again. "
+          + "Otherwise unum status on a voter says which node to stop"
       )
     case .initialValuesDiffer:
       (

@@ -254,6 +254,19 @@ def test_a_local_cluster_with_voters_creates_and_removes_its_data_directories(ne
 # Configuration mistakes
 
 
+def test_when_a_replaced_voter_returns_each_voter_says_to_stop_it_and_not_its_replacement(cluster):
+    a, b, old, _ = cluster
+    old.kill()
+    replacement = cluster.start("replacement", name="c")
+    until(lambda: replacement.add().status == 200)
+
+    old.start()
+
+    advice = f"{replacement.address} holds the seat. Stop {old.address}."
+    for voter in a, b, replacement, old:
+        until(lambda: advice in voter.ask("GET /status").text)
+
+
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
     a, b, c, _ = cluster
 

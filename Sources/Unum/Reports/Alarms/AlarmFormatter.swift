@@ -105,7 +105,10 @@ struct AlarmFormatter {
   private func duplicateVoter(_ health: HealthSnapshot) -> Alarm? {
     guard let voter = health.consensus?.duplicated.first else { return nil }
     let members = health.duplicateVoters.map(\.description).joined(separator: " and ")
-    return Alarm(.duplicateVoter, "\(name) sees the same voter's name, \(UntrustedText.name(voter)), at \(members)")
+    let detail = "\(name) sees the same voter's name, \(UntrustedText.name(voter)), at \(members)"
+    guard let holder = health.seatedDuplicate else { return Alarm(.duplicateVoter, detail) }
+    let others = health.duplicateVoters.filter { $0 != holder }.map(\.description).joined(separator: " and ")
+    return Alarm(.duplicateVoter, "\(detail); \(holder) holds the seat", remedy: "Stop \(others)")
   }
 
   private func differingInitialValues(_ health: HealthSnapshot) -> Alarm? {

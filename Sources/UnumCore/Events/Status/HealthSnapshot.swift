@@ -27,6 +27,8 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var compatibleNames: [String] = []
   /// The active members that share the first name in `ConsensusStatus.duplicated`.
   package var duplicateVoters: [Address] = []
+  /// The one of `duplicateVoters` that holds the seat, if this node can tell.
+  package var seatedDuplicate: Address?
   package var otherInitialValue: InitialValue?
   package var blockedMember: BlockedMember?
   /// Whether nothing arrives at the gossip port, not even the acks of our own pings.

@@ -10,6 +10,13 @@ struct ActiveVoters: Equatable, Sendable {
   private(set) var nextNameCheck = Instant.distantFuture
   /// Our position in the round robin of `verifyNames`: how many members have had their turn.
   private var checkedCount: UInt64 = 0
+  /// The disks of the members that share a voter's name, from their last poll responses. They serve only the alarm.
+  private var duplicateDisks: [Disk] = []
+
+  private struct Disk: Equatable, Sendable {
+    let address: Address
+    let identity: UInt64
+  }
 
   init(_ voters: VoterSet) {
     self.voters = voters
@@ -26,6 +33,17 @@ struct ActiveVoters: Equatable, Sendable {
   /// Whether no active member has this seat's name.
   func isAway(_ seat: Int) -> Bool { addresses[seat].isEmpty }
 
+  mutating func recordDisk(_ identity: UInt64, at address: Address, seat: Int) {
+    guard isDuplicated(seat), addresses[seat].contains(address) else { return }
+    duplicateDisks.removeAll { $0.address == address }
+    duplicateDisks.append(Disk(address: address, identity: identity))
+  }
+
+  /// Those duplicates of this seat that have this disk. There are several if the disk was copied.
+  func duplicates(of seat: Int, withDisk identity: UInt64) -> [Address] {
+    addresses[seat].filter { duplicateDisks.contains(Disk(address: $0, identity: identity)) }
+  }
+
   func isStale(_ context: Context) -> Bool { seenChangeCount != context.members.changeCount }
 
   /// Rereads the member list if it has changed, and returns whether any voter's address has changed.
@@ -41,6 +59,8 @@ struct ActiveVoters: Equatable, Sendable {
       guard let seat = voters.seat(of: member.name) else { continue }
       if addresses[seat].count < ActiveVoters.maximumDuplicates { addresses[seat].append(member.address) }
     }
+    let duplicates = duplicatedSeats.flatMap { addresses[$0] }
+    duplicateDisks.removeAll { !duplicates.contains($0.address) }
     return addresses != previousAddresses
   }
 

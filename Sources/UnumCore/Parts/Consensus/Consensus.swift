@@ -87,6 +87,16 @@ struct Consensus: Equatable, Sendable {
       outcomes: outcomes)
   }
 
+  /// Which of `ActiveVoters.firstDuplicates` holds the seat. It is nil at a follower, which polls nobody, and if none
+  /// of them has the seat's disk, or several have.
+  func seatedDuplicate(localAddress: Address) -> Address? {
+    guard let voter, let seat = activeVoters.duplicatedSeats.first else { return nil }
+    let disk = voter.seatedDisk(of: seat)
+    var holders = activeVoters.duplicates(of: seat, withDisk: disk)
+    if seat == voter.seat, disk == voter.identity { holders.append(localAddress) }
+    return holders.count == 1 ? holders.first : nil
+  }
+
   // MARK: Events
 
   mutating func request(
@@ -151,6 +161,9 @@ struct Consensus: Equatable, Sendable {
       guard isPlausible(message, from: seat, context) else {
         // The drop counter for impossible stamps covers all implausible consensus messages.
         return dropAndReverify(incoming, as: .stamp, into: &outbox)
+      }
+      if case .pollResponse(let response) = message {
+        activeVoters.recordDisk(response.identity, at: incoming.sender, seat: seat)
       }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)

@@ -51,6 +51,12 @@ struct Voter: Equatable, Sendable {
 
   private var holdsSeat: Bool { latestState.holder(of: seat) == identity && !hasMissedLossOfSeat }
 
+  /// The disk that holds a seat, in the latest state that we have heard of.
+  func seatedDisk(of seat: Int) -> UInt64 {
+    if hasMissedLossOfSeat, let vote = voteWithoutOurSeat { return vote.state.holder(of: seat) }
+    return latestState.holder(of: seat)
+  }
+
   private var hasMissedLossOfSeat: Bool {
     guard let vote = voteWithoutOurSeat else { return false }
     return vote.state.round > latestState.round && vote.accepted >= acceptor.record.accepted

@@ -493,6 +493,21 @@ struct BatchSubmitterTests {
     #expect(voter.fixture.node.health.duplicateVoters.isEmpty)
   }
 
+  @Test(arguments: [(isCopy: false, holder: Peer(2).address), (isCopy: true, holder: nil)] as [(Bool, Address?)])
+  func `of two members with one name, the only one with the seat's disk holds it`(isCopy: Bool, holder: Address?) {
+    var voter = VoterFixture.seated()
+    let duplicate = Peer(20, named: "p2")
+    voter.fixture.join([duplicate])
+    // A replaced voter believes that it still holds the seat.
+    var response = VoterFixture.pollResponse(seat: 2)
+    if !isCopy { response.identity += 100 }
+
+    _ = voter.respondToPolls(with: VoterFixture.pollResponse(seat: 2), from: Peer(2))
+    _ = voter.respondToPolls(with: response, from: duplicate)
+
+    #expect(voter.fixture.node.health.seatedDuplicate == holder)
+  }
+
   @Test(arguments: [(names: ["p0", "p1", "p2"], isInDoubt: false), (names: ["p0", "p3", "p4"], isInDoubt: true)])
   func `a node wakes up to recheck names only while the list of voters looks wrong`(names: [String], isInDoubt: Bool) {
     let context = Context.withPeers(2)
