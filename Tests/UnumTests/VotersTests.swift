@@ -189,9 +189,9 @@ import UnumCore
     try await stop(before)
 
     let otherSettings: [(voters: [String], generation: UInt64, advice: String)] = [
-      (["a"], 71, "Runbooks.md"),
+      (["a"], 71, "was written with the initial stamp 70.42, but this node has the initial stamp 71.42;"),
       (["a", "b", "c"], 70, "Runbooks.md"),
-      ([], 0, "with the name unum, the voters a and the initial stamp 70.42, and this node has the name unum;"),
+      ([], 0, "was written with the voters a, but this node has no voters;"),
     ]
     for (voters, generation, advice) in otherSettings {
       let error = try await #require(throws: StartError.self) {

@@ -140,8 +140,7 @@ extension StartError {
 
   /// The error for another cluster's directory. `stored`, if known, and `given` are each a `Settings.clusterIdentity`.
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
-    let owner =
-      if let stored { "the cluster with \(describe(identity: stored))" } else { "a cluster with other settings" }
+    let problem = stored.map { difference(stored: $0, given: given) } ?? otherSettings
     // An identity has several lines only if its cluster has voters. An unknown cluster may have had some.
     let mayHaveVoters = given.contains("\n") || stored?.contains("\n") != false
     // Do not suggest discarding the store of a voter. Its generations would start over, and locks use generations as
@@ -153,24 +152,32 @@ extension StartError {
         "to keep the value, start the node with its old cluster name; to discard it, run rm -f "
           + shellQuoted("\(directory)/value")
       }
-    return StartError(
-      .data,
-      "\(directory)/value belongs to \(owner), and this node has \(describe(identity: given))",
-      remedy: remedy)
+    return StartError(.data, "\(directory)/value \(problem)", remedy: remedy)
   }
+
+  private static let otherSettings = "belongs to a cluster with other settings"
 
   private static func shellQuoted(_ text: String) -> String {
     let escaped = text.replacing("'", with: #"'\''"#)
     return "'\(escaped)'"
   }
 
-  /// Describes a cluster's identity, which has a line each for the name, the initial stamp and every voter.
-  private static func describe(identity: String) -> String {
+  /// Names only the settings that differ. The initial stamp counts only if both clusters have voters.
+  private static func difference(stored: String, given: String) -> String {
+    let differing = zip(settings(inIdentity: stored), settings(inIdentity: given)).filter { $0 != $1 }
+    // Long names may differ only in the part that a message leaves out.
+    guard !differing.isEmpty else { return otherSettings }
+    let old = differing.map(\.0).joined(separator: " and ")
+    let new = differing.map(\.1).joined(separator: " and ")
+    return "was written with \(old), but this node has \(new)"
+  }
+
+  /// Describes each setting of a cluster's identity, which has a line for the name, the initial stamp and every voter.
+  private static func settings(inIdentity identity: String) -> [String] {
     let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
-    let name = lines[0]
-    guard lines.count > 2 else { return "the name \(name)" }
-    let initialStamp = lines[1]
+    let name = "the name \(lines[0])"
+    guard lines.count > 2 else { return [name, "no voters"] }
     let voters = lines[2...].joined(separator: ",")
-    return "the name \(name), the voters \(voters) and the initial stamp \(initialStamp)"
+    return [name, "the voters \(voters)", "the initial stamp \(lines[1])"]
   }
 }
