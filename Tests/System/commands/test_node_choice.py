@@ -177,6 +177,13 @@ def test_a_command_works_despite_a_dead_name_server(network):
     assert get("one", node.address).startswith(f"42\n{UNUSED_NAME} one:8080")
 
 
+def test_a_word_that_may_be_meant_as_a_locks_name_is_said_to_be_a_host(network):
+    client = network.host("10.0.0.9/24")
+
+    assert "Locks have no names; job was taken for a host." in unum_on(client, "lock job -- true").stderr
+    assert "Locks have no names" not in unum_on(client, "lock job:8080 -- true").stderr
+
+
 def test_each_command_names_an_unknown_host_once(network, spawn):
     node = network.host("10.0.0.1/24").start().await_writable()
     node.host.serve_names({"one": [node.address]})

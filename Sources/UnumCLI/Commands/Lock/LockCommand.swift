@@ -200,9 +200,19 @@ struct LockCommand: AsyncParsableCommand {
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("the command has not run: a lock needs voters, and this cluster has none; see --voters")
-    case let error as StoreError: Terminal.printError(await setup.failure(for: error).detail)
+    case let error as StoreError:
+      let detail = await setup.failure(for: error).detail
+      Terminal.printError(detail.adding(sentence: hintAtLockName(in: error)))
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)
+  }
+
+  /// Other tools take the lock's name where this command takes addresses.
+  private func hintAtLockName(in error: StoreError) -> String? {
+    guard addresses.count == 1, let word = addresses.first else { return nil }
+    guard case .unresolved? = error.failures.first?.cause else { return nil }
+    let looksLikeAddress = word.contains(".") || word.contains(":")
+    return looksLikeAddress ? nil : "Locks have no names; \(word) was taken for a host"
   }
 }
