@@ -10,7 +10,10 @@ extension ClientSetup {
   func failure(for error: StoreError) async -> CommandError {
     UnresolvedNames.markReported(error.failures.map(\.address))
     if let problem = target.clusterProblem, isWrongCluster(error) {
-      return CommandError(error, detail: "Nothing was done: \(problem).")
+      let detail = "Nothing was done: \(problem)."
+      // The command line lacks the cluster. Status 1 would say that the cluster is not healthy.
+      if target.cluster == nil { return CommandError(exitCode: .validationFailure, reason: "usage", detail: detail) }
+      return CommandError(error, detail: detail)
     }
     let remedy = await remedy(for: error.failures)
     var explanation = error.explanation

@@ -89,9 +89,9 @@ def test_with_several_clusters_a_write_must_name_a_cluster_or_an_address(host, t
         assert "has 2 clusters; add --cluster rollout or --cluster shop" in assert_fails(result, ExitStatus.USAGE)
 
     # A read goes to the default port, but gets no token from a config file.
-    without_token = unum_on(host, "get")
-    error = assert_fails(without_token, ExitStatus.FAILURE)
-    assert "Nothing was done: this host has 2 clusters. Add --cluster rollout or --cluster shop." in error
+    for command in ("get", "status"):
+        error = assert_fails(unum_on(host, command), ExitStatus.USAGE)
+        assert "Nothing was done: this host has 2 clusters. Add --cluster rollout or --cluster shop." in error
     assert unum_on(host, "get --secrets-dir /run/shop").stdout == "0\n"
 
 
