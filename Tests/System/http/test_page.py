@@ -175,6 +175,19 @@ def local_nodes(spawn):
 # Writes and the history
 
 
+def test_a_write_that_a_dead_member_misses_is_shown_as_written(start, browse):
+    node = start("--size", "3")
+    _, victim = [start("--size", "3", "--join", node.address) for _ in range(2)]
+    page = browse(node.url)
+    page.await_colours("green", "green", "green")
+    victim.kill()
+    page.await_colours("green", "green", "red")
+
+    page.write(7)
+
+    until(lambda: page.receipt.text == "Written, on 2 of 3 nodes.")
+
+
 def test_the_page_can_force_a_write(start, browse):
     node = start().await_writable()
     page = browse(node.url)
@@ -297,6 +310,8 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
     page = browse(node.url)
     until(page["add"].is_displayed)
     until(lambda: "a proposes" in page.voters.text)
+    assert not page["force"].is_displayed()
+    assert "Force" not in page["write"].text
 
     # Add 3 to the initial 42.
     page.value_input.send_keys("3")

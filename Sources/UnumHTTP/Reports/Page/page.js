@@ -173,6 +173,9 @@ function showWriteResult(response, result) {
     expectedStamp = null;
     const kind = result.warning ? "bad" : "";
     showReceipt(result.warning ?? copiesText(result), kind);
+  } else if (result.shortfalls?.join() === "too_few_copies") {
+    // The node's text speaks of required nodes, but only the page has asked for all of them.
+    showReceipt(`Written, on ${result.copies} of ${result.wanted} nodes.`, "bad");
   } else {
     // The condition failed. The error tells the user the current value, so the next attempt is based on that.
     if (response.status === 412) expectedStamp = response.headers.get("ETag").slice(1, -1);
@@ -329,6 +332,8 @@ function showMembers() {
 /** A node may come back without voters, at the same address. */
 function showVoters({ voters, voters_summary: summary }) {
   for (const id of ["swap", "add", "read"]) byId(id).hidden = !summary;
+  // Voters put all writes in order, so there is nothing to force.
+  for (const label of byId("force").labels) label.hidden = Boolean(summary);
   document.querySelector("label[for=new]").textContent = summary ? "Number" : "New value";
   byId("voters").textContent = summary ? `${summary}.` : "";
   byId("voters").className = voters.some(voter => voter.state !== "voting") ? "bad" : "";
