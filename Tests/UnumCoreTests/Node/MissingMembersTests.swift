@@ -33,6 +33,12 @@ struct MissingMembersTests {
     return peer
   }
 
+  @Test mutating func `a dead member is listed without a round-trip time`() {
+    crash(Peer(2))
+
+    #expect(fixture.status.members.filter { $0.roundTrip != nil }.map(\.name) == ["p1"])
+  }
+
   @Test mutating func `after two power cuts, the status and the alarms name the same members`() {
     restart(meeting: [])
     restart(meeting: [])

@@ -15,7 +15,7 @@ extension Member {
       let httpPort = member.httpPort == 0 ? nil : member.httpPort
       var listed = Member(
         name: member.name, address: member.address, httpPort: httpPort, status: member.state.status,
-        incarnation: member.incarnation, roundTrip: member.roundTrip.estimate,
+        incarnation: member.incarnation, roundTrip: member.isActive ? member.roundTrip.estimate : nil,
         isSelf: member.address == localAddress, version: member.version.text)
       listed.clusterSize = member.clusterSize.map(Int.init)
       if listed.isSelf {
