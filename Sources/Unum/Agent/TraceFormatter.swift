@@ -32,7 +32,7 @@ struct TraceFormatter {
       switch effect {
       case .send(let bytes, _): add(">>", effect.description + TraceFormatter.messageSuffix(bytes))
       case .notify, .resolve, .dial: add(">>", effect.description)
-      case .report(.summary): break
+      case .report(.summary), .confirmFresh: break
       case .report(let report): for line in logFormatter.lines(for: report) { add("", line.message) }
       default: add("", effect.description)
       }

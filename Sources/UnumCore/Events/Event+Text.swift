@@ -35,7 +35,8 @@ extension Event {
 }
 
 extension Effect {
-  /// The effect for a line of a trace; empty for a report, because the caller uses the log's wording for that.
+  /// The effect for a line of a trace; empty for a report, because the caller uses the log's wording for that. It is
+  /// also empty for `confirmFresh`, which follows every ack.
   package var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
@@ -45,7 +46,6 @@ extension Effect {
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"
     case .publishStatus(let round): "has finished round \(round) of asking for the status"
-    case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.description)"
     case .retract(let stamp): "holds \(stamp.description) in place of a stamp above the ceiling"
@@ -54,7 +54,7 @@ extension Effect {
     case .store(let stamp, _, _): "stores \(stamp.description)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .publishState(let state): "is \(state.stateDescription)"
-    case .report: ""
+    case .report, .confirmFresh: ""
     case .left(let confirmed): "has left, confirmed by \(confirmed)"
     }
   }

@@ -27,6 +27,17 @@ def test_a_trace_shows_a_write_as_text_and_as_json(start):
     assert filtered_trace["lines"] == []
 
 
+def test_a_trace_says_nothing_about_replay_protection_after_an_ack(start):
+    node = start("--size", "2")
+    start("--size", "2", "--join", node.address)
+    until(lambda: node.ask("POST /set/5?wait=all").status == 200)
+
+    texts = [line["text"] for line in node.ask("GET /trace", ACCEPT_JSON).json["lines"]]
+
+    assert any(text.startswith("ack") for text in texts)
+    assert [text for text in texts if not text or "no replay" in text] == []
+
+
 PROXY_HEADERS = [
     "Forwarded: for=10.0.0.9",
     "X-Forwarded-For: 10.0.0.9",
