@@ -41,11 +41,11 @@ def test_the_commands_that_a_local_cluster_suggests_work(host, options, port, ge
     local = host.start("local", "--nodes", 2, *options, port=port)
     until(lambda: "Ctrl-C" in local.log())
 
-    get_command, members_command = re.findall(r"^  unum (.*)", local.log(), re.MULTILINE)
+    get_command, status_command = re.findall(r"^  unum (.*)", local.log(), re.MULTILINE)
 
     assert re.fullmatch(get_pattern, get_command)
     until(lambda: unum(get_command, wrapper=host.nsenter).stdout == "42\n")
-    assert "node1" in host.run(f"{PROGRAM} {members_command}")
+    assert "on 2 of 2 nodes" in host.run(f"{PROGRAM} {status_command}")
 
 
 @pytest.mark.parametrize(

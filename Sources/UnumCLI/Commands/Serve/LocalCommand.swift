@@ -166,7 +166,7 @@ private struct LocalCluster: Service {
 
       Or use the commands:
         unum get\(addressArgument)
-        unum members\(addressArgument)
+        unum status\(addressArgument)
 
       Ctrl-C ends it\(cleanupNote).
       """
