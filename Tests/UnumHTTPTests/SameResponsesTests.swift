@@ -153,8 +153,8 @@ import UnumText
       responses.append("\(row.line): \(lines.sorted()) \(response.body)")
     }
     let tooLong = try await RawResponse(
-      to: "POST /set/1", extraFields, body: String(repeating: " ", count: 4097), atPort: port)
-    tooLong.expect(status: 413, containing: "the limit is 4096 bytes")
+      to: "POST /set/1", extraFields, body: String(repeating: " ", count: 65_537), atPort: port)
+    tooLong.expect(status: 413, containing: "65536 for writes")
     return responses
   }
 

@@ -139,10 +139,9 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a permanent write instead
-  /// of a timed one. Other bodies, such as those of webhooks, are allowed. Large bodies, which only flag evaluations
-  /// may have, are not searched.
+  /// of a timed one. Other bodies, such as those of webhooks, are allowed.
   private func refuseParametersInBody() throws(RouteError) {
-    guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.maximumBodySize else { return }
+    guard let bytes = body?.readableBytesView else { return }
     let fieldNames = FormBody.fieldNames(in: bytes, fields: fields)
     guard let name = fieldNames.first(where: { specification.parameters.contains($0) }) else { return }
     throw .badRequest("\(name)= belongs in the query, after a ? in the address, and not in the body")

@@ -8,8 +8,8 @@ extension RouteError {
     .urlTooLong, "the URL is too long; the limit is \(HTTPLimits.maximumTargetSize) bytes")
   static let bodyTooLong = RouteError(
     .tooLarge,
-    "the body is too large; the limit is \(HTTPLimits.maximumBodySize) bytes, or \(HTTPLimits.maximumFlagContextSize) "
-      + "for flags",
+    "the body is too large; the limit is \(HTTPLimits.maximumBodySize) bytes, or \(HTTPLimits.maximumLargeBodySize) "
+      + "for writes and flags",
     remedy: "Send only the value, or for flags the targetingKey")
   static let tooManyBodies = RouteError(
     .overloaded, "this node is receiving too many large requests", remedy: "Try again")

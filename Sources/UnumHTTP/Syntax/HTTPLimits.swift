@@ -11,11 +11,11 @@ package struct HTTPLimits: Sendable {
   static let maximumHeadSize = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   static let maximumFieldCount = 100
-  /// Bytes of a body. `/set` needs twenty. Routes that need no body ignore one of up to this size.
+  /// Bytes of a body. A notify needs a few hundred. Routes that need no body ignore one of up to this size.
   static let maximumBodySize = 4096
-  /// Bytes of a flag evaluation's body. An application sends the same description of its user for every flag, and it
-  /// may list hundreds of groups.
-  static let maximumFlagContextSize = 65_536
+  /// Bytes of the body of a write or a flag evaluation. A webhook that writes may describe a hundred alerts, and an
+  /// application's description of its user may list hundreds of groups.
+  static let maximumLargeBodySize = 65_536
   /// Bytes of memory for all large request bodies that are still arriving, and all responses that the kernel has not
   /// taken. That is 16 KiB per connection, or 256 of the largest bodies. Without this limit, requests and responses
   /// could take 64 MiB each.

@@ -128,7 +128,7 @@ extension UnumRoute {
       .init(
         "/set", arguments: "/<n>", .writes, needs: .write, methods: [.POST, .PUT],
         methodsWithArguments: [.GET, .POST, .PUT],
-        parameters: ["seen", "wait", "timeout", "for", "then", "force"],
+        parameters: ["seen", "wait", "timeout", "for", "then", "force"], bodyLimit: HTTPLimits.maximumLargeBodySize,
         examples: [
           ("/5", "writes 5, also with GET"), ("/5?for=30m&then=0", "writes 5, and 0 half an hour later"),
           ("/5?force", "wins over earlier writes on all sides of a partition"),
@@ -138,6 +138,7 @@ extension UnumRoute {
     case .add:
       .init(
         "/add", arguments: "/<n>", .writes, needs: .write, methods: [.POST], parameters: ["seen", "wait", "timeout"],
+        bodyLimit: HTTPLimits.maximumLargeBodySize,
         examplesWithVoters: [("/1", "adds 1, only with POST; this and /set take If-Match with an ETag")])
     // Unknown parameters are ignored, because members of a later version may add parameters to their notifies.
     case .notify:
@@ -181,12 +182,11 @@ extension UnumRoute {
       .init(
         "/history", .reads, needs: .admin, methods: [.GET, .HEAD],
         examples: [("", "the last values, and who wrote them")])
-    // Only flags take a large body: their handler never waits, so we do not keep the body for long.
     case .flags:
       .init(
         "/ofrep/v1/evaluate/flags", arguments: Self.unlistedArguments, .reads, needs: .read, methods: [.POST],
         isCrossOrigin: true,
-        bodyLimit: HTTPLimits.maximumFlagContextSize,
+        bodyLimit: HTTPLimits.maximumLargeBodySize,
         examples: [("", "the value as feature flags, for OpenFeature (POST)")])
     }
   }

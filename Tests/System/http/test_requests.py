@@ -95,7 +95,8 @@ def request_with_target(size):
         pytest.param(request_with_target(size=4096), id="a target of 4 KiB"),
         pytest.param(request("GET /get", "X: " + "x" * 16_000), id="headers below 16 KiB"),
         pytest.param(request_with_headers(count=100), id="100 headers"),
-        pytest.param(request("POST /set/5", body="x" * 4096), id="a body of 4 KiB"),
+        pytest.param(request("GET /get", body="x" * 4096), id="a read's body of 4 KiB"),
+        pytest.param(request("POST /set/5", body="x" * 65_536), id="a write's body of 64 KiB"),
     ],
 )
 def test_a_request_within_the_size_limits_is_served(node, data):
@@ -115,8 +116,9 @@ CHUNKED_HEAD = request("POST /set/5", "Transfer-Encoding: chunked")
         pytest.param(431, request("GET /get", "X: " + "x" * 9000, "Y: " + "y" * 9000), id="headers above 16 KiB"),
         pytest.param(431, b"GET /get HTTP/1.1\r\nX:" + b" " * 40_000, id="endless padding"),
         pytest.param(431, request_with_headers(count=101), id="101 headers"),
-        pytest.param(413, request("POST /set/5", body="x" * 4097), id="a body above 4 KiB"),
-        pytest.param(413, CHUNKED_HEAD + b"1001\r\n" + b"x" * 0x1001 + b"\r\n0\r\n\r\n", id="a chunk above 4 KiB"),
+        pytest.param(413, request("GET /get", body="x" * 4097), id="a read's body above 4 KiB"),
+        pytest.param(413, request("POST /set/5", body="x" * 65_537), id="a write's body above 64 KiB"),
+        pytest.param(413, CHUNKED_HEAD + b"10001\r\n" + b"x" * 0x10001 + b"\r\n0\r\n\r\n", id="a chunk above 64 KiB"),
         pytest.param(413, CHUNKED_HEAD + b"1;" + b"x" * 100_000, id="an endless chunk extension"),
         pytest.param(400, request("POST /set", body="7" + " " * 1000 + "8"), id="more text long after the value"),
     ],
@@ -128,6 +130,14 @@ def test_a_request_above_a_size_limit_is_refused_and_writes_nothing(node, status
 
     assert response.status == status
     assert node.stamp() == before
+
+
+@pytest.mark.parametrize("line", ["POST /set/5", "POST /add/1"])
+def test_a_parameter_at_the_end_of_a_large_form_is_refused(node, line):
+    response = node.connect().send(line, body="note=" + "x" * 60_000 + "&wait=all").response()
+
+    assert response.status == 400
+    assert "wait= belongs in the query" in response.text
 
 
 def test_a_client_that_keeps_sending_after_a_refusal_still_gets_the_response(node):
