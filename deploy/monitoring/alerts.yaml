@@ -102,12 +102,14 @@ groups:
         # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
         # long. In a rollout some node is always one short, so each node has its own alert. New targets do not count,
-        # because Prometheus still shows the pods that they replace.
+        # because Prometheus still shows the pods that they replace. A job may have several targets for one node.
         expr: >-
           sum without (status) (unum_members{status=~"alive|suspect"})
           * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info
           < on (cluster, job, namespace, unum_cluster) group_left ()
-          count by (cluster, job, namespace, unum_cluster) (unum_cluster_info and unum_cluster_info offset 5m)
+          count by (cluster, job, namespace, unum_cluster) (
+          group by (cluster, job, namespace, unum_cluster, member, address) (
+          unum_node_info and unum_node_info offset 5m))
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -135,16 +135,24 @@ tests:
     input_series:
       - {series: 'unum_members{job="unum",instance="a",status="alive"}', values: '1x11 2x2'}
       - {series: 'unum_cluster_info{job="unum",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_node_info{job="unum",instance="a",unum_cluster="shop",member="a"}', values: '1x14'}
       - {series: 'unum_members{job="unum",instance="b",status="alive"}', values: '1x11 2x2'}
       - {series: 'unum_cluster_info{job="unum",instance="b",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_node_info{job="unum",instance="b",unum_cluster="shop",member="b"}', values: '1x14'}
       - {series: 'unum_members{job="unum",instance="c",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum",instance="c",unum_cluster="lock"}', values: '1x14'}
+      - {series: 'unum_node_info{job="unum",instance="c",unum_cluster="lock",member="c"}', values: '1x14'}
       - {series: 'unum_members{job="unum-test",instance="a",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum-test",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_node_info{job="unum-test",instance="a",unum_cluster="shop",member="a"}', values: '1x14'}
       - {series: 'unum_members{job="unum",namespace="test",instance="a",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum",namespace="test",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - series: 'unum_node_info{job="unum",namespace="test",instance="a",unum_cluster="shop",member="a"}'
+        values: '1x14'
       - {series: 'unum_members{job="unum",cluster="west",instance="a",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum",cluster="west",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - series: 'unum_node_info{job="unum",cluster="west",instance="a",unum_cluster="shop",member="a"}'
+        values: '1x14'
       - {series: 'unum_members{job="unum",instance="b",status="dead"}', values: '1x11 0x2'}
     alert_rule_test:
       - eval_time: 10m

@@ -284,6 +284,13 @@ extension UnumNode {
 
   package var memberChanges: UInt64 { published.memberChanges }
 
+  /// Tells nodes apart, however many scrape targets lead to each. The name alone would not do: nodes may share one.
+  private var nodeInfo: Metric {
+    .gauge(
+      "unum_node_info", "Always 1; the labels name this node.", 1,
+      labels: [("unum_cluster", configuration.cluster), ("member", name), ("address", address?.description ?? "")])
+  }
+
   private func metrics(with status: StatusSnapshot, hasValue: Bool) -> [Metric] {
     // The label is not called `cluster`. On Kubernetes, scrape targets often have a label of that name, and Prometheus
     // would then rename ours.
@@ -292,7 +299,7 @@ extension UnumNode {
       labels: [("unum_cluster", configuration.cluster)])
     var metrics = Metric.all(of: status, isReady: state.unreadyReason == nil)
     if !hasValue { metrics.removeAll { $0.name == "unum_value" || $0.name == "unum_generation" } }
-    metrics.append(clusterInfo)
+    metrics += [clusterInfo, nodeInfo]
     if let size = configuration.size {
       metrics.append(.gauge("unum_cluster_size", "The stated size of the cluster.", size))
     }

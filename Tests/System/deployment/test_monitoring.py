@@ -99,6 +99,7 @@ def target_series(node, start=0, end=LAST_STEP + 1):
         f'unum_members{{{instance},status="alive"}}': [alive_count(node, minute) for minute in minutes],
         f"unum_cluster_size{{{instance}}}": [ROLLOUT_NODE_COUNT] * len(minutes),
         f'unum_cluster_info{{{instance},unum_cluster="shop"}}': [1] * len(minutes),
+        f'unum_node_info{{{instance},unum_cluster="shop",member="{node}",address="{start}"}}': [1] * len(minutes),
     }
     missing_samples = "_ " * start
     series = {}
@@ -124,6 +125,28 @@ def test_a_long_rollout_fires_no_alert(tmp_path, series_of):
     alert_states = "group by (alertstate) (count_over_time(ALERTS[1h]))"
     only_pending = [sample(1, labels='{alertstate="pending"}')]
     check_queries(tmp_path, series, {alert_states: only_pending})
+
+
+def scraped_twice(nodes):
+    """The nodes' real series, as a job has them that finds each node through two services."""
+    series = {}
+    for node, service in itertools.product(nodes, ["unum", "unum-peers"]):
+        for name, value in node.metrics().items():
+            if name.startswith(("unum_members{", "unum_cluster_info{", "unum_node_info{")):
+                target = f'instance="{node.address}",service="{service}",'
+                series[name.replace("{", "{" + target)] = f"{value}x{LAST_STEP}"
+    return series
+
+
+def test_a_node_that_is_scraped_twice_is_no_split(start, tmp_path):
+    check_queries(tmp_path, scraped_twice([start()]), {"ALERTS": []})
+
+
+def test_two_nodes_of_one_name_that_do_not_see_each_other_are_a_split(start, tmp_path):
+    nodes = [start(name="twin"), start(name="twin")]
+
+    alert = sample(1, labels='{alertname="UnumMembersDiffer"}')
+    check_queries(tmp_path, scraped_twice(nodes), {"group by (alertname) (ALERTS)": [alert]})
 
 
 def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):

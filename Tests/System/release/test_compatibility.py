@@ -50,8 +50,9 @@ COMMON_SERIES = [
     *datagram_counters("received"),
     *histogram("round_trip_seconds"),
 ]
-# The metrics that need a size, voters, a disk or a request, with their labels.
+# The metrics that need a size, voters, a disk or a request, or whose labels differ by node, with their labels.
 OPTIONAL_METRICS = {
+    "node_info": {"unum_cluster", "member", "address"},
     "cluster_size": set(),
     "voter_state": {"voter", "state"},
     "disk_fsync_seconds": {"le"},
