@@ -43,7 +43,8 @@ struct StandardErrorLogHandler: LogHandler {
     var fields: [Field] = merged.map { key, value in (key, SecretRedactor.redacted(value.description)) }
     fields.sort { $0.key < $1.key }
     for loss in writer.takeUnreported() {
-      write(.warning, Self.description(of: loss), [], reporting: loss)
+      let lossFields: [Field] = format == .json ? [("event", "lines_dropped")] : []
+      write(.warning, Self.description(of: loss), lossFields, reporting: loss)
     }
     write(event.level, SecretRedactor.redacted(event.message.description), fields)
   }

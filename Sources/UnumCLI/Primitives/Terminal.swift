@@ -1,6 +1,7 @@
 // Prints the program's own output: results and help on standard output, one-line errors on standard error.
 
 import Logging
+import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
 import UnumText
@@ -15,6 +16,9 @@ struct OutputError: Error, CustomStringConvertible {
 }
 
 enum Terminal {
+  /// The format of the log, with which errors share standard error.
+  static let logFormat = NIOLockedValueBox(LogFormat.text)
+
   /// Writes to standard output. Errors are ignored.
   static func printLine(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
 
@@ -35,9 +39,14 @@ enum Terminal {
   /// write to a full pipe blocks, and could keep the process from exiting. So the log's thread does the write, and we
   /// wait for it only briefly.
   static func printError(_ text: String, level: Logger.Level = .error) {
-    let log = LogWriter.standardError
-    let safeText = UntrustedText.visible(SecretRedactor.redacted(text), limit: .max)
-    log.write(log.journalPrefix(level) + "unum: " + safeText + "\n")
+    switch logFormat.withLockedValue({ $0 }) {
+    case .json:
+      makeLogger(LogSettings(level: level, format: .json)).log(level: level, "\(text)", metadata: ["event": "failed"])
+    case .text:
+      let log = LogWriter.standardError
+      let safeText = UntrustedText.visible(SecretRedactor.redacted(text), limit: .max)
+      log.write(log.journalPrefix(level) + "unum: " + safeText + "\n")
+    }
     flushLog()
   }
 }

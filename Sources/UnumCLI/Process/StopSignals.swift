@@ -72,7 +72,7 @@ private func handleSignals(
   }
   guard let first = next else { return }
   let firstSignalAt = ContinuousClock.now
-  logger.notice("Stopping: \(first.name)")
+  logger.notice("Stopping: \(first.name)", metadata: ["event": "stopping"])
   await group.triggerGracefulShutdown()
   await withTaskGroup(of: Void.self) { tasks in
     tasks.addTask {

@@ -124,7 +124,9 @@ extension SystemdNotifier {
       } catch .wouldBlock where !Task.isCancelled {
         try? await Task.sleep(for: .milliseconds(50))
       } catch {
-        return logger.warning("Cannot tell the service manager at \(UntrustedText.visible(socket)): \(error)")
+        return logger.warning(
+          "Cannot tell the service manager at \(UntrustedText.visible(socket)): \(error)",
+          metadata: ["event": "systemd_unreachable"])
       }
     }
   }

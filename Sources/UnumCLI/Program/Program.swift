@@ -4,6 +4,7 @@
 // says what is wrong, with which value, and what to do, so a log that shows one line per event shows all of it.
 
 import ArgumentParser
+import NIOConcurrencyHelpers
 import Unum
 import UnumText
 
@@ -20,6 +21,7 @@ enum Program {
     CurrentProcess.limitMemoryArenas()
     CurrentProcess.occupyStandardDescriptors()
     CurrentProcess.ignoreBrokenPipes()
+    Terminal.logFormat.withLockedValue { $0 = logFormat }
     // The arguments may have to be read from /proc. If it is not mounted, running on would ignore all options, even
     // `--token-file`.
     guard !CurrentProcess.arguments.isEmpty else {
@@ -43,6 +45,19 @@ enum Program {
       let status = report(error)
       CurrentProcess.end(status)
     }
+  }
+
+  /// The log's format if the command runs nodes, and otherwise text. We cannot rely on the parser for it, because the
+  /// parser's own errors need it too.
+  private static var logFormat: LogFormat {
+    let arguments = CurrentProcess.arguments.dropFirst()
+    let firstWord = arguments.first ?? "serve"
+    let runsNodes = firstWord == "serve" || firstWord == "local" || firstWord.hasPrefix("-")
+    guard runsNodes else { return .text }
+    let words = arguments.flatMap { $0.split(separator: "=", maxSplits: 1) }.map(String.init)
+    let flagValue = words.drop { $0 != Setting.logFormat.flag }.dropFirst().first
+    let given = OptionSources.ofProcess([Setting.logFormat.name: flagValue]).given(.logFormat)
+    return (try? given?.choice(of: LogFormat.self)) ?? .text
   }
 
   /// Runs the command, and ends the process unless it throws. Connections that are still opening do not delay the exit.

@@ -3,11 +3,12 @@
 import json
 import os
 import re
+import signal
 import stat
 
 import pytest
 
-from unum_harness.commands import ExitStatus, unum
+from unum_harness.commands import ExitStatus, unum, write_secret
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
 
@@ -142,6 +143,43 @@ def test_a_json_log_line_has_an_event_and_fields(start):
     assert entry["event"] == "started"
     assert entry["member"] == "one"
     assert entry["address"] == node.address
+
+
+@pytest.mark.parametrize(
+    "arguments, variables",
+    [
+        pytest.param("--http {taken} --bind 127.0.0.1:0", {"LOG_FORMAT": "json"}, id="a port in use"),
+        pytest.param("serve --size x --log-format json", {}, id="a wrong value"),
+        pytest.param("--log-format=json --unknown", {"LOG_FORMAT": "text"}, id="an unknown option"),
+        pytest.param("local --nodes 0", {"LOG_FORMAT": "json"}, id="a local cluster"),
+    ],
+)
+def test_a_json_log_has_the_reason_of_a_failed_start(node, arguments, variables):
+    result = unum(arguments.format(taken=f"127.0.0.1:{node.port}"), **variables)
+
+    *_, last = map(json.loads, result.stderr.splitlines())
+    assert result.returncode != 0
+    assert (last["level"], last["event"]) == ("error", "failed")
+
+
+def test_a_client_beside_a_node_with_a_json_log_prints_its_error_as_text():
+    assert unum("set x", LOG_FORMAT="json").stderr.startswith("unum: ")
+
+
+def test_every_line_of_a_json_log_has_an_event(start, tmp_path):
+    tokens = tmp_path / "tokens"
+    write_secret(tokens, f"admin {'a' * 32}")
+    node = start("--token-file", tokens, LOG_FORMAT="json", UNUM_SEEDS="x", NOTIFY_SOCKET=str(tmp_path / "missing"))
+
+    write_secret(tokens, "not a token")
+    until(lambda: "Keeping the old tokens" in node.log())
+    write_secret(tokens, f"admin {'b' * 32}")
+    node.process.send_signal(signal.SIGHUP)
+    until(lambda: "Reloaded the tokens" in node.log())
+    node.stop()
+
+    entries = [json.loads(line) for line in node.log().splitlines()]
+    assert [entry for entry in entries if "event" not in entry] == []
 
 
 def test_missing_directories_are_created(start, spawn, tmp_path):

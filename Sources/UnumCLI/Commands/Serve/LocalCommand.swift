@@ -48,7 +48,7 @@ struct LocalCommand: AsyncParsableCommand {
     let cluster = LocalCluster(
       nodes: nodes, voters: voters, disks: disks, httpPort: httpPort, openFiles: openFiles, logger: logger)
     try await supervise(cluster, until: signals, logger: logger) {
-      logger.info("SIGHUP: ignored, because there is nothing to reload")
+      logger.info("SIGHUP: ignored, because there is nothing to reload", metadata: ["event": "sighup"])
     }
   }
 

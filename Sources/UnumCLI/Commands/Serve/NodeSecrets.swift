@@ -71,7 +71,7 @@ struct NodeSecrets {
       } catch {
         throw files.explain(error)
       }
-      logger.info("The new certificate \(newCertificate.validity)")
+      logger.info("The new certificate \(newCertificate.validity)", metadata: ["event": "certificate_loaded"])
     }
     return [tokenReloader, keyReloader, certificateReloader].compactMap(\.self)
   }

@@ -59,7 +59,8 @@ struct ServeCommand: AsyncParsableCommand {
     let servesTLS = configuration.server.secureAddress != nil
     if !servesTLS, let directory = configuration.secrets.directory, directory.has(.certificate) {
       logger.warning(
-        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https and a port")
+        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https and a port",
+        metadata: ["event": "certificate_unused"])
     }
     // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
@@ -73,7 +74,7 @@ struct ServeCommand: AsyncParsableCommand {
     server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.reloaders))
     try await supervise(service, until: signals, drainTime: service.drainTime, logger: logger) {
       let action = service.reloaders.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
-      logger.info("SIGHUP: \(action)")
+      logger.info("SIGHUP: \(action)", metadata: ["event": "sighup"])
       hangUpContinuation.yield()
     }
   }
@@ -93,7 +94,8 @@ private struct ServedNode: Service {
         let hasStarted = (try? await server.node.waitUntilStarted()) != nil
         guard hasStarted else { return }
         await FileReloader.follow(reloaders, hangUps: hangUps) { level, message in
-          logger.log(level: level, "\(message)")
+          let event = level == .error ? "secrets_refused" : "secrets_reloaded"
+          logger.log(level: level, "\(message)", metadata: ["event": "\(event)"])
         }
       }
       if let manager = SystemdNotifier.current {
