@@ -69,7 +69,7 @@ enum UsageAdvice {
     case "serve":
       "--http :<port> for clients (\(DefaultPort.http)), --bind :<port> for gossip (\(DefaultPort.gossip)), or "
         + "--join <host> for members to join"
-    case "local": "--http-port <port>, the HTTP port of the first node"
+    case "local": "--http <ip:port>, the HTTP address of the first node"
     case "keygen": nil
     default: "an argument such as 127.0.0.1:\(DefaultPort.http) to name a node"
     }

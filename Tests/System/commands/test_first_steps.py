@@ -35,7 +35,8 @@ def json_log_entries(node, containing):
     "options, port, get_pattern",
     [
         pytest.param([], 8080, "get", id="default port"),
-        pytest.param(["--http-port", 9000], 9000, "get .*:9000", id="other port"),
+        pytest.param(["--http", "127.0.0.1:9000"], 9000, "get 127.0.0.1:9000", id="other port"),
+        pytest.param(["--http", ":8080"], 8080, "get", id="all addresses"),
     ],
 )
 def test_the_commands_that_a_local_cluster_suggests_work(host, options, port, get_pattern):
@@ -47,6 +48,17 @@ def test_the_commands_that_a_local_cluster_suggests_work(host, options, port, ge
     assert re.fullmatch(get_pattern, get_command)
     until(lambda: unum(get_command, wrapper=host.nsenter).stdout == "42\n")
     assert "on 2 of 2 nodes" in host.run(f"{PROGRAM} {status_command}")
+
+
+@pytest.mark.parametrize("http", [":8080", "10.0.0.1"])
+def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http):
+    client = network.host("10.0.0.2/24")
+    local = network.host("10.0.0.1/24").start("local", "--nodes", 2, "--http", http, wait=False)
+    until(lambda: "Ctrl-C" in local.log())
+
+    client.run(f"{PROGRAM} set 5 --wait all 10.0.0.1:8080")
+
+    assert client.run(f"{PROGRAM} get 10.0.0.1:8081") == "5"
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,8 @@ GIVEN_TWICE = "given more than once; give it only once"
         "local --nodes 0",
         "local --nodes 101",
         "local --nodes many",
-        "local --http-port 65536",
+        "local --http :65536",
+        "local --http :65532",
         "local --log-format xml",
         "set x",
         "set",
@@ -49,7 +50,7 @@ def test_an_invalid_value_is_a_usage_error(arguments):
         ("--port 8080", "--join <host>"),
         ("serve --seeds a", "--join <host[:port],…>"),
         ("--cluster-addr a", "--join <host[:port],…>"),
-        ("local --port 1", "--http-port <port>"),
+        ("local --port 1", "--http <ip:port>"),
         ("--jion a", "Did you mean '--join'? (see unum help serve)"),
         ("--loglevel info", "Did you mean '--log-level'?"),
         ("--name a --name b", f"--name: {GIVEN_TWICE}"),
@@ -177,9 +178,9 @@ def test_an_http_port_in_use_is_reported_with_its_option(node):
 
 
 def test_a_local_clusters_port_in_use_is_reported_with_its_option(node):
-    result = unum(f"local --nodes 1 --http-port {node.port}")
+    result = unum(f"local --nodes 1 --http 127.0.0.1:{node.port}")
 
-    assert "--http-port" in assert_fails(result, ExitStatus.FAILURE)
+    assert "--http 127.0.0.1:9000" in assert_fails(result, ExitStatus.FAILURE)
 
 
 def test_repeated_list_options_accumulate(start):

@@ -99,7 +99,7 @@ def test_a_node_leaves_when_its_terminal_closes(start, redirection):
 
 
 def test_a_local_cluster_shares_a_value_and_stops_cleanly(spawn):
-    local = spawn("local --nodes 3 --http-port 0")
+    local = spawn("local --nodes 3 --http 127.0.0.1:0")
     until(lambda: "Ctrl-C" in local.output())
     urls = re.findall(r"(http:\S+)  gossip", local.output())
     assert len(urls) == 3

@@ -1,16 +1,17 @@
-"""The README's commands for containers print what it shows. They use the ports 8081 to 8083 of this machine."""
+"""The README's commands for containers print what it shows. They use the ports 8080 to 8084 of this machine."""
 
+import re
 import subprocess
 
 import pytest
 
-from unum_harness.commands import run
+from unum_harness.commands import run, try_run
 from unum_harness.documents import blocks
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
-SETUP, SESSION, LAST_BLOCK = blocks(ROOT / "README.md", "In containers")
-BUILD, *START = SETUP
+(LOCAL,), *_ = blocks(ROOT / "README.md")
+(BUILD, LOCAL_IN_CONTAINER), START, SESSION, LAST_BLOCK = blocks(ROOT / "README.md", "In containers")
 CLEAN_UP, CHAOS = LAST_BLOCK
 
 
@@ -21,9 +22,26 @@ def prints_what_is_shown(command):
     return command.matches(result.stdout)
 
 
-def test_three_containers_share_the_value_and_survive_a_kill(program_image):
-    # This test skips the build, because the fixture `image` runs the same command.
+def without_warnings(output):
+    """The output without the warnings of open ports, which the README announces."""
+    return re.sub(r".* warning Anyone who can reach HTTP .*", "", output)
+
+
+def test_a_local_cluster_in_a_container_answers_at_the_addresses_that_it_prints(program_image):
+    # These tests skip the build, because the fixture `image` runs the same command.
     assert BUILD.line == "docker build --tag unum ."
+    container = run(LOCAL_IN_CONTAINER.line.replace(" unum local", f" --detach {program_image} local"))
+    try:
+        until(lambda: LOCAL.matches(without_warnings(try_run("docker", "logs", container).stdout)))
+        write, read = re.findall("curl http.*", LOCAL.expected_output)
+
+        assert run(write) == "5"
+        until(lambda: run(read) == "5")
+    finally:
+        run(f"docker stop {container}")
+
+
+def test_three_containers_share_the_value_and_survive_a_kill(program_image):
     try:
         for command in START:
             # The image's name is the last word in the README's loop.

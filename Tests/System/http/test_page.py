@@ -162,7 +162,7 @@ class LocalNode:
 @pytest.fixture
 def local_nodes(spawn):
     """The five nodes of `unum local`."""
-    process = spawn("local --http-port 0")
+    process = spawn("local --http 127.0.0.1:0")
 
     def listed_nodes():
         rows = re.findall(r"node\d+ +(http://\S+) +gossip on (\S+)\s", process.output())

@@ -93,7 +93,7 @@ OPTIONS = {
         allowed-host allowed-origin token-file open-notify key-file https tls-cert-file tls-key-file
         connections-per-client watchers expect-watch drain
         log-level log-format report-interval trace-from trace-memory""",
-    "local": "nodes voters http-port log-level log-format",
+    "local": "nodes voters http log-level log-format",
     "get": "linearizable timeout etag hex binary bits json cluster secrets-dir token-file ca-file",
     "set": "for then force bit if wait timeout etag json cluster secrets-dir token-file ca-file",
     "add": "if wait timeout etag json cluster secrets-dir token-file ca-file",

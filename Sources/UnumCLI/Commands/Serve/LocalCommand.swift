@@ -14,26 +14,27 @@ import UnumHTTP
 struct LocalCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "local",
-    abstract: "Run a whole cluster in this process, on loopback.",
+    abstract: "Run a whole cluster in this process, by default on loopback.",
     discussion: "Ctrl-C ends it.")
 
   /// The allowed number of nodes. More would still run well, but nobody could read the output.
   private static let allowedNodeCounts = 1...100
+  /// Where the other commands look for a node.
+  fileprivate static let defaultHTTP = "127.0.0.1:\(DefaultPort.http)"
 
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = "5"
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
   var voters: String?
-  /// The first node's HTTP port. The default is where the other commands look for a node.
   @Option(
-    help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
-  var httpPort = Int(DefaultPort.http)
+    help: ArgumentHelp("The first node's HTTP address; ports count up, and 0 picks free ones.", valueName: "ip:port"))
+  var http = LocalCommand.defaultHTTP
   @Option(help: Setting.logLevel.argumentHelp(default: "warning"), completion: Setting.logLevel.completion)
   var logLevel: String?
   @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
 
   func run() async throws {
     let nodes = try OptionValue(self.nodes, of: "--nodes").count(in: LocalCommand.allowedNodeCounts)
-    try checkPorts(for: nodes)
+    let http = try firstHTTPAddress(for: nodes)
     let voters = try voterCount(among: nodes)
     var defaults = ServeConfiguration()
     defaults.log.level = .warning
@@ -46,19 +47,20 @@ struct LocalCommand: AsyncParsableCommand {
     let disks = voters > 0 ? try TemporaryDirectory() : nil
     defer { disks?.remove() }
     let cluster = LocalCluster(
-      nodes: nodes, voters: voters, disks: disks, httpPort: httpPort, openFiles: openFiles, logger: logger)
+      nodes: nodes, voters: voters, disks: disks, http: http, openFiles: openFiles, logger: logger)
     try await supervise(cluster, until: signals, logger: logger) {
       logger.info("SIGHUP: ignored, because there is nothing to reload", metadata: ["event": "sighup"])
     }
   }
 
-  private func checkPorts(for nodes: Int) throws(ConfigurationError) {
+  private func firstHTTPAddress(for nodes: Int) throws -> Address {
+    let address = try OptionSources(flags: [Setting.http.name: http]).resolve([.http]).httpAddress()
     let maximumFirstPort = Int(UInt16.max) - (nodes - 1)
-    guard httpPort == 0 || (1...maximumFirstPort).contains(httpPort) else {
-      throw ConfigurationError(
-        given: "--http-port \(httpPort)", problem: "too high for \(nodes) consecutive ports",
-        remedy: "give 0 or 1 to \(maximumFirstPort)")
+    guard address.port <= maximumFirstPort else {
+      throw OptionValue(http, of: Setting.http.flag)
+        .error("too high for \(nodes) consecutive ports", remedy: "give a port from 0 to \(maximumFirstPort)")
     }
+    return address
   }
 
   /// How many nodes vote; 0 without the option.
@@ -78,7 +80,7 @@ struct LocalCommand: AsyncParsableCommand {
 /// The error for an HTTP port that is in use. It names this subcommand's option.
 struct LocalPortInUseError: Error, CustomStringConvertible {
   var problem: String
-  var description: String { "\(problem); stop it or choose other ports with --http-port (0 picks free ones)" }
+  var description: String { "\(problem); stop it, or choose other ports, as in --http 127.0.0.1:9000" }
 }
 
 /// The nodes of `unum local`. They are one service, so that they all leave at once and not one after another.
@@ -87,9 +89,13 @@ private struct LocalCluster: Service {
   /// How many nodes vote. The voters are the first nodes.
   let voters: Int
   let disks: TemporaryDirectory?
-  let httpPort: Int
+  /// Where the first node listens for HTTP.
+  let http: Address
   let openFiles: Int
   let logger: Logger
+
+  /// The IP address at which the nodes gossip, and at which they and this machine's clients reach each HTTP port.
+  private var reachable: Address { http.isUnspecified ? Address(ipv4: 0x7F00_0001, port: 0) : http.with(port: 0) }
 
   func run() async throws {
     let threads = NodeThreads()
@@ -117,15 +123,15 @@ private struct LocalCluster: Service {
   /// Makes one node. All nodes join the first one and learn of each other by gossip.
   private func makeServer(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
     let name = LocalCluster.name(index)
-    var node = UnumNode.Configuration(seeds: [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
+    var node = UnumNode.Configuration(seeds: [], size: nodes, cluster: "local", name: name, bind: "\(reachable)")
     if let seed { node.seeds = ["\(seed)"] }
-    node.advertise = "127.0.0.1"
+    node.advertise = reachable.host
     node.voters = (0..<voters).map(LocalCluster.name)
     if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
     // All nodes share 8 MB, so that a hundred of them stay small.
     node.traceMemory = (8 << 20) / nodes
-    let port = httpPort == 0 ? 0 : httpPort + index
-    var server = UnumServer.Configuration(address: "127.0.0.1:\(port)")
+    let port = http.port == 0 ? 0 : http.port + UInt16(index)
+    var server = UnumServer.Configuration(address: "\(http.with(port: port))")
     server.openFiles = openFiles / nodes
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"
@@ -144,7 +150,7 @@ private struct LocalCluster: Service {
 
   /// The welcome text: each node's addresses, and what to type next.
   private func welcome(_ servers: [UnumServer]) -> String {
-    let addresses = servers.map { $0.address?.description ?? "" }
+    let addresses = servers.map { reachable.with(port: $0.address?.port ?? 0).description }
     let urls = addresses.map { "http://\($0)" }
     let list = zip(servers, urls).map { server, url in Self.welcomeLine(for: server.node, at: url) }
     let firstURL = urls.first ?? ""
@@ -153,7 +159,7 @@ private struct LocalCluster: Service {
     let writeRequest = voters > 0 ? "-X POST \(firstURL)/add/1" : "\(firstURL)/set/5"
     let readRequest = voters > 0 ? "'\(lastURL)/get?linearizable'" : "\(lastURL)/get"
     var addressArgument = ""
-    if httpPort != DefaultPort.http, let address = addresses.first { addressArgument = " " + address }
+    if let address = addresses.first, address != LocalCommand.defaultHTTP { addressArgument = " " + address }
     var cleanupNote = ""
     if let disks { cleanupNote = ", and removes \(disks.path)" }
     return """
