@@ -115,10 +115,11 @@ let package = Package(
         nioSSL, system,
       ],
       swiftSettings: strict),
+    .target(name: "UnumPlatformCheck", swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumClient", "UnumHTTP", "UnumSystem", "UnumText", arguments, lifecycle, locks,
+        "Unum", "UnumClient", "UnumHTTP", "UnumPlatformCheck", "UnumSystem", "UnumText", arguments, lifecycle, locks,
         logging, nio, nioPosix, signals, system,
       ],
       resources: [.embedInCode("Process/watchdog.sh")], swiftSettings: strict),

@@ -200,7 +200,8 @@ struct TidyTests {
 
   /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
   @Test func `a file is named after the type in it`() {
-    for file in Self.sources where !file.path.hasSuffix("/Exports.swift") {
+    let filesWithoutTypes = ["/Exports.swift", "/PlatformCheck.swift"]
+    for file in Self.sources where !filesWithoutTypes.contains(where: file.path.hasSuffix) {
       let fileName = SourceFile.baseName(of: file.path)
       let typeName = fileName.prefix { $0 != "+" }
       let keywords: [Substring] = fileName.contains("+") ? ["extension"] : ["struct", "class", "enum", "protocol"]

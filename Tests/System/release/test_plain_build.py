@@ -118,6 +118,17 @@ def test_a_readme_without_its_commands_fails_the_check(checkout, part, old, new,
     assert message in result.stdout
 
 
+def test_a_build_for_a_mac_fails_with_one_error_that_names_docker():
+    sources = ROOT.glob("Sources/UnumPlatformCheck/*.swift")
+    # This machine lacks the Mac's standard library.
+    for_mac = ["-parse-stdlib", "-target", "arm64-apple-macos26"]
+
+    result = try_run(require_tool("swiftc"), "-frontend", "-typecheck", *for_mac, *sources)
+
+    (error,) = re.findall(r"\.swift:\d+:\d+: error: .*", result.stdout)
+    assert "Docker" in error
+
+
 # B.swift, C.swift and the dependency's D.swift each have an unused variable.
 PACKAGE_WITH_WARNINGS = {
     "Package.swift": """// swift-tools-version: 6.2
