@@ -32,6 +32,8 @@ x-limited: &limited
 x-node: &node
   <<: *limited
   image: unum
+  # `node1` builds the image. No registry has it, so each attempt to pull it would print an error.
+  pull_policy: never
   environment: &environment
     # Only different names keep two clusters apart, so give each its own.
     CLUSTER_NAME: ${CLUSTER_NAME:-demo}

@@ -289,6 +289,11 @@ def test_each_compose_node_knows_the_cluster_size():
         assert node["environment"]["CLUSTER_SIZE"] == "${CLUSTER_SIZE:-%d}" % size
 
 
+def test_no_compose_node_pulls_the_image_that_is_built_here():
+    for node in NODES.values():
+        assert node["pull_policy"] == "never"
+
+
 def test_no_compose_node_waits_for_another():
     for node in NODES.values():
         assert "depends_on" not in node
