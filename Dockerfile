@@ -4,7 +4,7 @@
 # look-ups only work with a shared one. So the loader and the few shared libraries that the program names are copied from
 # the build stage. They take about 5 MB. debian:bookworm-slim would add some 75 MB, a shell, a package manager and their
 # security notices; a fully static C library cannot look names up. The empty base has a cost: there is no shell for
-# debugging (see "Containers" in deploy/README.md for what to do instead), and a fix in the C library arrives only with a
+# debugging (see deploy/docs/Containers.md for what to do instead), and a fix in the C library arrives only with a
 # new build.
 #
 #   docker build -t unum .                   the image

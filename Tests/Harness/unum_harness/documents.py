@@ -199,7 +199,7 @@ def recipe_for_instance(name: str = "rollout", port_offset: int = 0, variables: 
         return Command(line, command.expected_output)
 
     recipe = []
-    for commands in blocks(ROOT / "deploy/README.md"):
+    for commands in blocks(GUIDE / "Systemd.md"):
         # Each of the three blocks names the cluster in its first command, as in `unum@rollout`.
         if re.search("(unum.|cluster )rollout", commands[0].line):
             recipe.append([adapt(command) for command in commands])

@@ -14,7 +14,7 @@ import pytest
 
 from unum_harness.client import Client
 from unum_harness.commands import CommandError, run, try_run, write_secret
-from unum_harness.documents import blocks
+from unum_harness.documents import GUIDE, blocks
 from unum_harness.hosts.docker import free_ports
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
@@ -172,7 +172,7 @@ def swarm_tasks():
 
 
 def test_the_guides_swarm_keeps_the_value_when_all_tasks_are_replaced(swarm, start_container):
-    (commands,) = blocks(ROOT / "deploy/README.md", "Docker Swarm")
+    (commands,) = blocks(GUIDE / "Containers.md", "Docker Swarm")
     label_hosts, create_network, create_service = [command.line for command in commands]
 
     def start_cluster():

@@ -1,4 +1,4 @@
-"""Runs the procedures of deploy/README.md on a real Kubernetes, while clients check the service's responses.
+"""Runs the procedures of Kubernetes.md on a real Kubernetes, while clients check the service's responses.
 
     .ci/kubernetes up unum:test
     .ci/kubernetes run .build-system/bin/pytest Tests/System/deployment/test_kubernetes.py -k restart
@@ -28,17 +28,12 @@ from unum_harness.chaos.nodes import INITIAL_STAMP
 from unum_harness.chaos.report import Kind
 from unum_harness.chaos.service_clients import CounterClients, ValueClients
 from unum_harness.client import Client, Connection
-from unum_harness.documents import Command, blocks
+from unum_harness.documents import GUIDE, Command, blocks
 from unum_harness.hosts.kubernetes import IMAGE, KUBECONFIG, KUBERNETES_TIMEOUT, NODE_SELECTOR, Namespace
 from unum_harness.project import ROOT
 from unum_harness.waiting import repeating, until
 
-
-def uses_kubectl(block):
-    return any("kubectl" in command.line for command in block)
-
-
-# Every block of the document that uses kubectl, in order. A new block needs a name here, and a test.
+# Every block of the document, in order. A new block needs a name here, and a test.
 (
     QUICK_START,
     RESTART,
@@ -53,12 +48,11 @@ def uses_kubectl(block):
     CHANGE_KEY,
     DEPLOY_TLS,
     RENEW,
-    START_VOTERS,
+    (DEPLOY_VOTERS,),
     CHECK_VOTER,
-) = filter(uses_kubectl, blocks(ROOT / "deploy/README.md"))
+) = blocks(GUIDE / "Kubernetes.md")
 *DEPLOY, PORT_FORWARD = QUICK_START
 AWAIT_ROLLOUT = DEPLOY[-1]
-_COMPOSE_VOTERS, DEPLOY_VOTERS = START_VOTERS
 
 # How long the name server caches a response. It is more than the usual 30 s, so that even on a busy machine the new
 # pods start while the cache still has the old addresses.

@@ -184,7 +184,7 @@ def test_the_policy_lets_monitoring_reach_the_pods(base):
 
 
 def test_the_guides_example_overlay_works(build, base):
-    example = code_samples(DEPLOY / "README.md", "yaml")[0]
+    example = code_samples(DEPLOY / "docs/Kubernetes.md", "yaml")[0]
     overlay = yaml.safe_load(example)
     image_name = overlay["images"][0]["newName"]
     replicas = overlay["replicas"][0]["count"]

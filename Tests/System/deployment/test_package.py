@@ -243,8 +243,8 @@ def machine(network, artifacts, clean_system):
 
 
 def documented_command(prefix):
-    """The line of deploy/README.md that starts like this."""
-    lines = (ROOT / "deploy/README.md").read_text().splitlines()
+    """The line of Systemd.md that starts like this."""
+    lines = (GUIDE / "Systemd.md").read_text().splitlines()
     (command,) = [line for line in lines if line.startswith(prefix)]
     return command
 

@@ -1,6 +1,6 @@
 # kubectl apply -k deploy/kubernetes/base
 #
-# A base for overlays; deploy/README.md shows one that changes the image's name, the number of nodes and the namespace.
+# A base for overlays; deploy/docs/Kubernetes.md shows one that changes the image, the replicas and the namespace.
 # A second cluster needs a namespace of its own: names, labels and the cluster's name are the same in all.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -4,7 +4,7 @@
 #   unum keygen | install -m 600 /dev/stdin deploy/kubernetes/encrypted/keys
 #   kubectl apply -k deploy/kubernetes/encrypted
 #
-# Git ignores the file `keys`. deploy/README.md says how to change the key.
+# Git ignores the file `keys`. deploy/docs/Kubernetes.md says how to change the key.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../base]
