@@ -152,8 +152,8 @@ def steps_of(list_name):
 
 
 def documented_steps_of(list_name):
-    """Reads the rows of CONTRIBUTING.md that begin like "| `system`, `alone` | default, release |"."""
-    page = (ROOT / ".github/CONTRIBUTING.md").read_text()
+    """Reads the rows of CHECKS.md that begin like "| `system`, `alone` | default, release |"."""
+    page = (ROOT / ".github/CHECKS.md").read_text()
     steps = set()
     for row in re.finditer(r"(?m)^\| (?P<steps>`[\w`, ]+`) \| (?P<lists>[\w, ]+) \|", page):
         if list_name in row["lists"].split(", "):
