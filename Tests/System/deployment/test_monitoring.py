@@ -199,6 +199,24 @@ def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes)
     check_queries(tmp_path, series, {query: lost_writes})
 
 
+# Alertmanager's recipe
+
+
+def test_the_recipes_webhook_throws_the_switch_for_a_limited_time(start):
+    (recipe,) = code_samples(ROOT / "deploy/examples/alertmanager-switch/README.md", "yaml")
+    (receiver,) = yaml.safe_load(recipe)["receivers"]
+    (webhook,) = receiver["webhook_configs"]
+    node = start("--initial", 0).await_writable()
+    # The body is as large as that of a hundred alerts, and its link has a parameter of ours.
+    alert = {"generatorURL": "http://prometheus/graph?g0.tab=1&for=5m", "annotations": {"summary": "x" * 500}}
+
+    response = httpx.post(webhook["url"].replace("http://127.0.0.1:8080", node.url), json={"alerts": [alert] * 100})
+
+    assert (response.text, response.headers["Unum-Then"]) == ("1", "0")
+    assert webhook["max_alerts"] == 1
+    assert webhook["send_resolved"] is False
+
+
 # With a real Prometheus and real faults
 
 # All durations in the configuration are divided by this. A scrape still has a quarter of a second.
