@@ -40,6 +40,7 @@ RUN_ELSEWHERE = {
     r"swift (build|test|format lint)|\.ci/run|\.build-system/bin/pytest": "CI",
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "`.ci/run nightly`",
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
+    r"deploy/examples/python-switch": "test_python_switch.py, with its `curl` lines",
     r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
     r"docker (build|network|run|compose|service)|.* docker node update": "test_containers.py",
     r"kubectl|.* deploy/kubernetes/encrypted/keys|\.ci/kubernetes": "test_kubernetes.py and its CI step",
