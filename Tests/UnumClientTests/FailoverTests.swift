@@ -110,6 +110,15 @@ struct FailoverTests {
     #expect(second.probes.map(\.index) == [1])
   }
 
+  @Test func `an overtaking address that fails loses its place at once`() {
+    let first = SimulatedCall(.read, [slow, sound, sound])
+    let second = SimulatedCall(.read, nodes([.sound, .closed, .sound]), table: first.table, at: .seconds(1))
+    let third = SimulatedCall(.read, [sound, hung, sound], table: second.table, at: .seconds(2))
+
+    #expect([first.server, second.server] == [1, 2])
+    #expect(third.probes.map(\.index) == [2])
+  }
+
   @Test func `a call that no node serves leaves the choice of the cluster to the next`() {
     let first = SimulatedCall(.write, nodes([.denies, .otherCluster]), cluster: nil)
     let second = SimulatedCall(.write, nodes([.closed, .otherCluster]), table: first.table, at: .seconds(9))
