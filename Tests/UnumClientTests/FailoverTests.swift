@@ -137,6 +137,22 @@ struct FailoverTests {
     #expect(third.server == 1)
   }
 
+  @Test func `an unknown outcome stands, although another call has chosen another cluster meanwhile`() {
+    let node = SimulatedCall.endpoints[0]
+    var table = NodeTable(cluster: nil, probeLifetime: .zero)
+    var failover = Failover(.write, probeDelay: SimulatedCall.probeDelay)
+    failover.update([node], expectsMore: false)
+    // A lone address gets the write without a probe, and so without the cluster's name.
+    _ = failover.nextStep(at: SimulatedCall.epoch, with: &table)
+    table.adopt("staging")
+    let refusal = NodeRefusal(status: 500, body: "", head: NodeHeaders(state: .ready, cluster: "shop"))
+
+    failover.record(.failure(NodeError(node, .refused(refusal))), of: node, at: SimulatedCall.epoch, in: &table)
+    _ = failover.nextStep(at: SimulatedCall.epoch, with: &table)
+
+    #expect(failover.failures.map(\.verdict) == [.unknownOutcome])
+  }
+
   // MARK: Names
 
   @Test func `a look-up keeps the order of the addresses that are known`() {
