@@ -229,6 +229,16 @@ def test_a_node_that_needs_tls_is_answered_with_a_command_that_works(tls_nodes):
     assert unum(advised_command, wrapper=local.host.nsenter).stdout == "42\n"
 
 
+def test_a_given_address_is_not_trusted_by_the_local_nodes_ca_file(tls_nodes):
+    local, _, secrets = tls_nodes
+    command = f"get --cluster unum --token-file {secrets}/tokens https://10.0.0.1:8443"
+
+    refused = unum(command, wrapper=local.host.nsenter)
+
+    assert "certificate" in assert_fails(refused, ExitStatus.NO_RESPONSE)
+    assert unum(f"{command} --ca-file {secrets}/ca.crt", wrapper=local.host.nsenter).stdout == "42\n"
+
+
 def test_advice_about_tls_does_not_repeat_the_command_of_a_lock(tls_nodes):
     local, _, _ = tls_nodes
 
