@@ -164,6 +164,16 @@ def test_a_failure_names_each_address_with_its_cause(arguments, bad_addresses, c
     assert "this node" not in message.lower()
 
 
+def test_the_json_of_a_failure_has_a_state_only_if_one_address_was_tried(arguments, bad_addresses):
+    unready_address = bad_addresses["unready node"]
+
+    of_one = json.loads(unum(arguments("get --json {}", unready_address)).stdout)
+    of_two = json.loads(unum(arguments("get --json {}", unready_address, DEAD_ADDRESS)).stdout)
+
+    assert of_one["state"] == "unready"
+    assert "state" not in of_two
+
+
 def test_a_watch_that_only_an_unready_node_serves_names_each_address(arguments, bad_addresses, spawn):
     unready_address = bad_addresses["unready node"]
 
