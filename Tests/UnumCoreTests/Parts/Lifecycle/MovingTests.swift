@@ -118,6 +118,15 @@ struct MovingTests {
     #expect(fixture.ownRecord.state == .alive)
   }
 
+  @Test func `a node that moves still states its cluster's size`() {
+    var fixture = NodeFixture.settled(peers: 2) { $0.size = 3 }
+
+    _ = fixture.handle(.moved(to: Self.newIdentity))
+
+    #expect(fixture.ownRecord.address == Self.newIdentity.address)
+    #expect(fixture.ownRecord.clusterSize == 3)
+  }
+
   @Test func `a node does not move to its own address, to an unusable one, or while it leaves`() {
     var fixture = NodeFixture.settled(peers: 2)
 
