@@ -57,6 +57,21 @@ struct NewDiskTests {
     #expect(effects.pollResponses.map(\.holdsSeat) == [true])
   }
 
+  @Test func `a disk that learns from a vote that it was replaced names its replacement as the seat's holder`() {
+    var voter = VoterFixture.seated()
+    let replacement = Peer(20, named: "p0")
+    voter.fixture.join([replacement])
+    var response = VoterFixture.pollResponse(seat: 0)
+    response.identity = VoterFixture.newDisk
+    voter.respondToPolls(with: response, from: replacement)
+    var later = VoterFixture.state(round: 20)
+    later.seats[0].holder = VoterFixture.newDisk
+
+    voter.receive(.vote(VoterFixture.record(VoterFixture.disk(1), later)), from: 1)
+
+    #expect(voter.fixture.node.health.seatedDuplicate == replacement.address)
+  }
+
   /// The voters a, b and c, and the follower f.
   private func cluster() -> Harness {
     var harness = Harness()
