@@ -227,6 +227,8 @@ def choose_oldest_backup(host):
 @pytest.mark.parametrize("unit", [pytest.param("unum", marks=pytest.mark.release), "unum@shop"])
 def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_tokens(start_cluster, unit):
     survivor, *lost = start_cluster(VOTERS=ALL_HOSTS)
+    # A voter that boots without a stored value would wait for the new cluster's seed, and never form the old quorum.
+    survivor.run("unum set 0 --wait all --timeout 20s --cluster shop")
     # Lose the quorum while one of the lost hosts holds the lock.
     lost[0].run("systemd-run unum lock --cluster shop --for 5s -- sleep infinity")
     free_lock = "0"
