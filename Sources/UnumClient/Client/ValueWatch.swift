@@ -80,8 +80,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
       switch self {
       case .noResponse(let failures): "no node answers, still trying: \(failures.formatted)"
       case .refused(let failures): "the nodes refuse this watch, still trying: \(failures.formatted)"
-      case .behind(let stamp):
-        "every connected node is behind, with \(stamp.description) at most; the cluster may have started over"
+      case .behind(let stamp): "every connected node is behind this watch, with \(stamp.description) at most"
       case .cutOff(let failures):
         "no connected node answers, so the value may be stale or unknown: \(failures.formatted)"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
