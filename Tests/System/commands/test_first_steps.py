@@ -59,6 +59,7 @@ def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http
     client.run(f"{PROGRAM} set 5 --wait all 10.0.0.1:8080")
 
     assert client.run(f"{PROGRAM} get 10.0.0.1:8081") == "5"
+    until(lambda: "unum serve --token-file" in local.log())
 
 
 @pytest.mark.parametrize(

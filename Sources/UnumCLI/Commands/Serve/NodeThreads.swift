@@ -30,8 +30,6 @@ struct NodeThreads: Sendable {
         Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))
       ]
     }
-    var nodeConfiguration = nodeConfiguration
-    nodeConfiguration.nameOfSetting = { Setting.of($0).fullName }
     let node = UnumNode(
       configuration: nodeConfiguration, eventLoopGroup: protocolLoop, threadPool: lookupPool, logger: logger)
     return UnumServer(node: node, configuration: serverConfiguration, eventLoopGroup: httpLoop)

@@ -65,6 +65,7 @@ struct ServeCommand: AsyncParsableCommand {
     // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
     let (hangUps, hangUpContinuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    configuration.node.nameOfSetting = { Setting.of($0).fullName }
     let server = NodeThreads().makeServer(
       nodeConfiguration: configuration.node, serverConfiguration: configuration.server, logger: logger)
     let service = ServedNode(
