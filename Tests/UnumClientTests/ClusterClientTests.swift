@@ -196,11 +196,12 @@ import UnumClient
     let client = try client(unready.address, cutOff.address, FakeNode.unusedAddress, log: log)
 
     #expect(try await client.read().value == 9)
+    #expect(try await client.read().value == 9)
     let written = try await client.set(9)
     #expect(written.stamp.value == 9)
     #expect(unready.writeCount == 0)
-    #expect(log.all.count == 1)
-    #expect(log.all.allSatisfy { $0.hasPrefix("warning \(cutOff.address) is cut off") })
+    let risks = ["its value may be stale", "the write may be undone"]
+    #expect(log.all == risks.map { "warning \(cutOff.address) is cut off from the majority, so \($0)" })
   }
 
   @Test func `an unready node's value is the last resort, and only for a caller that allows it`() async throws {

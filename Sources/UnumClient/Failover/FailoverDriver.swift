@@ -53,9 +53,9 @@ struct FailoverDriver: Sendable {
     for warning in warnings { logger.warning("\(warning)") }
   }
 
-  fileprivate func warn(about node: Endpoint, in state: Readiness) {
-    guard let logger, let warning = table.withLockedValue({ $0.warning(about: node, in: state) }) else { return }
-    logger.warning("\(warning)")
+  fileprivate func warn(about node: Endpoint, in state: Readiness, after kind: CallKind) {
+    let warning = table.withLockedValue { $0.warning(about: node, in: state, after: kind) }
+    if let warning { logger?.warning("\(warning)") }
   }
 }
 
@@ -168,13 +168,15 @@ private final class Call<Value: Sendable> {
     guard let response = responses[node.id] else { preconditionFailure("\(node.name) serves without a response") }
     driver.warn(ofDenialsAmong: failover.failures, using: node)
     // The voters' value and a trace are right whatever the node's state.
-    if failover.kind != .slowRead { driver.warn(about: node, in: response.head.state) }
+    if failover.kind != .slowRead { driver.warn(about: node, in: response.head.state, after: failover.kind) }
     return .success(response)
   }
 
   private func error(decidedBy failure: NodeError, at node: Endpoint) -> StoreError {
     driver.warn(ofDenialsAmong: failover.failures, using: node)
-    if failure.verdict == .written, let state = failure.state { driver.warn(about: node, in: state) }
+    if failure.verdict == .written, let state = failure.state {
+      driver.warn(about: node, in: state, after: failover.kind)
+    }
     return StoreError(decidedBy: failure, needsVoters: request.needsVoters)
   }
 }

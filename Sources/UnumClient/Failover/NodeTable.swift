@@ -15,8 +15,8 @@ struct NodeTable {
   private var overtaker: (id: Endpoint.ID, until: Instant)?
   private var lastProbe: (id: Endpoint.ID, head: NodeHeaders, at: Instant)?
   private let probeLifetime: Duration
-  /// Whether the client has warned of a cut-off node since a connected node last served a call.
-  private var hasWarnedOfCutOff = false
+  /// The kinds of call for which the client has warned of a cut-off node, since a connected node last served a call.
+  private var kindsWarnedOfCutOff: Set<CallKind> = []
   /// The addresses that the client has warned of for denying access, and that have served no call since.
   private var reportedDenials: Set<String> = []
 
@@ -76,11 +76,11 @@ struct NodeTable {
   // MARK: Warnings, each given once because callers may poll at any rate
 
   /// Records the state of the node that has given a value or taken a write, and returns a warning that is due.
-  mutating func warning(about node: Endpoint, in state: Readiness) -> String? {
-    if state == .ready { hasWarnedOfCutOff = false }
-    guard state == .cutOff, !hasWarnedOfCutOff else { return nil }
-    hasWarnedOfCutOff = true
-    return "\(node.name) is cut off from the majority, so its value may be stale, and a write there may be undone"
+  mutating func warning(about node: Endpoint, in state: Readiness, after kind: CallKind) -> String? {
+    if state == .ready { kindsWarnedOfCutOff = [] }
+    guard state == .cutOff, kindsWarnedOfCutOff.insert(kind).inserted else { return nil }
+    let risk = kind.isWrite ? "the write may be undone" : "its value may be stale"
+    return "\(node.name) is cut off from the majority, so \(risk)"
   }
 
   /// Records that a call has ended at this node, and returns a warning for each new denial among its failures.
