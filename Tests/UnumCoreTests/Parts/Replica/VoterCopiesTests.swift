@@ -72,6 +72,7 @@ struct VoterCopiesTests {
     #expect(receipt.outcome == .copied)
     #expect(receipt.waited < .milliseconds(10))
     #expect(!receipt.behind.contains("b"))
+    #expect(receipt.onDisk >= 2, "the votes of a majority are on disks")
   }
 
   /// The next write would have to wait for such a sync.
