@@ -47,7 +47,7 @@ public final class ClusterClient: ValueStore, Service {
     /// 15 s at first, which doubles each time it expires, up to two minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
-    /// read timeouts, never retries a failed connection, and never follows a redirect.
+    /// read timeouts, speaks only HTTP/1.1, never retries a failed connection, and never follows a redirect.
     public var http = HTTPClient.Configuration()
     /// Further deadlines, which only tests change.
     package var tuning = ClientTuning()

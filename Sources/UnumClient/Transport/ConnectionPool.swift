@@ -75,6 +75,8 @@ final class ConnectionPool: Sendable {
   init(_ given: HTTPClient.Configuration, on loop: any EventLoop, openClients: OpenClients = OpenClients([:])) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
+    // With HTTP/2, all requests share one connection. If that dies in silence, every retry goes into it too.
+    configuration.httpVersion = .http1Only
     // Each exchange has a deadline of its own.
     configuration.timeout.read = nil
     var tls = given.tlsConfiguration ?? .makeClientConfiguration()
