@@ -374,6 +374,17 @@ struct ConnectionStateMachineTests {
     #expect(connection.handle(.holdEnded) == ["refuse 503 last", "flush"])
   }
 
+  @Test func `after a long stall, an idle connection stays open until its next response`() {
+    var connection = Connection.inState(.idle)
+    #expect(connection.handle(.longStallEnded) == [])
+
+    connection.handle(.received(ByteBuffer(string: Connection.request)))
+    connection.handle(.headDecoded(RequestSummary()))
+    connection.handle(.requestDecoded)
+
+    #expect(connection.handle(.responseReady(.whole)) == ["respond last", "flush"])
+  }
+
   @Test func `a read that is aborted is refused, because only a write may have taken effect`() {
     var connection = Connection.responding(to: RequestSummary(isHead: true))
     #expect(connection.handle(.aborted(.stopped)) == ["refuse 503 last bodiless", "close"])

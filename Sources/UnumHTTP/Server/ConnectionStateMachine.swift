@@ -167,6 +167,10 @@ struct ConnectionStateMachine {
   private var serverPhase = ServerPhase.serving
   /// Whether the connection is older than the end of a long stall. Its next write is then refused, however late that
   /// comes: a proxy may hide that the client has given up, and TCP may deliver a lost request minutes later.
+  ///
+  /// Any other response ends the connection too, so that reads renew a proxy's pool before a write needs it. Rejected:
+  /// closing idle connections. One whose abandoned write is in transit looks idle, and nginx would repeat that write on
+  /// a new connection, where it would be applied.
   private var predatesLongStall = false
   /// Selects the advice for a write that is interrupted.
   private let hasVoters: Bool
@@ -278,7 +282,8 @@ struct ConnectionStateMachine {
     let sentBody = request.isHead ? Body.whole : body
     // HTTP/1.0 has no chunks, so there a stream ends with its connection.
     let endsByClosing = sentBody != .whole && request.isHTTP10
-    let isLast = request.isLast || serverPhase >= .draining || endsByClosing
+    let isRetired = serverPhase >= .draining || predatesLongStall
+    let isLast = request.isLast || endsByClosing || isRetired
     let isChunked = body != .whole && !request.isHTTP10
     let framing = ResponseFraming(
       hasBody: !request.isHead, isLast: isLast, isChunked: isChunked, confirmsKeepAlive: request.isHTTP10)

@@ -571,10 +571,11 @@ def test_a_write_that_arrives_during_a_short_stall_is_applied_only_if_its_client
     assert node.stamp() == Stamp(generation=2, value=8)
 
 
-def test_after_a_long_stall_the_next_write_on_each_open_or_queued_connection_is_refused(start):
+def test_after_a_long_stall_each_open_or_queued_connection_refuses_a_write_and_ends_after_a_read(start):
     node = start().await_writable()
     waiting = open_accepted_connection(node)
     idle = open_accepted_connection(node)
+    reader = open_accepted_connection(node)
 
     node.process.pause()
     waiting.send("POST /set/5", ACCEPT_JSON).send("POST /set/6")
@@ -586,8 +587,9 @@ def test_after_a_long_stall_the_next_write_on_each_open_or_queued_connection_is_
     assert waiting.response().problem == Problem(503, "stalled")
     assert waiting.read_to_end() == b""
     for connection in [idle, *queued]:
-        assert connection.ask("GET /get").status == 200
         assert connection.ask("POST /set/7", ACCEPT_JSON).problem == Problem(503, "stalled")
+    assert reader.ask("GET /get").status == 200
+    assert reader.read_to_end() == b""
     assert node.ask("POST /set/8").stamp == Stamp(generation=2, value=8)
 
 
