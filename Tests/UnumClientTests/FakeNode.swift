@@ -28,6 +28,11 @@ final class FakeNode: Sendable {
       .node(200, #"{"generation":\#(generation),"value":\#(value)}"#, state: state)
     }
 
+    /// A stream of `/watch` with this value, whose generation is the same number.
+    static func events(of value: Int, state: String = "ready") -> Reply {
+      .stream(head(state: state) + "event: value\ndata: {\"generation\":\(value),\"value\":\(value)}\n\n")
+    }
+
     /// An error response. `extraJSON` is appended to the members of its JSON object.
     static func problem(_ status: Int, _ reason: String, extraJSON: String = "", fields: String = "") -> Reply {
       .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(extraJSON)}"#, fields: fields)

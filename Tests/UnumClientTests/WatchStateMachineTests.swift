@@ -110,19 +110,21 @@ struct WatchStateMachineTests {
     #expect(try watcher.events() == [.value(stamp(1))])
   }
 
-  @Test func `a node counts as connected while its stream is reopened, until that fails`() throws {
-    var watcher = Watcher()
-    try watcher.open(a, generation: 2)
-    try watcher.open(b, generation: 9, state: .cutOff)
-    #expect(try watcher.settledEvents() == [.value(stamp(2))])
+  @Test(arguments: [
+    (present: Readiness.cutOff, head: NodeHeaders(state: .ready, cluster: "one"), isBetter: true),
+    (present: .unready, head: NodeHeaders(state: .ready, cluster: "one"), isBetter: true),
+    (present: .ready, head: NodeHeaders(state: .ready, cluster: "one"), isBetter: false),
+    (present: .unready, head: NodeHeaders(state: .cutOff, cluster: "one"), isBetter: false),
+    (present: .cutOff, head: NodeHeaders(state: .ready, cluster: "two"), isBetter: false),
+  ])
+  func `a second stream is better only if it alone leads to a connected node of the cluster`(
+    present: Readiness, head: NodeHeaders, isBetter: Bool
+  ) throws {
+    var watcher = Watcher(lastSeen: stamp(1))
 
-    watcher.machine.willReopen(a)
-    let reopensAtOnce = watcher.end(a)
-    #expect(try watcher.settledEvents() == [])
-    #expect(reopensAtOnce)
+    try watcher.open(a, generation: 1, state: present)
 
-    watcher.fail(a, with: .silence(.seconds(2)))
-    #expect(try watcher.events() == [.value(stamp(9))])
+    #expect(watcher.machine.isBetter(head, at: a) == isBetter)
   }
 
   @Test func `reopening a stream reports no initial value, neither its own nor another node's`() throws {
@@ -132,8 +134,6 @@ struct WatchStateMachineTests {
     try watcher.receiveValue(from: b, generation: 0, value: 42)
     #expect(try watcher.settledEvents() == [.value(stamp(0))])
 
-    watcher.machine.willReopen(a)
-    watcher.end(a)
     try watcher.receiveHead(from: a)
     #expect(try watcher.events() == [])
 

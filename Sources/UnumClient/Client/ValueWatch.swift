@@ -39,8 +39,9 @@ extension ClusterClient {
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
   /// Each loop over the watch opens one connection to each address, or two for a DNS name with several nodes, and
-  /// reconnects until the loop ends. The watch uses a cut-off or unready node only while no connected node responds. It
-  /// waits for a minute before it begins with an unready node's value, which may come from an old disk.
+  /// reconnects until the loop ends. The watch uses a cut-off or unready node only while no connected node responds,
+  /// and meanwhile tries a second connection every two seconds, in case the address is a load balancer's. It waits for
+  /// a minute before it begins with an unready node's value, which may come from an old disk.
   ///
   /// If a write is lost or the cluster starts over, no node holds the watch's last stamp any more. Once connected nodes
   /// have responded with older stamps for five seconds, the watch goes back to their stamp.
@@ -138,30 +139,31 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
 /// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
 private final class WatchConnections: Sendable {
+  private typealias Stream = StreamTable.Stream
+
   private struct State {
     var machine: WatchStateMachine
-    /// The function that cancels each stream.
-    var cancels: [Endpoint.ID: @Sendable () -> Void] = [:]
+    var streams = StreamTable()
     var isClosed = false
-    /// The failure report that each established stream was opened with.
-    var reports: [Endpoint.ID: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
     var heartbeats = HeartbeatSchedule()
 
-    func needsStream(to node: Endpoint) -> Bool {
-      guard !isClosed else { return false }
-      let hasStream = cancels[node.id] != nil
-      return machine.has(node) && !hasStream
+    func needsStream(to node: Endpoint, as role: StreamTable.Role) -> Bool {
+      guard !isClosed, machine.has(node) else { return false }
+      return !streams.hasStream(to: node, as: role)
     }
 
-    mutating func streamOpened(to node: Endpoint, report: String?, isNamed: Bool) {
-      reports[node.id] = (node, report)
-      if isNamed { heartbeats.streamOpened(to: node, at: .now) }
-    }
-
-    mutating func addStream(to node: Endpoint, cancel: @escaping @Sendable () -> Void) {
-      guard !isClosed else { return }
-      cancels[node.id] = cancel
+    /// Takes a part of a stream, and returns the stream that it replaces. Throws if the stream should end.
+    mutating func partReceived(_ part: Exchange.Part, on id: Stream.ID, isNamed: Bool) throws -> Stream? {
+      guard let stream = streams[id] else { throw CancellationError() }
+      guard case .head(let head) = part else {
+        try machine.partReceived(part, from: stream.node)
+        return nil
+      }
+      if stream.role == .candidate, !machine.isBetter(head, at: stream.node) { throw CancellationError() }
+      try machine.partReceived(part, from: stream.node)
+      if isNamed { heartbeats.streamOpened(to: stream.node, at: .now) }
+      return streams.establish(stream)
     }
   }
 
@@ -170,7 +172,7 @@ private final class WatchConnections: Sendable {
 
   /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
   /// because nodes need that long to notice a fault.
-  private static let probeInterval: TimeAmount = .seconds(2)
+  private static let candidateInterval: TimeAmount = .seconds(2)
 
   /// Yields whenever there may be an event.
   let wakeups: AsyncStream<Void>
@@ -197,7 +199,7 @@ private final class WatchConnections: Sendable {
   }
 
   func open() {
-    let interval = Self.probeInterval
+    let interval = Self.candidateInterval
     let timers = [
       client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in
         self.reopenOutdatedStreams()
@@ -212,17 +214,15 @@ private final class WatchConnections: Sendable {
   }
 
   func close() {
-    let (timers, cancels) = state.withLockedValue { state in
+    let (timers, streams) = state.withLockedValue { state in
       let timers = state.timers
-      let cancels = state.cancels
       state.timers = []
-      state.cancels = [:]
       state.isClosed = true
-      return (timers, cancels)
+      return (timers, state.streams.remove { _ in true })
     }
     client.resolver.removeObserver(self)
     for timer in timers { timer.cancel() }
-    for cancel in cancels.values { cancel() }
+    for stream in streams { stream.cancel() }
   }
 
   func nextEvent() throws(StoreError) -> ValueWatch.Event? {
@@ -281,41 +281,22 @@ private final class WatchConnections: Sendable {
   private func seekBetterNodes() {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.machine.lacksNodes, $0.machine.lastResorts) }
     if lacksNodes { client.resolver.refresh(afterTrouble: true) }
-    for node in lastResorts { seekConnectedNode(at: node) }
-  }
-
-  /// Asks the address once more. The connection is closed, so that a load balancer chooses anew each time.
-  private func seekConnectedNode(at node: Endpoint) {
-    var request = ClientRequest("get", cluster: client.cluster)
-    request.closesConnection = true
-    _ = client.transport.start(request, to: node) { part in
-      if case .head(let head) = part, head.state == .ready { self.switchToBetterNode(at: node) }
-    } onEnd: { failure in
-      if failure?.state == .ready { self.switchToBetterNode(at: node) }
-    }
-  }
-
-  /// Ends the stream from a cut-off or unready node, now that a connected node has responded at the same address.
-  private func switchToBetterNode(at node: Endpoint) {
-    let cancel = state.withLockedValue { state in
-      let shouldEndStream = state.machine.betterNodeFound(at: node)
-      return shouldEndStream ? state.cancels[node.id] : nil
-    }
-    cancel?()
+    for node in lastResorts { connect(to: node, as: .candidate) }
   }
 
   /// Reopens the streams that were opened with another `failureReport` than the current one. A stream begins with the
   /// present value, so we cannot miss a write.
+  ///
+  /// The machine keeps the node's state and stamp in between. Otherwise the watch might briefly report a cut-off node's
+  /// value, or another node's initial value.
   private func reopenOutdatedStreams() {
     let currentReport = failureReport()
-    let streams = state.withLockedValue { $0.reports.values }
-    for (node, report) in streams where report != currentReport {
-      let cancel = state.withLockedValue { state in
-        state.reports[node.id] = nil
-        state.machine.willReopen(node)
-        return state.cancels[node.id]
-      }
-      cancel?()
+    let outdatedStreams = state.withLockedValue { state in
+      state.streams.remove { $0.isEstablished && $0.failureReport != currentReport }
+    }
+    for stream in outdatedStreams {
+      stream.cancel()
+      follow(stream.node)
     }
   }
 
@@ -323,62 +304,76 @@ private final class WatchConnections: Sendable {
   /// node is spare, and we only check it again later.
   private func follow(_ node: Endpoint) {
     let (needsStream, isSpare) = state.withLockedValue { state in
-      (state.needsStream(to: node), state.machine.isSpare(node))
+      (state.needsStream(to: node, as: .followed), state.machine.isSpare(node))
     }
     guard needsStream else { return }
     if isSpare { return scheduleReconnect(to: node, after: nil) }
-    guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
-    let backoff = state.withLockedValue { $0.machine.backoff(of: node) }
-    // Register the stream now, so that no second attempt starts during the TCP probe. The probe cannot be cancelled.
-    state.withLockedValue { $0.addStream(to: node, cancel: {}) }
+    connect(to: node, as: .followed)
+  }
+
+  /// Opens a stream, unless the address has one in this role.
+  private func connect(to node: Endpoint, as role: StreamTable.Role) {
+    let report = failureReport()
+    let stream: Stream? = state.withLockedValue { state in
+      guard state.needsStream(to: node, as: role) else { return nil }
+      return state.streams.add(to: node, as: role, failureReport: report)
+    }
+    guard let stream else { return }
+    // A candidate goes without the probe below, which would take its turn at a balancer that passes TLS through.
+    guard node.isSecure, role == .followed else { return start(stream) }
     // Try TCP alone first, with a short timeout. The HTTP client would apply the long TLS timeout to TCP too. The
     // kernel would then resend its SYN ever more rarely, and we would be slow to notice that a host is back.
     client.transport.probeTCP(of: node).whenSuccess { [self] failure in
-      guard failure == nil, isOpen else { return scheduleReconnect(to: node, after: failure) }
-      openStream(to: node, handshakeTime: backoff.handshakeTime)
+      guard failure == nil, isWanted(stream) else { return streamEnded(stream.id, with: failure) }
+      start(stream)
     }
   }
 
-  private func openStream(to node: Endpoint, handshakeTime: Duration?) {
-    var request = ClientRequest("watch", query: ["state": ""], cluster: client.cluster)
-    request.timeout = client.tuning.watchTimeout
-    request.accept = "text/event-stream, application/json"
-    request.isStream = true
-    request.handshakeTime = handshakeTime
-    let isNamed = name != nil && node.given == client.resolver.given.first?.given
-    if isNamed {
-      request.query["name"] = name
-      request.query["heartbeats"] = ""
-    }
-    let report = failureReport()
-    request.query["failing"] = report
-    let cancel = client.transport.start(request, to: node) { part in
-      try self.state.withLockedValue { try $0.machine.partReceived(part, from: node) }
-      if case .head = part {
-        self.state.withLockedValue { $0.streamOpened(to: node, report: report, isNamed: isNamed) }
-      }
+  private func start(_ stream: Stream) {
+    let request = request(for: stream)
+    let isNamed = request.query["name"] != nil
+    let cancel = client.transport.start(request, to: stream.node) { part in
+      let replaced = try self.state.withLockedValue { try $0.partReceived(part, on: stream.id, isNamed: isNamed) }
+      replaced?.cancel()
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
     } onEnd: { failure in
-      // An exchange may end before `start` has returned. Defer the clean-up, so that it follows `addStream` below.
-      self.client.loop.execute { self.streamEnded(from: node, with: failure) }
+      guard let failure else { return self.streamEnded(stream.id, with: nil) }
+      failure.diagnosed(on: self.client.loop).whenSuccess { self.streamEnded(stream.id, with: $0) }
     }
-    state.withLockedValue { $0.addStream(to: node, cancel: cancel) }
-    if !isOpen { cancel() }
+    state.withLockedValue { $0.streams[stream.id]?.cancel = cancel }
+    if !isWanted(stream) { cancel() }
   }
 
-  private func streamEnded(from node: Endpoint, with failure: NodeError?) {
-    guard let failure else { return scheduleReconnect(to: node, after: nil) }
-    client.table.withLockedValue { $0.recordOtherClusters(among: [failure]) }
-    failure.diagnosed(on: client.loop).whenSuccess { self.scheduleReconnect(to: node, after: $0) }
+  private func request(for stream: Stream) -> ClientRequest {
+    let node = stream.node
+    var request = ClientRequest("watch", query: ["state": ""], cluster: client.cluster)
+    request.query["failing"] = stream.failureReport
+    if let name, node.given == client.resolver.given.first?.given {
+      request.query["name"] = name
+      request.query["heartbeats"] = ""
+    }
+    request.timeout = client.tuning.watchTimeout
+    request.accept = "text/event-stream, application/json"
+    request.isStream = true
+    // After a refusal, a kept connection would lead the next candidate to the same node.
+    request.closesConnection = stream.role == .candidate
+    if node.isSecure { request.handshakeTime = state.withLockedValue { $0.machine.backoff(of: node).handshakeTime } }
+    return request
   }
 
-  /// Forgets the node's stream, and tries the node again unless the watch is closed.
+  /// Reconnects after a followed stream has ended. The end of a candidate or of a replaced stream changes nothing.
+  private func streamEnded(_ id: Stream.ID, with failure: NodeError?) {
+    let stream = state.withLockedValue { $0.streams[id].take() }
+    guard let stream, stream.role == .followed else { return }
+    if let failure { client.table.withLockedValue { $0.recordOtherClusters(among: [failure]) } }
+    scheduleReconnect(to: stream.node, after: failure)
+  }
+
+  /// Records that the node has no stream, and tries the node again unless the watch is closed.
   private func scheduleReconnect(to node: Endpoint, after failure: NodeError?) {
     let reconnectsAtOnce = state.withLockedValue { state in
-      state.cancels[node.id] = nil
-      state.reports[node.id] = nil
       state.heartbeats.streamEnded(from: node)
       return state.machine.streamEnded(from: node, with: failure)
     }
@@ -387,6 +382,9 @@ private final class WatchConnections: Sendable {
     let pause = reconnectsAtOnce ? .zero : WatchBackoff.pause()
     client.loop.scheduleTask(in: TimeAmount(pause)) { self.follow(node) }
   }
+
+  /// False once the stream has ended or been replaced, or the watch is closed.
+  private func isWanted(_ stream: Stream) -> Bool { state.withLockedValue { $0.streams[stream.id] != nil } }
 
   private var isOpen: Bool { state.withLockedValue { !$0.isClosed } }
 }

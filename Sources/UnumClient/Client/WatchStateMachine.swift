@@ -13,8 +13,6 @@ struct WatchStateMachine {
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var reconnectsAtOnce = false
-    /// Whether we are ending the stream only to open it with other parameters.
-    var isReopening = false
     var backoff = WatchBackoff()
     /// Whether the node has sent anything, even a heartbeat, since `lastStamp` began to look lost. If so, the node does
     /// not hang, and really lacks that stamp. Lines in the first `warningDelay` of the loss do not count.
@@ -117,6 +115,12 @@ struct WatchStateMachine {
     return sources.filter { $0.isOpen && $0.head?.state != .ready }.map(\.node)
   }
 
+  /// Whether a second stream that begins with this head should take the place of the address's present one.
+  func isBetter(_ head: NodeHeaders, at node: Endpoint) -> Bool {
+    guard let index = index(of: node), !isSpare(node) else { return false }
+    return isConnected(Source(node: node, head: head)) && !isConnected(sources[index])
+  }
+
   private func isConnected(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
 
   /// Whether a connected node has sent its stamp, which may come later than the stream's headers.
@@ -155,26 +159,9 @@ struct WatchStateMachine {
     }
   }
 
-  /// Records that a better node has responded at this address, and returns whether to end the present stream.
-  mutating func betterNodeFound(at node: Endpoint) -> Bool {
-    guard lastResorts.contains(where: { $0.id == node.id }), let index = index(of: node) else { return false }
-    sources[index].reconnectsAtOnce = true
-    return true
-  }
-
-  /// Records that a stream is about to be ended and opened again. We keep the node's state and stamp in between.
-  /// Otherwise the watch might briefly report a cut-off node's value, or another node's initial value.
-  mutating func willReopen(_ node: Endpoint) {
-    if let index = index(of: node) { sources[index].isReopening = true }
-  }
-
   /// Records that a stream has ended, and returns whether to open the next one at once.
   mutating func streamEnded(from node: Endpoint, with failure: NodeError?) -> Bool {
     guard let index = index(of: node) else { return false }
-    if sources[index].isReopening {
-      sources[index].isReopening = false
-      return true
-    }
     let reconnectsAtOnce = sources[index].reconnectsAtOnce
     var next = Source(node: node, backoff: sources[index].backoff)
     next.failure = failure ?? NodeError(node, .broken("it ended the stream"))

@@ -1,6 +1,7 @@
 """Which node a command uses if some are cut off from their cluster, are silent, or have moved."""
 
 import contextlib
+import itertools
 import json
 import socket
 import threading
@@ -22,18 +23,22 @@ WATCH_RECOVERED = f"\n{CURRENT_VALUE}\nunum: the watch follows the cluster again
 
 
 class LoadBalancer:
-    """A TCP proxy on 127.0.0.1:8080. It forwards each new connection to the node that is its `backend` then."""
+    """A round-robin TCP proxy on 127.0.0.1:8080."""
 
     def __init__(self, backend):
-        self.backend = backend
+        self.balance_over(backend)
         self._listener = socket.create_server(("127.0.0.1", 8080))
         threading.Thread(target=self._accept_connections, daemon=True).start()
+
+    def balance_over(self, *backends):
+        """Forwards new connections to these socket addresses in turn, beginning with the first."""
+        self._backends = itertools.cycle(backends)
 
     def _accept_connections(self):
         with contextlib.suppress(OSError):
             while True:
                 client, _ = self._listener.accept()
-                server = socket.create_connection((self.backend.address, self.backend.port))
+                server = socket.create_connection(next(self._backends))
                 threading.Thread(target=self._forward, args=(client, server), daemon=True).start()
                 threading.Thread(target=self._forward, args=(server, client), daemon=True).start()
 
@@ -116,20 +121,23 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
     until(lambda: watch_of_one.output().endswith(WATCH_RECOVERED))
 
 
-def test_a_watch_leaves_an_isolated_node_behind_a_load_balancer(network, spawn):
-    cluster = network.cluster(3)
+@pytest.mark.parametrize("scheme, port", [("http", 8080), ("https", 8443)])
+def test_a_watch_leaves_an_isolated_node_behind_a_round_robin_balancer(network, spawn, tmp_path, scheme, port):
+    cluster = network.cluster(3, "--https", "0.0.0.0", *tls_options(tmp_path))
     isolated, *peers = cluster
-    # `join` moves this thread onto the client's host, so the balancer listens at that host's default address.
+    # `join` moves this thread onto the client's host, so the balancer listens on that host's loopback.
     client = network.join("10.0.0.9/24")
+    until(lambda: is_formed(cluster))
 
-    with contextlib.closing(LoadBalancer(backend=isolated)) as balancer:
-        watch = spawn("watch", client.nsenter)
-        until(lambda: watch.output() and is_formed(cluster))
-
+    with contextlib.closing(LoadBalancer((isolated.address, port))) as balancer:
+        watch = spawn(f"watch {scheme}://127.0.0.1:8080 --ca-file {tmp_path}/root.pem", client.nsenter)
+        until(watch.output)
         isolate(network, isolated, peers)
         until(lambda: "cut off" in watch.output())
 
-        balancer.backend = peers[0]
+        # A probe before each stream would always take the connected node's turn.
+        balancer.balance_over((peers[0].address, port), (isolated.address, port))
+
         until(lambda: watch.output().endswith(WATCH_RECOVERED))
 
 

@@ -1,0 +1,61 @@
+// The requests for `/watch` that one loop over a watch has open.
+//
+// The watch follows one stream for each address. Behind a load balancer, that stream may lead to a cut-off node while
+// others are connected, so the watch also tries a second stream, a *candidate*. Rejected: a probe, which may reach
+// another node than the stream that follows it. Also rejected: reopening the only stream, which may then wait at a
+// vanished host while the last node has a new value.
+
+struct StreamTable {
+  enum Role {
+    /// The watch takes its values from this stream.
+    case followed
+    /// The stream replaces the followed one if a connected node answers it.
+    case candidate
+  }
+
+  struct Stream: Identifiable {
+    let id: Int
+    let node: Endpoint
+    var role: Role
+    /// The stream's `?failing=`.
+    let failureReport: String?
+    /// Whether the node has answered.
+    var isEstablished = false
+    var cancel: @Sendable () -> Void = {}
+  }
+
+  private var streams: [Stream.ID: Stream] = [:]
+  private var lastID = 0
+
+  /// Nil once a stream has been removed. Its late parts and its end then mean nothing.
+  subscript(id: Stream.ID) -> Stream? {
+    get { streams[id] }
+    set { streams[id] = newValue }
+  }
+
+  func hasStream(to node: Endpoint, as role: Role) -> Bool {
+    streams.values.contains { $0.node.id == node.id && $0.role == role }
+  }
+
+  mutating func add(to node: Endpoint, as role: Role, failureReport: String?) -> Stream {
+    lastID += 1
+    let stream = Stream(id: lastID, node: node, role: role, failureReport: failureReport)
+    streams[stream.id] = stream
+    return stream
+  }
+
+  /// Follows a stream that its node has answered. Returns the stream that this replaces, which the caller must cancel.
+  mutating func establish(_ stream: Stream) -> Stream? {
+    let replaced = remove { $0.node.id == stream.node.id && $0.id != stream.id && $0.role == .followed }
+    streams[stream.id]?.role = .followed
+    streams[stream.id]?.isEstablished = true
+    return replaced.first
+  }
+
+  /// Removes and returns these streams, which the caller must cancel.
+  mutating func remove(where shouldRemove: (Stream) -> Bool) -> [Stream] {
+    let removed = streams.values.filter(shouldRemove)
+    for stream in removed { streams[stream.id] = nil }
+    return removed
+  }
+}
