@@ -267,8 +267,9 @@ import UnumClient
     #expect(error?.code == .refused)
   }
 
-  @Test func `a node with a degraded disk gets a write only if no other connected node takes it`() async throws {
-    let degraded = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Disk: degraded\r\n"))
+  @Test(arguments: ["degraded", "slow"])
+  func `a node with a bad disk gets a write only if no other connected node takes it`(fault: String) async throws {
+    let degraded = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Disk: \(fault)\r\n"))
     let good = try await FakeNode(.value(5))
     let writer = try client(degraded.address, good.address)
     // The read makes the degraded node the preferred one.

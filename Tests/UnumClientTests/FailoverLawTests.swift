@@ -79,7 +79,7 @@ extension SimulatedCall {
   private func isSound(_ node: SimulatedNode) -> Bool {
     switch node.behaviour {
     case .sound, .otherCluster: true
-    case .degradedDisk: !kind.isWrite
+    case .slowDisk, .degradedDisk: !kind.isWrite
     case .cannotForce: kind != .forcedWrite
     default: false
     }

@@ -69,6 +69,8 @@ struct FailoverTests {
     arguments: [
       (CallKind.forcedWrite, [.cutOff, .degradedDisk, .cannotForce], 2),
       (.forcedWrite, [.cutOff, .degradedDisk], 1),
+      (.forcedWrite, [.slowDisk, .cannotForce], 1),
+      (.write, [.degradedDisk, .slowDisk], 1),
       (.write, [.cannotForce, .sound], 0),
       (.write, [.unready, .cutOff], 1),
       (.slowRead, [.degradedDisk, .sound], 0),

@@ -4,7 +4,7 @@
 
 struct SimulatedNode: CustomStringConvertible {
   enum Behaviour: CaseIterable {
-    case sound, cutOff, degradedDisk, cannotForce, otherCluster
+    case sound, cutOff, slowDisk, degradedDisk, cannotForce, otherCluster
     // These answer a probe, and then fail the request.
     case unready, denies, busy, behind, refusesRequest, cutOffAndRefusesRequest, losesResponse
     // These answer nothing.
@@ -28,7 +28,8 @@ struct SimulatedNode: CustomStringConvertible {
     case .closed, .hung: nil
     case .cutOff, .cutOffAndRefusesRequest: NodeHeaders(state: .cutOff, cluster: "shop")
     case .unready: NodeHeaders(state: .unready, cluster: "shop")
-    case .degradedDisk: NodeHeaders(state: .ready, cluster: "shop", hasDegradedDisk: true)
+    case .slowDisk: NodeHeaders(state: .ready, cluster: "shop", diskFault: .slow)
+    case .degradedDisk: NodeHeaders(state: .ready, cluster: "shop", diskFault: .degraded)
     case .cannotForce: NodeHeaders(state: .ready, cluster: "shop", cannotForce: true)
     case .otherCluster: NodeHeaders(state: .ready, cluster: "staging")
     default: NodeHeaders(state: .ready, cluster: "shop")

@@ -216,7 +216,7 @@ extension Disk {
     // A write succeeds, but does not end the fault.
     try await disk.storeAndWait(stamp)
     #expect(disk.takeFault(of: "n1")?.kind == .diskDegraded)
-    #expect(disk.isDegraded)
+    #expect(disk.expectedFault == .degraded)
 
     // The next probe runs although no time has passed.
     try files.removeItem(atPath: probePath)
@@ -224,7 +224,7 @@ extension Disk {
       disk.probe.startIfDue(at: dueAt)
       return disk.takeFault(of: "n1") == nil
     }
-    #expect(!disk.isDegraded)
+    #expect(disk.expectedFault == nil)
     await disk.close()
   }
 
@@ -232,13 +232,13 @@ extension Disk {
     (seconds: [3], isFault: false), (seconds: [3, 3], isFault: true), (seconds: [2, 2], isFault: false),
     (seconds: [3, 1, 3], isFault: false), (seconds: [3, 3, 1], isFault: false),
   ])
-  func `two slow probes in a row are a fault, which turns no client away`(seconds: [Int], isFault: Bool) async throws {
+  func `two slow probes in a row make a slow disk`(seconds: [Int], isFault: Bool) async throws {
     let disk = try open()
 
     for duration in seconds { disk.probe.probeEnded(after: .seconds(duration)) }
 
     #expect(disk.takeFault(of: "n1")?.kind == (isFault ? .diskDegraded : nil))
-    #expect(!disk.isDegraded)
+    #expect(disk.expectedFault == (isFault ? .slow : nil))
     await disk.close()
   }
 

@@ -267,8 +267,8 @@ extension UnumNode {
   /// Anybody may read it, so it does not name the node.
   package var sendingProblem: String? { agent?.recentRefusal?.description(host: "its host") }
 
-  /// Whether the node's disk would probably fail or hold up a write.
-  package var hasDegradedDisk: Bool { agent?.disk?.isDegraded == true }
+  /// How the node's disk would probably fail or hold up a write; nil if it would not.
+  package var diskFault: DiskFault? { agent?.disk?.expectedFault }
 
   /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }

@@ -55,9 +55,10 @@ struct Failover {
     let rawValue: Int
 
     static let cannotForce = Flaws(rawValue: 1)
-    static let degradedDisk = Flaws(rawValue: 2)
-    static let cutOff = Flaws(rawValue: 4)
-    static let unready = Flaws(rawValue: 8)
+    static let slowDisk = Flaws(rawValue: 2)
+    static let degradedDisk = Flaws(rawValue: 4)
+    static let cutOff = Flaws(rawValue: 8)
+    static let unready = Flaws(rawValue: 16)
   }
 
   /// The limit of open probes. A name may stand for a thousand nodes.
@@ -219,7 +220,7 @@ struct Failover {
   private func flaws(of head: NodeHeaders) -> Flaws {
     var flaws: Flaws = []
     if head.state != .ready { flaws.insert(head.state == .cutOff ? .cutOff : .unready) }
-    if kind.isWrite, head.hasDegradedDisk { flaws.insert(.degradedDisk) }
+    if kind.isWrite, let fault = head.diskFault { flaws.insert(fault == .slow ? .slowDisk : .degradedDisk) }
     if kind == .forcedWrite, head.cannotForce { flaws.insert(.cannotForce) }
     return flaws
   }

@@ -56,8 +56,8 @@ struct NodeHeaders: Hashable, Sendable {
   /// The stamp in the ETag. In an error response, it is the stamp that was written despite the error, or the stamp that
   /// caused the error.
   var tag: Stamp?
-  /// Whether the node's disk fails or hangs. Only `/readyz` says so.
-  var hasDegradedDisk = false
+  /// What is wrong with the node's disk. Only `/readyz` says so.
+  var diskFault: DiskFault?
   /// Whether the node cannot force a write. Only `/readyz` says so.
   var cannotForce = false
   /// Whether the node asks for a token, and got none (RFC 6750, section 3.1).
@@ -71,7 +71,7 @@ extension NodeHeaders {
     self.state = state
     self.cluster = cluster
     tag = fields.first(name: "ETag").flatMap(Stamp.init(text:))
-    hasDegradedDisk = fields.first(name: "Unum-Disk") == "degraded"
+    diskFault = fields.first(name: "Unum-Disk").flatMap(DiskFault.init(rawValue:))
     cannotForce = fields.first(name: "Unum-Force") == "unavailable"
     lacksToken = fields.first(name: "WWW-Authenticate")?.contains("error=") == false
   }

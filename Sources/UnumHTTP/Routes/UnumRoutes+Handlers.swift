@@ -125,7 +125,7 @@ extension UnumRoutes {
       if request.errorFormat == .text { response.body = "not ready: \(cause)\n" }
     }
     // The status stays as it is, because the node still serves readers.
-    if node.hasDegradedDisk { response.fields.add("Unum-Disk", "degraded") }
+    if let fault = node.diskFault { response.fields.add("Unum-Disk", fault.rawValue) }
     if node.alarms.contains(where: { $0.kind == .cannotForce }) { response.fields.add("Unum-Force", "unavailable") }
     return response
   }

@@ -14,7 +14,7 @@ import time
 import pytest
 
 from unum_harness import alarms
-from unum_harness.commands import ExitStatus, run, unum
+from unum_harness.commands import ExitStatus, Outcome, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.tools.strace import FOREVER, attached, strace, syncs_take
 from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
@@ -361,6 +361,21 @@ def test_a_failed_probe_a_hung_probe_and_a_hung_file_check_raise_a_temporary_ala
     for node in nodes:
         alarms.await_ended(node, "disk_degraded", seen_by=observer)
     alarms.await_healthy(observer)
+
+
+@pytest.mark.slow
+def test_a_write_avoids_the_disk_that_the_alarm_calls_slow(start):
+    sound = start(disk=True, without_size=True)
+    slow = start("--join", sound.address, disk=True).await_writable()
+
+    # A sync takes longer than a command waits, but too short a time to count as a hang.
+    with syncs_take(7, [slow]):
+        alarms.await_raised(slow, "disk_degraded", seen_by=sound, timeout=90)
+        assert slow.ask("GET /readyz").headers["unum-disk"] == "slow"
+
+        result = unum(["set", 1, slow.url, sound.url])
+
+    assert outcome(result) == Outcome(ExitStatus.SUCCESS, "1")
 
 
 @pytest.mark.slow

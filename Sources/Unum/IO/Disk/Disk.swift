@@ -129,11 +129,11 @@ final class Disk: Sendable {
     }
   }
 
-  /// Whether the probe or the check fails or hangs, so that a write would probably do so too. A slow disk does not
-  /// count: hosts often share their storage, and a proxy would then take them all out of service.
-  var isDegraded: Bool {
+  /// What the probe and the check predict for a write; nil if the disk is sound.
+  var expectedFault: DiskFault? {
     let isCheckFailing = errors[stampFile.path] != nil
-    return isCheckFailing || probe.isFailing || isHung
+    if isCheckFailing || probe.isFailing || isHung { return .degraded }
+    return probe.isSlow ? .slow : nil
   }
 
   private var isHung: Bool { checkWorker.isHung || probe.isHung }
