@@ -76,12 +76,11 @@ extension Receipt {
     ]
     if behind.isEmpty { sentences.append("No other node is known") }
     let late = behind.filter { !unableToStore.contains($0) }
-    if !late.isEmpty {
-      let mayIncludeRetired = late.count > 1 && behind.count > max(members, needed) - copies
-      let outlook = mayIncludeRetired ? "some of them will" : "will"
-      sentences.append("\(UntrustedText.list(late)) did not, and \(outlook) get it as soon as possible")
-    }
     var remedy: String?
+    if !late.isEmpty {
+      sentences.append("\(UntrustedText.list(late)) did not")
+      remedy = "Check with unum status"
+    }
     if !unableToStore.isEmpty {
       sentences.append("\(UntrustedText.list(unableToStore)) cannot store it")
       remedy = Alarm.Kind.diskFailed.remedy

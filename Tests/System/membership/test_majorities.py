@@ -53,4 +53,4 @@ def test_waiting_for_all_needs_the_full_size_and_names_the_missing_member(networ
 
     assert response.status == 504
     assert "2 of the 3" in response.text
-    assert ". h2 did not," in response.text
+    assert ". h2 did not." in response.text
