@@ -200,8 +200,10 @@ import UnumClient
     let written = try await client.set(9)
     #expect(written.stamp.value == 9)
     #expect(unready.writeCount == 0)
-    let risks = ["its value may be stale", "the write may be undone"]
-    #expect(log.all == risks.map { "warning \(cutOff.address) is cut off from the majority, so \($0)" })
+    let risks = [
+      "so its value may be stale", "which may lack this write, and may undo it, above all if it was not forced",
+    ]
+    #expect(log.all == risks.map { "warning \(cutOff.address) is cut off from the majority, \($0)" })
   }
 
   @Test func `an unready node's value is the last resort, and only for a caller that allows it`() async throws {

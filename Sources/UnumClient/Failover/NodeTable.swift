@@ -79,8 +79,9 @@ struct NodeTable {
   mutating func warning(about node: Endpoint, in state: Readiness, after kind: CallKind) -> String? {
     if state == .ready { kindsWarnedOfCutOff = [] }
     guard state == .cutOff, kindsWarnedOfCutOff.insert(kind).inserted else { return nil }
-    let risk = kind.isWrite ? "the write may be undone" : "its value may be stale"
-    return "\(node.name) is cut off from the majority, so \(risk)"
+    let fact = "\(node.name) is cut off from the majority"
+    guard kind.isWrite else { return "\(fact), so its value may be stale" }
+    return "\(fact), which may lack this write, and may undo it, above all if it was not forced"
   }
 
   /// Records that a call has ended at this node, and returns a warning for each new denial among its failures.
