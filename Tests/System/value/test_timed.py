@@ -250,6 +250,24 @@ def test_an_invalid_command_writes_nothing(node, arguments):
     assert node.stamp() == before
 
 
+@pytest.mark.parametrize(
+    "before, arguments, warns",
+    [
+        ("set 1", "set 1 --for 1h", True),
+        ("set 1", "set 1 --for 1h --wait 2 --timeout 10ms", True),
+        ("set 0", "set 1 --for 1h", False),
+        ("set 1", "set 1 --for 1h --then 1", False),
+        ("set 1 --for 1h --then 0", "set 1 --for 2h", False),
+    ],
+)
+def test_a_timed_write_warns_if_its_own_value_follows_unasked(node, before, arguments, warns):
+    command(node, before)
+
+    result = unum(arguments, UNUM_ADDR=node.url)
+
+    assert ("warning: the same value, 1, follows when the timer ends" in result.stderr) == warns
+
+
 def test_single_bits_can_be_set_and_printed(node):
     assert command(node, "set 0b101") == "5"
     assert command(node, "set --bit 0 off") == "4"

@@ -41,12 +41,33 @@ struct WriteOptions: ParsableArguments {
     let target = Target(Array(words.dropFirst()), flags: options.trust)
     try target.requireOneCluster()
     try await ClientSetup(target).runCommand { client in
-      let (result, state) = try await client.writeReportingState(write)
+      let (result, state) = try await send(write, with: client)
       warn(about: result, of: write)
       let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result, state: state)
       try printResult(line, of: write)
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
+  }
+
+  /// Sends the write, and checks its timer. A write has a timer also if too few nodes confirm it.
+  private func send(_ write: Write, with client: ClusterClient) async throws(StoreError) -> (WriteResult, Readiness) {
+    do {
+      let (result, state) = try await client.writeReportingState(write)
+      warnIfTimerChangesNothing(in: result.stamp, of: write)
+      return (result, state)
+    } catch {
+      if error.code == .tooFewCopies, let receipt = error.receipt {
+        warnIfTimerChangesNothing(in: receipt.stamp, of: write)
+      }
+      throw error
+    }
+  }
+
+  /// Without `--then`, the previous value follows, and that may be the written one.
+  private func warnIfTimerChangesNothing(in stamp: Stamp, of write: Write) {
+    guard case .setTimed(_, _, then: nil) = write.change, stamp.timer?.then == stamp.value else { return }
+    Terminal.printError(
+      "warning: the same value, \(stamp.value), follows when the timer ends. For another one, write again with --then")
   }
 
   private func parsedCondition() throws(ConfigurationError) -> Stamp? {
