@@ -702,17 +702,32 @@ def test_the_history_shows_an_admin_who_has_written(start, browse):
     until(lambda: re.search(notify_entry + write_entry, page.history.text))
 
 
-def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tmp_path):
+@pytest.fixture
+def page_on_plain_port(network, browse, tmp_path):
+    """The page of a node that takes tokens only over TLS, opened from another machine without TLS."""
     network.host("10.0.0.1/24").start("--https", "0.0.0.0", *tls_options(tmp_path), tokens=f"read {TOKEN}")
     network.join("10.0.0.2/24")
     page = browse("http://10.0.0.1:8080")
-    until(page.token_input.is_displayed)
     until(lambda: "https://" in page.token_form.text)
+    return page
 
-    page.enter_token(TOKEN)
+
+def test_where_a_token_needs_tls_the_page_says_so_and_asks_for_none(page_on_plain_port):
+    page = page_on_plain_port
+    # The page has its verdict once its stream has been refused.
+    until(lambda: page.execute_script("return disconnectedAt"))
+
+    assert not page.token_input.is_displayed()
+    assert page["verdict"].text == ""
+
+
+def test_the_page_forgets_a_token_that_needs_tls_and_says_so(page_on_plain_port):
+    page = page_on_plain_port
+
+    # A tab has a token if it was open before the node got TLS.
+    page.execute_script("sessionStorage.setItem('token', arguments[0])", TOKEN)
 
     until(lambda: "was not encrypted" in page.token_form.text)
-    assert page.token_input.is_displayed()
     assert page.execute_script("return sessionStorage.length") == 0
 
 

@@ -38,15 +38,18 @@ async function ask(path, options = {}) {
 }
 
 function askForToken(refusedToken, status, { reason, detail }) {
+  const needsTLS = reason === "tls_needed";
   // Any other 403 to a request without a token is not about tokens.
-  if (status === 403 && !refusedToken && reason !== "tls_needed") return;
+  if (status === 403 && !refusedToken && !needsTLS) return;
   // The user may have entered another one since the request.
   if (refusedToken !== sessionStorage.getItem("token")) return;
   byId("access").hidden = false;
+  // No token can work here, and one that is typed would cross the network in cleartext.
+  byId("token-field").hidden = needsTLS;
   if (refusedToken) byId("refusal").textContent = detail ?? `${location.host} refused the token.`;
-  else if (reason === "tls_needed") byId("refusal").textContent ||= detail;
+  else if (needsTLS) byId("refusal").textContent ||= detail;
   // A token that is unknown here, or needs TLS, must not cross the network again with each retry.
-  if (reason === "token_needed" || reason === "tls_needed") sessionStorage.removeItem("token");
+  if (reason === "token_needed" || needsTLS) sessionStorage.removeItem("token");
 }
 
 function useToken(event) {
@@ -649,7 +652,7 @@ async function watch() {
   clearTimeout(deadline);
   setConnected(false);
   expireStatus();
-  if (isLocked) showVerdict("Waiting for a token");
+  if (isLocked) showVerdict(byId("token-field").hidden ? "" : "Waiting for a token");
   else if (!document.hidden) showVerdict(`No connection since ${disconnectedAt}: this page is out of date`, "warning");
   setTimeout(watch, document.hidden ? 0 : 1000);
 }
