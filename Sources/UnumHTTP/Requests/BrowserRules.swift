@@ -132,9 +132,11 @@ struct BrowserRules: Sendable {
     let host = request.fields["host"].flatMap(Authority.init)
     if let host, isAllowed(host: host) { return host }
     let hostName = UntrustedText.visible(host?.host ?? "")
+    // By default nginx sends the name of its upstream block. Allowing that name would let every page through.
     throw RouteError(
       .otherHost, "the host name \"\(hostName)\" is not allowed for \(clients)",
-      remedy: "Use the node's IP address, or allow the name", about: [.allowedHosts])
+      remedy: "If a proxy has set that name, let it forward Host. Otherwise use an IP address, or allow the name",
+      about: [.allowedHosts])
   }
 
   private func checkBrowser(_ request: RouteRequest, _ fields: BrowserFields) throws(RouteError) {

@@ -458,7 +458,8 @@ def test_no_token_outweighs_accept_language_at_a_node_without_tokens(node):
 
 
 def test_the_refusal_of_a_host_name_says_how_to_allow_it(node):
-    assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text
+    advice = node.ask("GET /get", FIREFOX, host="evil.example").text
+    assert advice.index("forward Host") < advice.index("--allowed-host")
 
 
 def test_the_host_of_an_absolute_target_overrides_the_host_header(node):
