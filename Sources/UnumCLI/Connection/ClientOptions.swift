@@ -26,10 +26,11 @@ struct ClientOptions: ParsableArguments {
     throw ConfigurationError(given: "--etag", problem: "cannot be used with --json", remedy: "give only one of them")
   }
 
-  /// The line to print: the value, or with `--json` the node's whole response and its state.
-  func line(valueOf stamp: Stamp, orJSONOf response: some Encodable, state: Readiness? = nil) -> String {
+  /// The line to print: the value, or with `--json` the node's whole response, its state, and any failure.
+  func line(
+    valueOf stamp: Stamp, orJSONOf response: some Encodable, state: Readiness? = nil, failure: CommandError? = nil
+  ) -> String {
     guard json else { return "\(stamp.value)" }
-    guard let state else { return JSON.text(response) }
-    return JSON.text(merging: response, ["state": state])
+    return JSON.text(merging: response, state.map { ["state": $0] }, failure)
   }
 }

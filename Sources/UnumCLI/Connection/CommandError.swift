@@ -16,10 +16,9 @@ struct CommandError: Error {
 
 extension CommandError {
   init(_ error: StoreError, detail: String) {
-    var reason = error.code.rawValue
-    // A node's own reason says more than `refused`.
-    if error.code == .refused, let nodeReason = error.refusal?.reason { reason = nodeReason.rawValue }
-    self.init(exitCode: error.exitCode, reason: reason, detail: detail, failures: error.failures, storeError: error)
+    self.init(
+      exitCode: error.exitCode, reason: error.nodesReason?.rawValue ?? error.code.rawValue, detail: detail,
+      failures: error.failures, storeError: error)
   }
 }
 
@@ -59,6 +58,14 @@ extension ExitCode {
 extension StoreError {
   /// Whether any node has responded, if only to refuse or to say that it is not ready.
   var hasNodeResponse: Bool { failures.contains(where: \.isFromNode) }
+
+  /// The nodes' own reason, if that says more than the general codes `refused` and `unavailable`.
+  fileprivate var nodesReason: ErrorReason? {
+    if code == .refused { return failures.compactMap(\.reason).last }
+    guard code == .unavailable else { return nil }
+    let reasons = Set(failures.compactMap(\.refusal?.reason))
+    return reasons.count == 1 ? reasons.first : nil
+  }
 
   var exitCode: ExitCode {
     switch code {

@@ -9,6 +9,8 @@ extension JSON {
     }
   }
 
-  /// Encodes the fields of several objects as one object.
-  static func text(merging parts: any Encodable...) -> String { text(MergedObject(parts: parts)) }
+  /// Encodes the fields of several objects as one object. A nil part has no fields.
+  static func text(merging parts: (any Encodable)?...) -> String {
+    text(MergedObject(parts: parts.compactMap(\.self)))
+  }
 }

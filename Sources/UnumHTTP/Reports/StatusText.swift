@@ -9,12 +9,16 @@ import UnumText
 package enum StatusText {
   /// The whole report, without a last newline. Trouble comes first.
   package static func text(_ status: ClusterStatus) -> String {
-    let health = status.isHealthy ? "healthy" : "NOT healthy"
-    let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(health)"
-    let head: [String?] = [verdict] + status.problems.map(\.description) + alarms(status)
+    let head: [String?] = [verdict(status)] + status.problems.map(\.description) + alarms(status)
     let tail: [String?] = [valueAndCount(status)] + facts(status) + [differingKeys(status.members)]
     let report = lines(head + tail)
     return String(report.dropLast())
+  }
+
+  /// The report's first sentence, without a full stop.
+  package static func verdict(_ status: ClusterStatus) -> String {
+    let health = status.isHealthy ? "healthy" : "NOT healthy"
+    return "Cluster \(UntrustedText.name(status.cluster)) is \(health)"
   }
 
   /// Puts each sentence on a line of its own, with a full stop. Skips nil entries.
@@ -30,8 +34,8 @@ package enum StatusText {
     [timer(status.stamp, status.timeLeft), voters(status)] + status.notes.map { "Note: \($0)" }
   }
 
-  /// The status as JSON. Its `summary` says who holds the value, as in "on 4 of 7 nodes".
-  package static func json(_ status: ClusterStatus) -> String { JSON.text(JSON.Status(status: status)) }
+  /// The status as a JSON object. Its `summary` says who holds the value, as in "on 4 of 7 nodes".
+  package static func object(_ status: ClusterStatus) -> some Encodable { JSON.Status(status: status) }
 
   /// A line that is safe in a terminal. A harmless line stays as it is, so that the names in it are not escaped twice.
   package static func printable(_ line: String) -> String {

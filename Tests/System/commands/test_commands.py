@@ -41,6 +41,13 @@ def test_the_json_of_a_failed_status_is_not_healthy(arguments, reason):
     assert failure["reason"] == reason
 
 
+@pytest.mark.parametrize("command", ["get", "set 1 --force", "status", "history", "members", "health"])
+def test_the_json_of_a_command_at_another_cluster_has_that_reason(node, command):
+    failure = json.loads(unum(f"{command} --json --cluster other {node.url}").stdout)
+
+    assert failure["reason"] == "other_cluster"
+
+
 # Writes
 
 

@@ -319,6 +319,7 @@ def test_an_address_at_which_nobody_listens_fails_the_status_in_json_too(start):
     (problem,) = status["problems"]
     assert result.returncode == ExitStatus.FAILURE
     assert not status["healthy"]
+    assert status["reason"] == "unhealthy"
     assert problem["kind"] == "address_fails"
     assert problem["nodes"] == ["127.0.0.2:1"]
     assert "nobody listens at 127.0.0.2:1." in problem["detail"]

@@ -156,7 +156,9 @@ def test_a_write_that_cannot_be_forced_is_reported_to_the_client_and_in_the_log(
 
         result = run_on(node, f"{command} --json")
         assert result.returncode == ExitStatus.NOT_AS_ASKED
-        assert json.loads(result.stdout)["shortfalls"] == shortfalls
+        failure = json.loads(result.stdout)
+        assert failure["shortfalls"] == shortfalls
+        assert failure["reason"] == shortfalls[-1]
 
     assert node.value() == "1"
     assert "Could not force" in node.log()

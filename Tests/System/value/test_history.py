@@ -295,9 +295,11 @@ def check_history_is_incomplete_if_n2_refuses_the_token(node, n2):
     assert result.returncode == ExitStatus.FAILURE
     assert result.stderr.splitlines()[-1] == "unum: the history is incomplete: n2 refused the token"
     assert result.stderr.count("incomplete") == 1
+    report = json.loads(result.stdout)
+    assert report["reason"] == "incomplete"
+    assert report["detail"] == "the history is incomplete: n2 refused the token"
     # Only n2 knows the client that wrote 2.4. The other nodes know only who brought it.
-    entries = json.loads(result.stdout)["entries"]
-    assert select(entries[-2:], "stamp", "origin") == [("1.5", "client"), ("2.4", "notifier")]
+    assert select(report["entries"][-2:], "stamp", "origin") == [("1.5", "client"), ("2.4", "notifier")]
 
 
 def check_https_address_prevents_cleartext_requests_to_members(node):

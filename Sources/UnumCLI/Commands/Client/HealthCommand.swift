@@ -142,15 +142,13 @@ struct HealthCommand: AsyncParsableCommand {
 
   /// Prints the report, and throws the exit status 1 after a failure.
   private func finish(with report: Report, failure: CommandError?) throws {
-    if !json {
+    if json {
+      Terminal.printLine(JSON.text(merging: report, failure))
+    } else {
       Terminal.printLine(UntrustedText.visible(SecretRedactor.redacted(report.detail), limit: .max))
       for alarm in report.alarms ?? [] {
         Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
       }
-    } else if let failure {
-      Terminal.printLine(JSON.text(merging: report, failure))
-    } else {
-      Terminal.printLine(JSON.text(report))
     }
     if failure != nil { throw ExitCode.failure }
   }

@@ -31,16 +31,16 @@ struct HistoryCommand: AsyncParsableCommand {
       let members = try await client.members()
       var responses = try await askNamedNodes(of: client)
       let missing = await askMembers(members.filter(\.isActive), like: client, into: &responses)
-      let hasFailed = report(missing, responses, hasToken: client.hasToken)
+      let failure = report(missing, responses, hasToken: client.hasToken)
       warnAboutInactive(among: members, responses)
       let entries = HistoryEntry.merged(responses.histories.values.flatMap(\.entries))
       if json {
-        try Terminal.printResult(JSON.text(["entries": entries]))
+        try Terminal.printResult(JSON.text(merging: ["entries": entries], failure))
       } else {
         // The table ends with a newline of its own.
         try Terminal.printResult(String(HistoryEntry.table(entries).dropLast()))
       }
-      if hasFailed { throw ExitCode.failure }
+      if let failure { throw failure.exitCode }
     }
   }
 
@@ -114,15 +114,19 @@ struct HistoryCommand: AsyncParsableCommand {
   }
 
   /// Says whose histories are missing, in one line for each cause.
-  /// - Returns: whether the command should fail: not for members without HTTP, such as nodes in applications.
-  private func report(_ missing: [Target], _ responses: Responses, hasToken: Bool) -> Bool {
+  /// - Returns: the command's failure; nil if only members without HTTP are missing, such as nodes in applications.
+  private func report(_ missing: [Target], _ responses: Responses, hasToken: Bool) -> CommandError? {
     let targetsByGap = Dictionary(grouping: missing) { target in
       Gap(of: target.member, errors: responses.errors(of: target.clients), hasToken: hasToken)
     }
     let messages = targetsByGap.map { gap, targets in gap.message(about: UntrustedText.list(targets.map(\.member.name)))
     }
     for message in messages.sorted() { Terminal.printError(message) }
-    return targetsByGap.keys.contains { $0 != .noHTTP }
+    guard targetsByGap.keys.contains(where: { $0 != .noHTTP }) else { return nil }
+    let errors = responses.errors(of: missing.flatMap(\.clients))
+    let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
+    let detail = messages.sorted().joined(separator: "; ")
+    return CommandError(exitCode: .failure, reason: "incomplete", detail: detail, failures: failures)
   }
 
   /// Names the members that we could not ask. A member that has restarted under the same name is left out, because

@@ -3,6 +3,7 @@
 import ArgumentParser
 import UnumClient
 import UnumHTTP
+import UnumText
 
 struct StatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -27,9 +28,13 @@ struct StatusCommand: AsyncParsableCommand {
       // The status names each address that fails.
       UnresolvedNames.markReported(client.addresses)
       let status = try await client.status()
-      let text = json ? StatusText.json(status) : StatusText.text(status)
+      var failure: CommandError?
+      if !status.isHealthy {
+        failure = CommandError(exitCode: .failure, reason: "unhealthy", detail: StatusText.verdict(status))
+      }
+      let text = json ? JSON.text(merging: StatusText.object(status), failure) : StatusText.text(status)
       try Terminal.printResult(text)
-      if !status.isHealthy { throw ExitCode.failure }
+      if let failure { throw failure.exitCode }
     }
   }
 }

@@ -43,9 +43,12 @@ struct WriteOptions: ParsableArguments {
     try await ClientSetup(target).runCommand { client in
       let (result, state) = try await send(write, with: client)
       warn(about: result, of: write)
-      let line = etag ? result.stamp.text : options.line(valueOf: result.stamp, orJSONOf: result, state: state)
-      try printResult(line, of: write)
-      if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
+      let failure = result.shortfalls.first.map { shortfall in
+        CommandError(exitCode: .notAsAsked, reason: shortfall.rawValue, detail: result.warning ?? "")
+      }
+      let line = options.line(valueOf: result.stamp, orJSONOf: result, state: state, failure: failure)
+      try printResult(etag ? result.stamp.text : line, of: write)
+      if let failure { throw failure.exitCode }
     }
   }
 
