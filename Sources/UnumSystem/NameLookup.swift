@@ -10,7 +10,13 @@
 /// Why a name could not be resolved.
 package struct LookupError: Error, Equatable {
   package let reason: String
-  package init(_ reason: String) { self.reason = reason }
+  /// Whether the name servers have answered that there is no such name. After any other failure, the name may be right.
+  package let isNameUnknown: Bool
+
+  package init(_ reason: String, isNameUnknown: Bool = false) {
+    self.reason = reason
+    self.isNameUnknown = isNameUnknown
+  }
 }
 
 package enum NameLookup {
@@ -23,7 +29,7 @@ package enum NameLookup {
     let status = unsafe getaddrinfo(host, nil, &hints, &list)
     guard status == 0 else {
       guard let message = unsafe gai_strerror(status) else { throw LookupError("error \(status)") }
-      throw LookupError(unsafe String(cString: message))
+      throw LookupError(unsafe String(cString: message), isNameUnknown: status == EAI_NONAME)
     }
     defer { unsafe freeaddrinfo(list) }
     var found: [String] = []

@@ -32,7 +32,9 @@ enum UnresolvedNames {
   private static func warn(of failures: [NodeError]) {
     for failure in failures {
       let isNew = reportedAddresses.withLockedValue { $0.insert(failure.address).inserted }
-      if isNew { Terminal.printError("warning: an address is unused: \(failure). Correct or remove it.") }
+      guard isNew else { continue }
+      let remedy = failure.isNameUnknown ? "Correct or remove it" : nil
+      Terminal.printError("warning: an address is unused: \(failure)".adding(sentence: remedy))
     }
   }
 }

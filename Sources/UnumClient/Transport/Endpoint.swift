@@ -1,4 +1,5 @@
 import NIOCore
+import UnumSystem
 import UnumText
 import UnumTypes
 
@@ -13,7 +14,7 @@ struct Endpoint: Identifiable, Sendable {
   /// Why a DNS name has no IP address yet.
   enum Lookup: Equatable {
     case pending
-    case failed(String)
+    case failed(LookupError)
   }
 
   /// The address, followed by the IP address once a host name is resolved.
@@ -122,8 +123,9 @@ struct Endpoint: Identifiable, Sendable {
 
   /// The failure of every request to this endpoint, if its name could not be looked up.
   var lookupFailure: NodeError? {
-    guard case .failed(let reason) = lookup else { return nil }
-    var failure = NodeError(self, .unresolved(reason))
+    guard case .failed(let error) = lookup else { return nil }
+    var failure = NodeError(self, .unresolved(error.reason))
+    failure.isNameUnknown = error.isNameUnknown
     failure.wasSent = false
     failure.step = .connection
     return failure

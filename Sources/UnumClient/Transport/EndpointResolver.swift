@@ -85,7 +85,7 @@ final class EndpointResolver: Sendable {
   }
 
   private func lookUp(_ host: String, at index: Int) {
-    let timeoutError = LookupError("no answer from the name servers within \(tuning.firstLookupTimeout)")
+    let timeoutError = LookupError.timeout(after: tuning.firstLookupTimeout)
     // The first two timers fire when `expectsLookupResult` and `pendingNamesHavePrecedence` expire.
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.minimumLookupInterval)) { self.notifyObservers() },
@@ -118,7 +118,7 @@ final class EndpointResolver: Sendable {
         }
       case .failure(let failure):
         let isUnresolved = previousNodes.first?.isPlaceholder == true
-        if isUnresolved { entries[index].nodes[0].lookup = .failed(failure.reason) }
+        if isUnresolved { entries[index].nodes[0].lookup = .failed(failure) }
       }
       if endsLookup {
         entries[index].isLookingUp = false
@@ -185,7 +185,7 @@ final class EndpointResolver: Sendable {
     })
     return nodes.map { node in
       var node = node
-      if node.lookup == .pending { node.lookup = .failed("no answer from the name servers within \(time.formatted)") }
+      if node.lookup == .pending { node.lookup = .failed(.timeout(after: time)) }
       return node
     }
   }
@@ -205,5 +205,11 @@ final class EndpointResolver: Sendable {
     for await _ in changes {
       if condition(nodes) { return }
     }
+  }
+}
+
+extension LookupError {
+  fileprivate static func timeout(after time: Duration) -> LookupError {
+    LookupError("no answer from the name servers within \(time.formatted)")
   }
 }

@@ -48,6 +48,8 @@ public struct NodeError: Error, Equatable {
   package internal(set) var step = Step.response
   /// Reads the dates of a rejected certificate, for `diagnosed()`.
   var probe: ConnectionProbe?
+  /// Whether the name servers have answered that there is no such name.
+  package internal(set) var isNameUnknown = false
   /// Whether the request may have been sent.
   var wasSent = true
   /// Whether the request was a write.

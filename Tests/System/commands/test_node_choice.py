@@ -18,6 +18,7 @@ WITH_TIMEOUT = ["timeout", DEFAULT_TIMEOUT]
 STALE_VALUE = 5
 CURRENT_VALUE = 6
 UNUSED_NAME = "unum: warning: an address is unused: cannot look up the name of"
+REMOVAL_ADVICE = "Correct or remove it"
 # The end of a watch's output once it has left an isolated node.
 WATCH_RECOVERED = f"\n{CURRENT_VALUE}\nunum: the watch follows the cluster again\n"
 
@@ -183,6 +184,13 @@ def test_a_command_works_despite_a_dead_name_server(network):
     client.resolv_conf.write_text(f"nameserver {dead_server.address}\noptions timeout:30\n")
     assert get(node.address, "one").startswith(f"42\n{UNUSED_NAME} one:8080")
     assert get("one", node.address).startswith(f"42\n{UNUSED_NAME} one:8080")
+    assert REMOVAL_ADVICE not in get(node.address, "one")
+
+    # The resolver reports a name server that cannot be reached as it does a timeout, but at once.
+    client.resolv_conf.write_text("nameserver 127.0.0.1\n")
+    output = get(node.address, "one")
+    assert UNUSED_NAME in output
+    assert REMOVAL_ADVICE not in output
 
 
 def test_a_word_that_may_be_meant_as_a_locks_name_is_said_to_be_a_host(network):
@@ -203,6 +211,7 @@ def test_each_command_names_an_unknown_host_once(network, spawn):
         result = unum_on(client, f"{command} typo")
         assert (result.stdout + result.stderr).count("look up the name of typo") == 1, command
     until(lambda: f"{UNUSED_NAME} typo" in watch.output())
+    assert REMOVAL_ADVICE in watch.output()
 
 
 @pytest.mark.parametrize("command", ["add 1", "health --voter a"])
