@@ -22,6 +22,8 @@ TOKEN = "canary-7d1fe0c2b9-of-the-proxy"
 ADMIN = f"Authorization: Bearer {TOKEN}"
 BLOCKED_ROUTES = ["/notify", "/notify/{value}/{generation}", "/history", "/trace"]
 DISGUISED_BLOCKED_PATHS = ["/%74race", "//trace", "/%68istory", "/notify%2F6/99", "/x/../notify/6/99"]
+# In seconds. Such a sync outlasts a write's timeout of 2 s, but does not count as hung.
+SLOW_SYNC_TIME = 3
 
 
 def make_certificate(directory):
@@ -257,6 +259,24 @@ def test_a_client_leaves_a_node_whose_disk_hangs(client, nodes):
         until(lambda: backend_of(client, nodes) is not node, timeout=90, interval=1)
 
         assert_value(client.post("/set/1?force"), 1)
+
+
+def has_slow_disk(node):
+    return node.ask("GET /readyz").headers.get("unum-disk") == "slow"
+
+
+@pytest.mark.release
+def test_readers_get_a_slow_disk_rather_than_a_backup_that_is_cut_off(network, client, nodes, tmp_path):
+    first_backup, *others = nodes
+
+    with syncs_take(SLOW_SYNC_TIME, others):
+        # A node probes its disk every 30 s, and needs two slow probes.
+        until(lambda: all(has_slow_disk(node) for node in others), timeout=90, interval=1)
+        network.partition([first_backup], others)
+        # That takes three checks, and the slow nodes have had as many by then.
+        until(lambda: "unum/node1 is DOWN" in (tmp_path / "haproxy.log").read_text())
+
+        assert client.get("/get").headers["Unum-State"] == "ready"
 
 
 @pytest.mark.parametrize("resolvable_hosts", [[2]])
