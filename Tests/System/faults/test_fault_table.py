@@ -21,7 +21,7 @@ import pytest
 from unum_harness.certificates import AUTHORITY, Certificate
 from unum_harness.client import ACCEPT_JSON
 from unum_harness.hosts.production import NAMES, Command, MemberList, Production, Secrets
-from unum_harness.project import ROOT
+from unum_harness.rules import Judge, Limit, require
 from unum_harness.tools.strace import FOREVER, attached, strace, syncs_take
 from unum_harness.waiting import until
 
@@ -118,12 +118,6 @@ def complaints(status):
     return re.sub(r"(?m)^(The voters are|Keys:) .*", "", status.stdout)
 
 
-def require(condition, *explanation):
-    """Like `assert`, but pytest does not append the condition's values, which would repeat whole commands."""
-    if not condition:
-        raise AssertionError("\n".join(map(str, explanation)))
-
-
 def require_write(cluster, *options, through, reaching):
     """Writes a new value once, with the addresses of some machines, and waits until the watches of others have it."""
     value = cluster.new_value()
@@ -194,23 +188,6 @@ def ends_by_itself(cluster, sound_processes, last_value):
 
 
 # The table
-
-
-@dataclasses.dataclass(frozen=True)
-class Limit:
-    """A rule that a row breaks in these variants, and the words in which a page of deploy/docs says so.
-
-    The row fails if it keeps the rule after all, or if the page no longer has those words.
-    """
-
-    rule: Callable
-    page: str
-    quotation: str
-    variants: tuple[Variant, ...] = tuple(Variant)
-
-    def is_documented(self):
-        words = (ROOT / "deploy/docs" / self.page).read_text().split()
-        return self.quotation in " ".join(words)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -575,24 +552,6 @@ def cluster(network, variant):
     return cluster
 
 
-class Judge:
-    """Collects the broken rules, so that one run of a row shows them all."""
-
-    def __init__(self, limits):
-        self.limited_rules = [limit.rule for limit in limits]
-        self.failures = [f"{limit.page} lacks: {limit.quotation}" for limit in limits if not limit.is_documented()]
-
-    def check(self, rule, *arguments):
-        try:
-            rule(*arguments)
-        except AssertionError as error:
-            if rule not in self.limited_rules:
-                self.failures.append(f"BROKEN: rule {rule.__doc__}\n{error}")
-        else:
-            if rule in self.limited_rules:
-                self.failures.append(f"KEPT, although the row has a limit: rule {rule.__doc__}")
-
-
 def combinations():
     # The longest rows come first, so that the workers finish together.
     rows = sorted(TABLE, key=lambda row: row.stands_for, reverse=True)
@@ -604,7 +563,7 @@ def combinations():
 @pytest.mark.slow
 @pytest.mark.parametrize("row, variant", list(combinations()))
 def test_the_rules_hold(cluster, row, variant):
-    judge = Judge([limit for limit in row.limits if variant in limit.variants])
+    judge = Judge([limit for limit in row.limits if limit.applies_to(variant)])
 
     with row.fault(cluster, faulty_machine(cluster)) as is_in_force:
         sound_processes = [machine.node.process for machine in sound_machines(cluster)]
