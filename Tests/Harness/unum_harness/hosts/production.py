@@ -10,18 +10,20 @@ import re
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import Protocol
 
 from unum_harness.certificates import AUTHORITY, Certificate
 from unum_harness.commands import Argument, ExitStatus, run, try_run, unum, unum_command, write_secret
-from unum_harness.hosts.namespaces import Network
+from unum_harness.hosts.namespaces import NameRecords, Network
 from unum_harness.node import Node
 from unum_harness.processes import Process, Variables
 from unum_harness.project import ENVIRONMENT, ROOT
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 NAMES = ("node1", "node2", "node3")
+PROXY_NAME = "proxy"
 WATCH = "watch --cluster shop --name maintenance"
 # In seconds. An operator's command is ended after this time, so that one that hangs delays its test only briefly.
 COMMAND_TIMEOUT = 20
@@ -90,6 +92,12 @@ class MemberList:
     addresses: list[tuple[str, str]]  # Each member's name and address, sorted.
     keys: set[str | None]
     deaths: float
+
+
+class Server(Protocol):
+    """What a command can ask: a machine, or a proxy."""
+
+    url: str
 
 
 class Machine:
@@ -201,11 +209,11 @@ class Machine:
 class Production:
     """The running machines, and an operator on a fourth host, who has only the admin token and the CA's certificate."""
 
-    def __init__(self, network: Network, has_voters: bool) -> None:
+    def __init__(self, network: Network, has_voters: bool, **extra_variables: Argument) -> None:
         self.network = network
         self.secrets = Secrets.generate()
         self.authorization = f"Authorization: Bearer {self.secrets.admin_token}"
-        self._variables = documented_variables()
+        self._variables = documented_variables() | extra_variables
         if has_voters:
             self._variables["VOTERS"] = ",".join(NAMES)
         self._values = itertools.count(1)
@@ -226,10 +234,11 @@ class Production:
         address = f"10.0.0.{len(self.network.hosts) + 1}"
         return Machine(self.network, name, address, self._variables, self.secrets)
 
-    def publish_names(self) -> None:
-        """Makes each machine's name resolve to its current address, on all hosts."""
+    def publish_names(self, others: NameRecords | None = None) -> None:
+        """Makes each machine's name resolve to its current address, on all hosts. `others` adds more names."""
+        records: NameRecords = {machine.name: [machine.address] for machine in self.machines}
         for host in self.network.hosts:
-            host.set_names({machine.name: [machine.address] for machine in self.machines})
+            host.set_names({**records, **(others or {})})
 
     def replace(self, old: Machine) -> None:
         """Follows the runbook "Replace a host". The new machine has the same name, a new address and an empty disk."""
@@ -254,9 +263,9 @@ class Production:
 
     # What the operator types
 
-    def unum(self, arguments: str, machines: Iterable[Machine]) -> Command:
-        """Runs a command with the addresses of these machines. Prints it too, to be shown if the test fails."""
-        urls = " ".join(machine.url for machine in machines)
+    def unum(self, arguments: str, servers: Iterable[Server]) -> Command:
+        """Runs a command with the addresses of these servers. Prints it too, to be shown if the test fails."""
+        urls = " ".join(server.url for server in servers)
         line = f"{arguments} --cluster shop {urls}"
         wrapper: list[Argument] = [*self.operator.nsenter, "timeout", COMMAND_TIMEOUT]
         began = time.monotonic()
@@ -265,10 +274,15 @@ class Production:
         print(f"{time.strftime('%T', time.gmtime())} {command}")
         return command
 
-    def await_success(self, arguments: str, machines: Iterable[Machine], timeout: float = DEFAULT_TIMEOUT) -> None:
+    def spawn(self, command: Sequence[Argument], name: str) -> Process:
+        """Starts a command in the background, with the operator's secrets. Its log gets this name."""
+        variables = {"UNUM_SECRETS_DIR": self._operator_secrets}
+        return self.operator.spawn(command, variables, log=self.network.directory / f"{name}.log")
+
+    def await_success(self, arguments: str, servers: Iterable[Server], timeout: float = DEFAULT_TIMEOUT) -> None:
         """Repeats a command until it succeeds."""
         deadline = time.monotonic() + timeout
-        while not (command := self.unum(arguments, machines)).has_succeeded:
+        while not (command := self.unum(arguments, servers)).has_succeeded:
             assert time.monotonic() < deadline, f"this still fails after {timeout} s:\n{command}"
             time.sleep(COMMAND_INTERVAL)
 
